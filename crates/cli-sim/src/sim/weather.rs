@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use gossip_sim::weather::{Bound, Details, Examination, draw, draw_members, examine_in_detail, judge};
+use gossip_sim::weather::{
+    Bound, Details, Examination, draw, draw_lasting, draw_members, examine_in_detail, judge, replay,
+};
+use gossip_sim::{RunError, Scenario};
 use serde_json::{Value, json};
 
 use super::{for_each_seed, open};
@@ -16,14 +19,31 @@ use crate::output;
 const SHOWN: usize = 3;
 
 pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
-    if let Some(name) = &args.scenario {
-        return judge_scenario(name, &args.seeds, json);
+    let scenario = args.scenario.as_ref().map(|name| open(name, &[])).transpose()?;
+    match &scenario {
+        Some(scenario) if scenario.is_lasting() => replay_lasting(Some(scenario), args, json),
+        None if args.lasting && args.trace => replay_lasting(None, args, json),
+        _ if args.trace => Err(Failure::input("--trace needs --lasting, or a scenario with `lasting = true`")),
+        Some(scenario) => judge_scenario(scenario, &args.seeds, json),
+        None => judge_drawn(args, json),
     }
-    let draw = if args.members { draw_members } else { draw };
+}
+
+/// Draws a network from each seed, and shows the runs that miss a bound.
+fn judge_drawn(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
+    let draw = if args.members {
+        draw_members
+    } else if args.lasting {
+        draw_lasting
+    } else {
+        draw
+    };
     let examined = for_each_seed(&args.seeds, |seed, progress| examine_in_detail(draw(seed), progress), |_| false)?;
     let count = examined.len();
     let reached = sum(examined.iter().map(|(_, details)| &details.counts));
     let waits: BTreeMap<u64, String> = examined.iter().filter_map(|(run, details)| wait_of(run, details)).collect();
+    let findings: BTreeMap<u64, Vec<String>> =
+        examined.iter().map(|(run, details)| (run.conditions.seed(), explain(&run.outcome, details))).collect();
     let mut outside = examined.into_iter().map(|(run, _)| run).filter(|run| !run.holds()).collect::<Vec<_>>();
     outside.sort_by(|a, b| b.excess().total_cmp(&a.excess()));
     // A run is shrunk only if its scenario is shown or saved.
@@ -35,19 +55,21 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
         }
     }
     if json {
-        let runs = outside.iter().enumerate().map(|(place, run)| to_json(run, files.get(place), &waits));
+        let runs = outside.iter().enumerate().map(|(place, run)| {
+            let mut entry = to_json(run, files.get(place), &waits);
+            if args.lasting {
+                entry["findings"] = json!(findings[&run.conditions.seed()]);
+            }
+            entry
+        });
         let mut report = json!({ "runs": count, "outside": runs.collect::<Vec<_>>() });
         for (situation, Reached { runs, times }) in reached {
             report["reached"][situation] = json!({ "runs": runs, "times": times });
         }
         output::json(&report)?;
     } else {
-        let rows = outside.iter().map(to_cells).collect::<Vec<_>>();
-        output::table(
-            &["SEED", "BOUND", "MEASURED", "LIMIT", "TIMES"],
-            &["SEED", "MEASURED", "LIMIT", "TIMES"],
-            &rows,
-        )?;
+        print_table(&outside.iter().map(to_cells).collect::<Vec<_>>())?;
+        print_findings(&findings)?;
         for (seed, wait) in &waits {
             output::bytes(format!("seed {seed} waited for this: {wait}\n").as_bytes())?;
         }
@@ -64,6 +86,70 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     } else {
         Err(Failure::failed(format!("{} of {count} networks missed a bound", outside.len())))
     }
+}
+
+/// Runs a lasting scenario, or else the one that each seed draws, and shows all of its bounds.
+fn replay_lasting(given: Option<&Scenario>, args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
+    let mut judged = Vec::new();
+    let mut findings = BTreeMap::new();
+    let mut traces = BTreeMap::new();
+    for seed in args.seeds.0.clone() {
+        let drawn = draw_lasting(seed);
+        let scenario = given.cloned().map_or_else(|| drawn.scenario(), Ok).map_err(|error| Failure::failed(&error))?;
+        let mut trace = Vec::new();
+        let (outcome, details) =
+            replay(&scenario, seed, &mut |at, line| trace.push(format!("{:8.3} {line}", at.as_secs_f64())));
+        if args.trace && json {
+            traces.insert(seed, trace);
+        } else if args.trace {
+            if given.is_none() {
+                output::bytes(format!("{drawn}\n").as_bytes())?;
+            }
+            output::bytes(format!("{}\n\n", trace.join("\n")).as_bytes())?;
+        }
+        findings.insert(seed, explain(&outcome, &details));
+        judged.extend(outcome.into_iter().flatten().map(|bound| (seed, bound)));
+    }
+
+    if json {
+        let bounds = judged.iter().map(|(seed, bound)| bound_to_json(*seed, bound)).collect::<Vec<_>>();
+        output::json(&json!({ "bounds": bounds, "findings": findings, "traces": traces }))?;
+    } else {
+        print_table(&judged.iter().map(|(seed, bound)| cells(*seed, bound)).collect::<Vec<_>>())?;
+        print_findings(&findings)?;
+    }
+    match findings.values().filter(|lines| !lines.is_empty()).count() {
+        0 => Ok(()),
+        failed => Err(Failure::failed(format!("{failed} of {} runs failed a check", findings.len()))),
+    }
+}
+
+/// Returns the faults of a failed lasting run, and then a line for each failed check. Other runs have no lines.
+fn explain(outcome: &Result<Vec<Bound>, RunError>, details: &Details) -> Vec<String> {
+    let Some(faults) = &details.faults else { return Vec::new() };
+    let mut lines = Vec::from_iter(outcome.as_ref().err().map(ToString::to_string));
+    for bound in outcome.iter().flatten().filter(|bound| !bound.holds()) {
+        let place = details.places.get(bound.metric).map_or("", String::as_str);
+        lines.push(format!("{}: {place}", describe(bound)));
+    }
+    if !lines.is_empty() {
+        lines.insert(0, faults.clone());
+    }
+    lines
+}
+
+fn describe(Bound { metric, measured, limit }: &Bound) -> String {
+    let measured = measured.map_or("unfinished".to_owned(), |measured| format!("{measured:.3}"));
+    format!("{metric} is {measured}, but at most {limit:.3} is allowed here")
+}
+
+fn print_findings(findings: &BTreeMap<u64, Vec<String>>) -> Result<(), Failure> {
+    let mut failed = findings.iter().filter(|(_, lines)| !lines.is_empty());
+    failed.try_for_each(|(seed, lines)| output::bytes(format!("\nseed {seed}: {}\n", lines.join("\n  ")).as_bytes()))
+}
+
+fn print_table(rows: &[Vec<String>]) -> Result<(), Failure> {
+    output::table(&["SEED", "BOUND", "MEASURED", "LIMIT", "TIMES"], &["SEED", "MEASURED", "LIMIT", "TIMES"], rows)
 }
 
 /// The seed of a slow run, and the last thing that its slowest part waited for.
@@ -98,24 +184,19 @@ fn print_reached(all: &BTreeMap<&str, Reached>) -> Result<(), Failure> {
 }
 
 /// Checks one scenario against all of its bounds.
-fn judge_scenario(name: &str, seeds: &Seeds, json: bool) -> Result<(), Failure> {
-    let scenario = open(name, &[])?;
-    let reports = for_each_seed(seeds, |seed, progress| gossip_sim::run(&scenario, seed, progress), Result::is_err)?;
+fn judge_scenario(scenario: &Scenario, seeds: &Seeds, json: bool) -> Result<(), Failure> {
+    let reports = for_each_seed(seeds, |seed, progress| gossip_sim::run(scenario, seed, progress), Result::is_err)?;
     let mut judged = Vec::new();
     for report in reports {
         let report = report.map_err(|error| Failure::failed(&error))?;
-        judged.extend(judge(&scenario, &report).into_iter().map(|bound| (report.seed, bound)));
+        judged.extend(judge(scenario, &report).into_iter().map(|bound| (report.seed, bound)));
     }
     if json {
         let bounds = judged.iter().map(|(seed, bound)| bound_to_json(*seed, bound));
         output::json(&json!({ "bounds": bounds.collect::<Vec<_>>() }))?;
     } else {
         let rows = judged.iter().map(|(seed, bound)| cells(*seed, bound)).collect::<Vec<_>>();
-        output::table(
-            &["SEED", "BOUND", "MEASURED", "LIMIT", "TIMES"],
-            &["SEED", "MEASURED", "LIMIT", "TIMES"],
-            &rows,
-        )?;
+        print_table(&rows)?;
     }
     // Whole members that break a promise end their run with an error. Their bounds are about speed alone.
     let missed = judged.iter().filter(|(_, bound)| !bound.holds() && !scenario.has_members()).count();
@@ -127,10 +208,7 @@ fn file(run: &Examination) -> String {
     let seed = run.conditions.seed();
     let shows = match (&run.outcome, run.worst()) {
         (Err(error), _) => error.to_string(),
-        (_, Some(Bound { metric, measured, limit })) => {
-            let measured = measured.map_or("unfinished".to_owned(), |measured| format!("{measured:.3}"));
-            format!("{metric} is {measured}, but at most {limit:.3} is allowed here")
-        }
+        (_, Some(bound)) => describe(&bound),
         (Ok(_), None) => "nothing".to_owned(),
     };
     format!("# {shows}.\n# gossip sim weather weather-{seed}.toml --seeds {seed}\n{}", run.conditions)

@@ -128,6 +128,9 @@ impl World<'_> {
             }
             return self.open(node, state);
         }
+        if let Action::Restart(Restart { up: Some(up), .. }) = self.spec.events[event].action {
+            self.stage.schedule(up, Step::Stop { event, node });
+        }
         let via = Meets::Contacts(&self.spec.join.via);
         // Nodes that did not run when the old snapshot was due have none.
         let Some((generation, snapshot)) = self.memories[event].snapshots.remove(&node) else {

@@ -1,5 +1,7 @@
 //! A simulated machine, and the loop that drives the node and the layer of its process.
 
+mod turns;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -34,6 +36,12 @@ pub(crate) struct Host<L = Above> {
     keys: Keys,
     /// Packets and bytes that all its processes have sent.
     pub(crate) sent: (u64, u64),
+    /// Number of times that a timer of its processes was due.
+    pub(super) wakeups: u64,
+    /// The driver runs only at intervals.
+    pub(super) takes_turns: bool,
+    /// Whether the driver polls the node's events.
+    pub(super) reads_events: bool,
 }
 
 /// Parameters of a new process.
@@ -63,8 +71,11 @@ impl Host {
         }
         let generation = node.identity().generation;
         stage.observe(&Observation::Started { node: number, generation, memory: start.memory });
-        for write in live_writes(node.kv(), stage)?.into_iter().chain(last_changes(node.kv(), stage)?) {
-            stage.observe(&Observation::Applied { write, node: number });
+        let is_traced = stage.trace == Trace::All;
+        if is_traced {
+            for write in live_writes(node.kv(), stage)?.into_iter().chain(last_changes(node.kv(), stage)?) {
+                stage.observe(&Observation::Applied { write, node: number });
+            }
         }
         if !start.metadata.is_empty() {
             node.set_metadata(now, start.metadata).map_err(|error| format!("refused its metadata: {error}"))?;
@@ -77,7 +88,8 @@ impl Host {
         }
         let peer = |peer: usize| (Identity::new(stage.id(peer), start.generation), peer as u64);
         node.assume(now, (0..start.peers).map(peer));
-        self.launch(stage, Process::new(node, Above::default(), generation))
+        let above = Above { has_reader: !is_traced, ..Above::default() };
+        self.launch(stage, Process::new(node, above, generation))
     }
 }
 
@@ -94,6 +106,9 @@ impl<L: Layer<u64>> Host<L> {
             topics: None,
             keys: Keys(spec.keyring.clone()),
             sent: (0, 0),
+            wakeups: 0,
+            takes_turns: false,
+            reads_events: true,
         }
     }
 
@@ -229,7 +244,7 @@ impl<L: Layer<u64>> Host<L> {
 
     /// Handles a packet that arrives at the node's socket: it is read now or queued.
     fn arrive(&mut self, stage: &mut Stage, from: u64, lane: Lane, mut packet: Vec<u8>) -> Result<(), String> {
-        if self.process.is_none() || (!self.halted && self.inbox.is_prompt(stage.now)) {
+        if self.process.is_none() || (self.is_prompt() && self.inbox.is_prompt(stage.now)) {
             let result = self.receive(stage, from, lane, &mut packet);
             stage.recycle(packet);
             return result;
@@ -243,7 +258,7 @@ impl<L: Layer<u64>> Host<L> {
 
     /// Reads all queued packets that may be read by now.
     fn read(&mut self, stage: &mut Stage) -> Result<(), String> {
-        while !self.halted
+        while self.is_prompt()
             && let Some(mut packet) = self.inbox.pop(stage.now)
         {
             self.receive(stage, packet.from, packet.lane, &mut packet.bytes)?;
@@ -325,12 +340,13 @@ impl<L: Layer<u64>> Host<L> {
     /// Handles the timers that are due.
     fn expire(&mut self, stage: &mut Stage) -> Result<(), String> {
         let now = self.clock.now(stage.now);
-        if self.halted {
+        if !self.is_prompt() {
             return Ok(());
         }
         let Some(process) = &mut self.process else { return Ok(()) };
         let is_due = |deadline: Option<Instant>| deadline.is_some_and(|deadline| deadline <= now);
         if is_due(process.deadline()) {
+            self.wakeups += 1;
             process.spins =
                 if process.spins.0 == stage.now { (stage.now, process.spins.1 + 1) } else { (stage.now, 0) };
             if process.spins.1 > SPINS {
@@ -376,12 +392,22 @@ impl<L: Layer<u64>> Host<L> {
 
     /// Takes everything that the node has to offer: events, packets and its next deadline.
     pub(crate) fn drain(&mut self, stage: &mut Stage) -> Result<(), String> {
+        if self.takes_turns { Ok(()) } else { self.flush(stage, usize::MAX) }
+    }
+
+    /// As [`Self::drain`], with a socket that has room for this many packets.
+    pub(super) fn flush(&mut self, stage: &mut Stage, mut room: usize) -> Result<(), String> {
         let now = self.clock.now(stage.now);
         let Some(process) = self.process.as_mut().filter(|_| !self.halted) else { return Ok(()) };
-        process.take_events(self.number, stage, now)?;
+        if self.reads_events {
+            process.take_events(self.number, stage, now)?;
+        }
         loop {
             for lane in [Lane::Datagram, Lane::Stream] {
-                while let Some(transmit) = process.node.poll_transmit(now, lane, &mut self.buffer) {
+                while room > 0
+                    && let Some(transmit) = process.node.poll_transmit(now, lane, &mut self.buffer)
+                {
+                    room -= 1;
                     let packet = self.buffer.get(..transmit.len).ok_or("wrote beyond its buffer")?;
                     let open = |cluster| {
                         let to = process.node.members().at(&transmit.to)?;
@@ -393,7 +419,7 @@ impl<L: Layer<u64>> Host<L> {
                 }
             }
             // Sending may cause events, and a layer may answer them with further packets.
-            if stage.trace == Trace::All || !process.take_events(self.number, stage, now)? {
+            if stage.trace == Trace::All || !self.reads_events || !process.take_events(self.number, stage, now)? {
                 break;
             }
         }
@@ -401,7 +427,7 @@ impl<L: Layer<u64>> Host<L> {
             self.stop(stage, Cause::Left);
             return Ok(());
         }
-        if let Some(deadline) = process.deadline() {
+        if let Some(deadline) = process.deadline().filter(|_| !self.takes_turns) {
             let deadline = stage.wakes_at(self.clock.shared(deadline));
             if process.wake.is_none_or(|wake| wake > deadline) {
                 process.wake = Some(deadline);
@@ -434,6 +460,11 @@ impl<L: Layer<u64>> Host<L> {
     /// Whether the process is suspended.
     pub(super) fn is_halted(&self) -> bool {
         self.halted
+    }
+
+    /// The node of the running process.
+    pub(super) fn node(&self) -> Option<&Node<u64>> {
+        self.process.as_ref().map(|process| &process.node)
     }
 
     /// Identity of the running process.

@@ -31,7 +31,11 @@ impl World<'_> {
             }
             Action::Work(work) => {
                 for node in self.actors(event, &work.on) {
-                    self.work(node, work)?;
+                    if spec.is_lasting {
+                        self.call(node, work)?;
+                    } else {
+                        self.work(node, work)?;
+                    }
                 }
                 (work.times, work.every)
             }

@@ -11,6 +11,7 @@ pub(crate) mod host;
 mod inbox;
 mod inspect;
 mod keys;
+pub(crate) mod lasting;
 pub(crate) mod latency;
 mod ledger;
 mod links;
@@ -34,6 +35,7 @@ use std::time::Duration;
 use faults::Memories;
 use gossip_core::Instant;
 use host::{Host, Start};
+use lasting::Lasting;
 use ledger::Ledger;
 use members::Members;
 pub(crate) use members::{Disk, PARTS, PATIENCE, PAUSE, PROBE, REACHED};
@@ -90,18 +92,24 @@ impl std::error::Error for RunError {}
 /// # Panics
 /// Panics only if a node does. The seed is then printed to standard error.
 pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(Progress)) -> Result<SeedReport, RunError> {
-    run_with_waits(scenario, seed, progress).map(|(report, _)| report)
+    run_with_waits(scenario, seed, progress, None).map(|(report, _)| report)
 }
 
+/// Takes the lines of a trace, each with its virtual time.
+pub(crate) type Tracer<'a> = &'a mut dyn FnMut(Duration, &str);
+
 /// As [`run`], and also returns by metric the last thing that each part of whole members has waited for.
+/// For a lasting scenario that is the place of each finding, and `trace` gets its member events.
 pub(crate) fn run_with_waits(
     scenario: &Scenario,
     seed: u64,
     progress: &mut dyn FnMut(Progress),
+    mut trace: Option<Tracer<'_>>,
 ) -> Result<(SeedReport, std::collections::BTreeMap<&'static str, String>), RunError> {
     let spec = &scenario.spec;
     let _named = SeedOnPanic { scenario: &spec.name, seed };
     let mut world = World::new(spec, seed);
+    world.log = trace.is_some().then(Vec::new);
     let error = |at: Instant, what: String| {
         let at = at.since(Instant::ZERO);
         RunError { scenario: spec.name.clone(), seed, at, what }
@@ -111,18 +119,24 @@ pub(crate) fn run_with_waits(
     while !world.members.recovery.is_over
         && let Some((at, due)) = world.stage.queue.pop_until(end)
     {
-        world.stage.advance(at, matches!(due, Due::At(_, Input::Wake)));
         let passed = at.as_micros() / (end.as_micros() / 100).max(1);
         if passed > percent {
             percent = passed;
             progress(Progress { seed, at: at.since(Instant::ZERO), of: spec.duration });
         }
-        world.handle(due).map_err(|what| error(at, what))?;
+        world.handle_at(at, due).map_err(|what| error(at, what))?;
+        if let Some((trace, log)) = trace.as_mut().zip(world.log.as_mut()) {
+            log.drain(..).for_each(|line| trace(at.since(Instant::ZERO), &line));
+        }
     }
     world.stage.now = end;
     if spec.member.is_some() {
         progress(Progress { seed, at: spec.duration, of: spec.duration });
         return Ok((SeedReport { seed, metrics: world.member_metrics() }, world.members.recovery.waits));
+    }
+    if let Some(lasting) = world.lasting.take() {
+        let findings = world.conclude(lasting).map_err(|what| error(end, what))?;
+        return Ok((SeedReport { seed, metrics: findings.metrics }, findings.places));
     }
     world.audit().map_err(|what| error(end, what))?;
     world.estimate();
@@ -160,6 +174,9 @@ struct World<'a> {
     stage: Stage,
     hosts: Vec<Host>,
     members: Members,
+    lasting: Option<Lasting>,
+    /// New lines of the trace, if one is wanted.
+    log: Option<Vec<String>>,
     /// By event: the source of its random choices.
     randoms: Vec<Random>,
     /// By event: saved state of the nodes that it restarts.
@@ -174,7 +191,8 @@ impl<'a> World<'a> {
     fn new(spec: &'a Spec, seed: u64) -> Self {
         let mut randoms =
             (0..spec.events.len()).map(|event| Random::new(seed, Stream::Event(event))).collect::<Vec<_>>();
-        let mut stage = Stage::new(spec, seed, if spec.member.is_some() { Trace::Floods } else { Trace::All });
+        let is_watched = spec.member.is_some() || spec.is_lasting;
+        let mut stage = Stage::new(spec, seed, if is_watched { Trace::Floods } else { Trace::All });
         // Obstacles of the first moment are there before the first packet.
         let is_first = |event: &usize| {
             let Event { at, action } = &spec.events[*event];
@@ -193,12 +211,20 @@ impl<'a> World<'a> {
             }
             memories.push(Memories::plan(&mut stage, spec, event, random));
         }
-        if spec.member.is_some() {
+        if is_watched {
             stage.schedule(Duration::ZERO, Step::Watch);
         }
         let hosts = (0..spec.slots()).map(|node| Host::new(node, spec)).collect();
         let (targets, touched) = (vec![Vec::new(); spec.events.len()], vec![false; spec.slots()]);
-        Self { spec, seed, stage, hosts, members: Members::new(spec, seed), randoms, memories, targets, touched }
+        let members = Members::new(spec, seed);
+        let lasting = spec.is_lasting.then(|| Lasting::new(spec, seed));
+        Self { spec, seed, stage, hosts, members, lasting, log: None, randoms, memories, targets, touched }
+    }
+
+    /// Moves the time forward, and handles the thing that is due then.
+    fn handle_at(&mut self, at: Instant, due: Due) -> Result<(), String> {
+        self.stage.advance(at, matches!(due, Due::At(_, Input::Wake)));
+        self.handle(due)
     }
 
     fn handle(&mut self, due: Due) -> Result<(), String> {
@@ -206,9 +232,17 @@ impl<'a> World<'a> {
             Due::Step(step) => self.step(step),
             Due::At(node, input) => {
                 self.hosts[node].handle(&mut self.stage, input)?;
-                if self.hosts[node].has_news() { self.serve(node) } else { Ok(()) }
+                self.take_news(node)
             }
         }
+    }
+
+    /// Lets the application of a process take its events.
+    fn take_news(&mut self, node: usize) -> Result<(), String> {
+        if !self.hosts[node].has_news() {
+            return Ok(());
+        }
+        if self.spec.is_lasting { self.read_events(node) } else { self.serve(node) }
     }
 
     fn step(&mut self, step: Step) -> Result<(), String> {
@@ -217,6 +251,9 @@ impl<'a> World<'a> {
             Step::Join(node) if self.spec.join.warm => self.start(node, Memory::Lost, None, Meets::All),
             Step::Join(node) => self.start(node, Memory::Lost, None, Meets::Contacts(&self.spec.join.via)),
             Step::Alarm(number) => self.ring(number),
+            Step::Turn { event, node } => self.turn(event, node),
+            Step::Retry { node } => self.submit(node),
+            Step::Watch if self.spec.is_lasting => self.watch_lasting(),
             Step::Watch => self.watch(),
             Step::Roll => self.roll(),
             Step::Begin { event } => self.begin(event),
@@ -251,6 +288,7 @@ impl<'a> World<'a> {
             Action::Lag(lag) => self.begin_lag(event, lag),
             Action::Link(link) => self.begin_link(event, link),
             Action::Obstacle(obstacle) => self.begin_obstacle(event, obstacle),
+            Action::Handicap(handicap) => self.begin_handicap(event, handicap),
             Action::Clock(clock) => self.jump(event, clock)?,
             Action::Byzantine(byzantine) => self.begin_forgery(event, byzantine)?,
             Action::Churn(_) => self.begin_churn(event)?,
@@ -304,7 +342,7 @@ impl<'a> World<'a> {
         let snapshot = former.map(|(_, snapshot)| snapshot);
         let metadata = Ledger::content(self.spec.join.metadata, mix(node as u64));
         let start = Start { generation, memory, snapshot, contact, peers, metadata: &metadata, seed };
-        host.start(&mut self.stage, &self.spec.config, &start).map_err(|what| format!("n{node} {what}"))
+        host.start(&mut self.stage, &self.spec.config_of(node)?, &start).map_err(|what| format!("n{node} {what}"))
     }
 
     /// Live nodes, ascending. Scripts are left out: they make their own calls, and no event chooses them.

@@ -11,7 +11,11 @@ impl World<'_> {
         let chosen = self.draw(event, &pause.who);
         for node in &chosen {
             let phase = self.randoms[event].between(std::time::Duration::ZERO, pause.stop + pause.run);
-            if phase < pause.stop {
+            // A member that counts as silent must not get a moment to run.
+            let is_standstill = self.spec.is_lasting && pause.stop >= self.spec.duration;
+            if is_standstill {
+                self.suspend(*node);
+            } else if phase < pause.stop {
                 self.suspend(*node);
                 self.stage.schedule(pause.stop - phase, Step::Resume { event, node: *node });
             } else {

@@ -54,7 +54,7 @@ pub(crate) struct Stage {
 pub(crate) enum Trace {
     /// All that nodes say and hold. They have no layers.
     All,
-    /// Nothing, but a flood of packets ends the run. Workloads watch the whole members.
+    /// Nothing, but a flood of packets ends the run. Workloads watch the members.
     Floods,
     /// Nothing: a test watches the nodes and their layers.
     Nothing,
@@ -90,7 +90,7 @@ pub(crate) enum Step {
     Join(usize),
     /// An alarm of a test or a workload, with its number.
     Alarm(u64),
-    /// The regular checks of whole members.
+    /// The regular checks of whole members, or of a healthy part.
     Watch,
     /// A rollout may take its next step.
     Roll,
@@ -117,6 +117,15 @@ pub(crate) enum Step {
     },
     Resume {
         event: usize,
+        node: usize,
+    },
+    /// A driver that runs at intervals has its turn.
+    Turn {
+        event: usize,
+        node: usize,
+    },
+    /// An application repeats the calls that its node has refused.
+    Retry {
         node: usize,
     },
     /// A node gets another keyring.

@@ -2,6 +2,7 @@
 
 mod document;
 mod error;
+pub(crate) mod lasting;
 pub(crate) mod lifecycle;
 mod read;
 mod read_event;
@@ -107,6 +108,11 @@ impl Scenario {
     /// Whether its nodes are whole members, as the section `[member]` says.
     pub fn has_members(&self) -> bool {
         self.spec.member.is_some()
+    }
+
+    /// Whether its faults stay and only its healthy part is judged, as the key `lasting` says.
+    pub fn is_lasting(&self) -> bool {
+        self.spec.is_lasting
     }
 
     /// Duration of a run, in virtual time.

@@ -7,8 +7,9 @@ use gossip_core::config::TransportConfig;
 
 use super::document::Document;
 use super::error::{ScenarioError, suggestion};
+use super::lasting;
 use super::read_event::read_events;
-use super::read_member::read_member;
+use super::read_member::{misfit, read_member};
 use super::reader::{Field, Section};
 use super::spec::{Bursts, Join, Latency, Network, Order, Spec};
 use crate::config;
@@ -37,7 +38,12 @@ pub(super) fn read(document: &Document) -> Result<Spec, ScenarioError> {
     if member.is_some() {
         config.transport.stream.get_or_insert(TransportConfig::FRAME);
     }
-    let events = read_events(&mut root, nodes, duration, member.as_ref())?;
+    let is_lasting = root.optional("lasting").map_or(Ok(false), |field| field.boolean())?;
+    if is_lasting && member.is_some() {
+        return Err(root.error("lasting", "is for plain nodes: remove the section [member]".to_owned()));
+    }
+    let misfit = |action: &_| if is_lasting { lasting::misfit(action) } else { misfit(action, member.as_ref()) };
+    let events = read_events(&mut root, nodes, duration, &misfit)?;
     let Driver { order, processing, receive_buffer, .. } = driver;
     let spec = Spec {
         name,
@@ -52,6 +58,7 @@ pub(super) fn read(document: &Document) -> Result<Spec, ScenarioError> {
         join,
         keyring,
         member,
+        is_lasting,
         events,
     };
     if spec.last_join() > duration {
@@ -64,6 +71,9 @@ pub(super) fn read(document: &Document) -> Result<Spec, ScenarioError> {
         return Err(
             duration_field.error(format!("lets {cause} raise the number of nodes to {slots}: at most {MAX_NODES}"))
         );
+    }
+    if is_lasting && spec.healthy().is_empty() {
+        return Err(root.error("lasting", "needs a healthy node, but all have a fault that stays".to_owned()));
     }
     root.finish()?;
     Ok(spec)

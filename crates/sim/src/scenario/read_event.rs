@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use super::error::{ScenarioError, suggestion};
+use super::lasting::{HANDICAPS, read_handicap};
 use super::lifecycle::{OPERATIONS, read_operation};
 use super::read::{read_keyring, read_node, read_nodes};
 use super::read_fault::{read_fault, read_who};
-use super::read_member::{WORKS, misfit, read_work};
+use super::read_member::{WORKS, read_work};
 use super::read_obstacle::{OBSTACLES, read_obstacle};
 use super::reader::{Field, Section};
-use super::spec::{Action, Broadcast, Class, Event, From, Kv, Member, Op, Rekey, Subscribe};
+use super::spec::{Action, Broadcast, Class, Event, From, Kv, Op, Rekey, Subscribe};
 
-const ACTIONS: [&str; 36] = [
+const ACTIONS: [&str; 39] = [
     "crash",
     "restart",
     "leave",
@@ -48,6 +49,9 @@ const ACTIONS: [&str; 36] = [
     "stop",
     "script",
     "rollout",
+    "turns",
+    "unread",
+    "limits",
 ];
 const NOT_BUILT: [&str; 1] = ["aggregate"];
 
@@ -57,25 +61,23 @@ const MAX_TOPICS: usize = 59;
 /// Maximum size of a message's payload, in bytes.
 const LONGEST: usize = 100_000_000;
 
+/// Returns why an event cannot be part of this kind of scenario.
+type Misfit<'a> = &'a dyn Fn(&Action) -> Option<&'static str>;
+
 pub(super) fn read_events(
     root: &mut Section<'_>,
     nodes: usize,
     duration: Duration,
-    member: Option<&Member>,
+    misfit: Misfit<'_>,
 ) -> Result<Vec<Event>, ScenarioError> {
     let Some(field) = root.optional("event") else { return Ok(Vec::new()) };
     let mut events =
-        field.items()?.map(|item| read_event(&item, nodes, duration, member)).collect::<Result<Vec<_>, _>>()?;
+        field.items()?.map(|item| read_event(&item, nodes, duration, misfit)).collect::<Result<Vec<_>, _>>()?;
     events.sort_by_key(|event| event.at);
     Ok(events)
 }
 
-fn read_event(
-    field: &Field<'_>,
-    nodes: usize,
-    duration: Duration,
-    member: Option<&Member>,
-) -> Result<Event, ScenarioError> {
+fn read_event(field: &Field<'_>, nodes: usize, duration: Duration, misfit: Misfit<'_>) -> Result<Event, ScenarioError> {
     let mut section = field.section()?;
     let at_field = section.required("at")?;
     let at = at_field.duration()?;
@@ -99,7 +101,7 @@ fn read_event(
     }
     section.finish()?;
     let event = Event { at, action: read_action(key, &action, nodes, at)? };
-    misfit(&event.action, member).map_or(Ok(event), |why| Err(action.error(why)))
+    misfit(&event.action).map_or(Ok(event), |why| Err(action.error(why)))
 }
 
 fn read_action(key: &str, field: &Field<'_>, nodes: usize, at: Duration) -> Result<Action, ScenarioError> {
@@ -117,6 +119,7 @@ fn read_action(key: &str, field: &Field<'_>, nodes: usize, at: Duration) -> Resu
         "broadcast" => Action::Broadcast(read_broadcast(&mut section, nodes)?),
         "kv" => Action::Kv(read_kv(&mut section, nodes)?),
         other if OPERATIONS.contains(&other) => Action::Operation(read_operation(other, &mut section, nodes)?),
+        other if HANDICAPS.contains(&other) => Action::Handicap(read_handicap(other, &mut section, nodes, at)?),
         other if OBSTACLES.contains(&other) => Action::Obstacle(read_obstacle(other, &mut section, nodes)?),
         other => match WORKS.iter().find(|(name, _)| *name == other) {
             Some((_, kind)) => Action::Work(read_work(*kind, &mut section, nodes)?),

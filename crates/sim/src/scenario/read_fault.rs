@@ -83,7 +83,8 @@ fn read_restart(section: &mut Section<'_>, nodes: usize, at: Duration) -> Result
             other => return Err(field.error(format!("unknown state `{other}`: use lost, kept or old"))),
         },
     };
-    Ok(Restart { who, down, spread, state })
+    let up = section.optional("up").map(|field| field.positive()).transpose()?;
+    Ok(Restart { who, down, spread, state, up })
 }
 
 fn read_partition(section: &mut Section<'_>, nodes: usize) -> Result<Partition, ScenarioError> {

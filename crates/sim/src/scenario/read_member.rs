@@ -8,7 +8,7 @@ use super::lifecycle::{Contacts, Operation, Renewal, read_setup};
 use super::read::read_nodes;
 use super::read_event::{read_actors, read_repetition};
 use super::reader::{Field, Section};
-use super::spec::{Action, From, Kind, Member, State, Work};
+use super::spec::{Action, From, Kind, Member, Restart, State, Work};
 
 /// The keys of the workloads' events.
 pub(super) const WORKS: [(&str, Kind); 11] = [
@@ -78,6 +78,7 @@ pub(super) fn read_work(kind: Kind, section: &mut Section<'_>, nodes: usize) -> 
 pub(super) fn misfit(action: &Action, member: Option<&Member>) -> Option<&'static str> {
     let state = if let Action::Restart(restart) = action { Some(restart.state) } else { None };
     match (action, member) {
+        (Action::Handicap(_) | Action::Restart(Restart { up: Some(_), .. }), _) => Some("needs `lasting = true`"),
         (Action::Work(_) | Action::Full { .. } | Action::SlowDisk { .. } | Action::Operation(_), None) => {
             Some("needs whole members: add the section [member]")
         }

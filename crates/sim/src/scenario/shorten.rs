@@ -74,6 +74,7 @@ impl Scale {
                 self.who(who);
                 self.time(lasts);
             }
+            Action::Handicap(handicap) => self.wrap(&mut handicap.nodes),
             Action::Clock(clock) => self.who(&mut clock.who),
             Action::Churn(churn) => self.time(&mut churn.lasts),
             Action::Byzantine(byzantine) => {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use gossip_core::Config;
 pub(crate) use gossip_core::broadcast::Class;
 
+use super::lasting::Handicap;
 use super::lifecycle::{Operation, Renewal, Setup};
 
 /// Everything that the engine needs to run a scenario.
@@ -27,6 +28,8 @@ pub(crate) struct Spec {
     pub(crate) keyring: Vec<u8>,
     /// The settings of whole members. Without them the nodes are plain ones.
     pub(crate) member: Option<Member>,
+    /// Whether the healthy part is judged while the faults around it stay.
+    pub(crate) is_lasting: bool,
     /// Sorted by time. Events at the same time keep the order of the file.
     pub(crate) events: Vec<Event>,
 }
@@ -184,6 +187,7 @@ impl Event {
             | Action::Leave(_)
             | Action::Loss(_)
             | Action::Clock(_)
+            | Action::Handicap(_)
             | Action::Byzantine(_)
             | Action::Operation(_) => Duration::ZERO,
             Action::Subscribe(_) | Action::Broadcast(_) | Action::Kv(_) => return Duration::ZERO,
@@ -202,6 +206,7 @@ pub(crate) enum Action {
     Lag(Lag),
     Link(Link),
     Obstacle(Obstacle),
+    Handicap(Handicap),
     Clock(Clock),
     Churn(Churn),
     Byzantine(Byzantine),
@@ -312,6 +317,8 @@ pub(crate) struct Restart {
     pub(crate) down: Duration,
     pub(crate) spread: Duration,
     pub(crate) state: State,
+    /// In a crash loop: the time from each start to the next crash.
+    pub(crate) up: Option<Duration>,
 }
 
 /// State that a restarted node still has.

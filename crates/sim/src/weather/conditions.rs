@@ -14,6 +14,8 @@ pub struct Conditions {
     pub(super) latency: String,
     /// Whether the nodes have a keyring.
     pub(super) is_sealed: bool,
+    /// Whether the faults stay.
+    pub(super) is_lasting: bool,
     /// Keys and values of these sections of the scenario file.
     pub(super) network: Vec<(&'static str, String)>,
     pub(super) driver: Vec<(&'static str, String)>,
@@ -40,6 +42,7 @@ impl Conditions {
             preset,
             latency,
             is_sealed: false,
+            is_lasting: false,
             network,
             driver,
             join,
@@ -68,6 +71,9 @@ impl fmt::Display for Conditions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { seed, nodes, seconds, preset, latency, .. } = self;
         writeln!(f, "name = \"weather-{seed}\"\nnodes = {nodes}\nduration = \"{seconds}s\"\npreset = \"{preset}\"")?;
+        if self.is_lasting {
+            writeln!(f, "lasting = true")?;
+        }
         if self.is_sealed {
             writeln!(f, "keyring = [1]")?;
         }

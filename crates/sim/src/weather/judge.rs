@@ -55,6 +55,9 @@ pub fn judge(scenario: &Scenario, report: &SeedReport) -> Vec<Bound> {
     if spec.member.is_some() {
         return super::members::judge(spec, report, judge.heal_time());
     }
+    if spec.is_lasting {
+        return super::lasting::judge(spec, report, &judge.physics);
+    }
     let mut bounds = Vec::new();
     judge.data(&mut bounds);
     if !is_limited(&spec.config) {

@@ -2,10 +2,12 @@
 //!
 //! [`draw`] creates the conditions for a seed, [`judge`] compares a run with the bounds of its network, and
 //! [`Examination::shrink`] removes all conditions that a finding does not need. [`draw_members`] draws whole members.
+//! [`draw_lasting`] draws faults that stay.
 
 mod conditions;
 mod draw;
 mod judge;
+mod lasting;
 mod lifecycle;
 mod members;
 mod obstacles;
@@ -14,14 +16,16 @@ mod service;
 mod shrink;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 pub use conditions::Conditions;
 pub use draw::draw;
 pub use judge::{Bound, judge};
+pub use lasting::draw_lasting;
 pub use members::draw_members;
 
-use crate::engine::{REACHED, run_with_waits};
-use crate::{Progress, RunError, Value};
+use crate::engine::{REACHED, Tracer, run_with_waits};
+use crate::{Progress, RunError, Scenario, Value};
 
 /// A network, and the judgement of its run.
 #[derive(Clone, Debug)]
@@ -47,7 +51,7 @@ pub fn examine_and_count(
     (examination, details.counts)
 }
 
-/// More facts about a run of whole members, from [`examine_in_detail`]. A run that ends with an error has none.
+/// More facts about a run from [`examine_in_detail`]. A run that ends with an error has only its faults.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Details {
@@ -55,30 +59,56 @@ pub struct Details {
     pub counts: BTreeMap<&'static str, u64>,
     /// By the metric of a part: the last thing that it waited for.
     pub waits: BTreeMap<&'static str, String>,
+    /// By the metric of a lasting run: the members and the time at which it was worst.
+    pub places: BTreeMap<&'static str, String>,
+    /// The size of the healthy part and the faults of a lasting run, in words.
+    pub faults: Option<String>,
 }
 
-/// As [`examine`], with the details of a run of whole members.
+/// As [`examine`], with the details of a run of whole members, or of a lasting one.
 pub fn examine_in_detail(conditions: Conditions, progress: &mut dyn FnMut(Progress)) -> (Examination, Details) {
-    let mut details = Details::default();
-    let scenario = conditions.scenario();
-    let outcome = match scenario {
-        Ok(scenario) => run_with_waits(&scenario, conditions.seed(), progress).map(|(report, waits)| {
-            details.waits = waits;
-            for (metric, value) in &report.metrics {
-                if let (Some(situation), Some(Value::Integer(count))) = (metric.strip_prefix(REACHED), value) {
-                    details.counts.insert(situation, *count);
-                }
-            }
-            judge(&scenario, &report)
-        }),
-        Err(error) => Err(RunError {
-            scenario: format!("weather-{}", conditions.seed()),
-            seed: conditions.seed(),
-            at: std::time::Duration::ZERO,
-            what: error.to_string(),
-        }),
+    let seed = conditions.seed();
+    let (outcome, details) = match conditions.scenario() {
+        Ok(scenario) => run_and_judge(&scenario, seed, progress, None),
+        Err(error) => {
+            let scenario = format!("weather-{seed}");
+            (Err(RunError { scenario, seed, at: Duration::ZERO, what: error.to_string() }), Details::default())
+        }
     };
     (Examination { conditions, outcome }, details)
+}
+
+/// Runs and judges a scenario. In a lasting one, `trace` gets each member event and each reported loss with its time.
+pub fn replay(
+    scenario: &Scenario,
+    seed: u64,
+    trace: &mut dyn FnMut(Duration, &str),
+) -> (Result<Vec<Bound>, RunError>, Details) {
+    run_and_judge(scenario, seed, &mut |_| (), Some(trace))
+}
+
+fn run_and_judge(
+    scenario: &Scenario,
+    seed: u64,
+    progress: &mut dyn FnMut(Progress),
+    trace: Option<Tracer<'_>>,
+) -> (Result<Vec<Bound>, RunError>, Details) {
+    let faults = scenario.is_lasting().then(|| lasting::describe(&scenario.spec));
+    let mut details = Details { faults, ..Details::default() };
+    let outcome = run_with_waits(scenario, seed, progress, trace).map(|(report, notes)| {
+        if scenario.is_lasting() {
+            details.places = notes;
+        } else {
+            details.waits = notes;
+        }
+        for (metric, value) in &report.metrics {
+            if let (Some(situation), Some(Value::Integer(count))) = (metric.strip_prefix(REACHED), value) {
+                details.counts.insert(situation, *count);
+            }
+        }
+        judge(scenario, &report)
+    });
+    (outcome, details)
 }
 
 impl Examination {

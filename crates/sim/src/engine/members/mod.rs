@@ -41,7 +41,9 @@ const POSTPONED: Duration = Duration::from_millis(50);
 pub(crate) struct Above {
     pub(super) services: Option<Box<Services<u64>>>,
     /// Events that the services have left to the application.
-    events: VecDeque<Event<u64>>,
+    pub(super) events: VecDeque<Event<u64>>,
+    /// Whether an application takes the events of a plain node.
+    pub(super) has_reader: bool,
 }
 
 impl Layer<u64> for Above {
@@ -50,7 +52,7 @@ impl Layer<u64> for Above {
     }
 
     fn handle_event(&mut self, node: &mut Node<u64>, now: Instant, event: &Event<u64>) -> bool {
-        if self.services.as_mut().is_some_and(|services| !services.handle_event(node, now, event)) {
+        if self.services.as_mut().map_or(self.has_reader, |services| !services.handle_event(node, now, event)) {
             self.events.push_back(event.clone());
         }
         true
@@ -200,7 +202,7 @@ impl World<'_> {
         self.hosts[node].run(
             &mut self.stage,
             core,
-            Above { services: Some(Box::new(services)), events: VecDeque::new() },
+            Above { services: Some(Box::new(services)), ..Above::default() },
         )?;
         self.members.recovery.excuse(node, self.stage.now);
         self.each(|_, workload, cx| workload.opened(cx, node))?;
@@ -246,7 +248,7 @@ impl World<'_> {
             self.members.facts.count(Reached::Sleep);
         }
         self.hosts[node].resume(&mut self.stage).map_err(|what| format!("n{node} {what}"))?;
-        if self.hosts[node].has_news() { self.serve(node) } else { Ok(()) }
+        self.take_news(node)
     }
 
     /// Makes one call of a workload at a member. Returns whether the member took it.

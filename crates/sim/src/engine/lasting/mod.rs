@@ -1,0 +1,201 @@
+//! Runs whose faults stay. The healthy part must tell the truth, get its work done, and become quiet.
+//!
+//! This module plays the applications of the nodes, and measures. The bounds are in `weather::lasting`.
+
+mod quiet;
+#[cfg(test)]
+mod tests;
+mod truth;
+mod work;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::{Event, Instant, MemberChange};
+use quiet::Meter;
+use truth::Truth;
+use work::Calls;
+
+use super::World;
+use super::stage::{Stage, Step};
+use crate::report::Value;
+use crate::scenario::Spec;
+use crate::scenario::lasting::{Handicap, HandicapKind};
+use crate::scenario::spec::{Action, Work};
+
+pub(crate) const FALSE_VERDICTS: &str = "true.false_verdicts";
+pub(crate) const APART: &str = "true.pairs_apart";
+pub(crate) const DEAD_ALIVE: &str = "true.dead_alive_s";
+pub(crate) const DEAD_DOWN: &str = "true.dead_down_s";
+pub(crate) const KEYS: &str = "working.keys_missing";
+pub(crate) const MESSAGES: &str = "working.messages_missing";
+pub(crate) const DIRECT: &str = "working.direct_missing";
+pub(crate) const BYTES: &str = "quiet.bytes_ratio";
+pub(crate) const WAKEUPS: &str = "quiet.wakeups_ratio";
+
+/// Interval at which member tables are read.
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
+/// Time after which an application repeats a refused call.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The state of a run whose faults stay.
+pub(super) struct Lasting {
+    healthy: Vec<usize>,
+    truth: Truth,
+    calls: Calls,
+    /// By node: whether a repetition of its refused calls is scheduled.
+    retries: Vec<bool>,
+    /// Present in the last part of the run, which must be quiet.
+    meter: Option<Meter>,
+    findings: Findings,
+}
+
+/// The metrics of the checks, and for each the place where it was worst.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) metrics: BTreeMap<&'static str, Option<Value>>,
+    pub(super) places: BTreeMap<&'static str, String>,
+}
+
+impl Findings {
+    fn add(&mut self, metric: &'static str, value: Option<Value>, place: Option<String>) {
+        self.metrics.insert(metric, value);
+        self.places.extend(place.map(|place| (metric, place)));
+    }
+
+    fn add_tally(&mut self, metric: &'static str, tally: Tally) {
+        self.add(metric, Some(Value::Integer(tally.count)), tally.first);
+    }
+}
+
+/// A number of violations, and the description of the first.
+#[derive(Default)]
+struct Tally {
+    count: u64,
+    first: Option<String>,
+}
+
+impl Tally {
+    fn note(&mut self, describe: impl FnOnce() -> String) {
+        self.count += 1;
+        self.first.get_or_insert_with(describe);
+    }
+}
+
+impl Lasting {
+    pub(super) fn new(spec: &Spec, seed: u64) -> Self {
+        Self {
+            healthy: spec.healthy(),
+            truth: Truth::new(spec),
+            calls: Calls::new(spec, seed),
+            retries: vec![false; spec.nodes],
+            meter: None,
+            findings: Findings::default(),
+        }
+    }
+}
+
+impl World<'_> {
+    pub(super) fn begin_handicap(&mut self, event: usize, handicap: &Handicap) {
+        for node in handicap.nodes.iter().copied() {
+            match handicap.kind {
+                HandicapKind::Turns { every, .. } => {
+                    self.hosts[node].takes_turns = true;
+                    let phase = self.randoms[event].between(Duration::ZERO, every);
+                    self.stage.schedule(phase, Step::Turn { event, node });
+                }
+                HandicapKind::Unread => self.hosts[node].reads_events = false,
+                // A process gets its limits when it starts.
+                HandicapKind::Limits(_) => {}
+            }
+        }
+    }
+
+    /// Runs one turn of a driver, and schedules the next.
+    pub(super) fn turn(&mut self, event: usize, node: usize) -> Result<(), String> {
+        let Action::Handicap(handicap) = &self.spec.events[event].action else { return Ok(()) };
+        let HandicapKind::Turns { every, packets } = handicap.kind else { return Ok(()) };
+        self.stage.schedule(every, Step::Turn { event, node });
+        let host = &mut self.hosts[node];
+        let Some(lasting) = self.lasting.as_mut().filter(|_| !host.is_halted()) else { return Ok(()) };
+        host.begin_turn(&mut self.stage);
+        lasting.calls.submit(&self.stage, node, host);
+        host.flush(&mut self.stage, packets.unwrap_or(usize::MAX)).map_err(|what| format!("n{node} {what}"))?;
+        self.read_events(node)
+    }
+
+    /// Gives the application of a node one more call to make.
+    pub(super) fn call(&mut self, node: usize, work: &Work) -> Result<(), String> {
+        let Some(lasting) = &mut self.lasting else { return Ok(()) };
+        lasting.calls.add(self.stage.now, node, work);
+        if lasting.retries[node] { Ok(()) } else { self.submit(node) }
+    }
+
+    /// Makes the waiting calls of a node, as far as the node accepts them.
+    pub(super) fn submit(&mut self, node: usize) -> Result<(), String> {
+        let Some(lasting) = &mut self.lasting else { return Ok(()) };
+        let host = &mut self.hosts[node];
+        lasting.retries[node] = false;
+        if host.is_prompt() {
+            lasting.calls.submit(&self.stage, node, host);
+            host.drain(&mut self.stage).map_err(|what| format!("n{node} {what}"))?;
+        }
+        self.read_events(node)
+    }
+
+    /// Hands the events that a driver has read to the checks.
+    pub(super) fn read_events(&mut self, node: usize) -> Result<(), String> {
+        let Some(lasting) = &mut self.lasting else { return Ok(()) };
+        let host = &mut self.hosts[node];
+        while let Some(event) = host.with(&self.stage, |above, _, _| above.events.pop_front()).flatten() {
+            if let Some(log) = &mut self.log {
+                let part = if lasting.healthy.contains(&node) { "" } else { " (outside)" };
+                log.extend(describe(&self.stage, &event).iter().map(|text| format!("n{node}{part}: {text}")));
+            }
+            lasting.truth.handle_event(&self.stage, node, &event);
+            lasting.calls.handle_event(node, &event)?;
+        }
+        if !lasting.retries[node] && !host.takes_turns && host.is_live() && lasting.calls.has_waiting(node) {
+            lasting.retries[node] = true;
+            self.stage.schedule(RETRY_INTERVAL, Step::Retry { node });
+        }
+        Ok(())
+    }
+
+    /// Reads the member tables. When the quiet part of the run begins, the work must be done.
+    pub(super) fn watch_lasting(&mut self) -> Result<(), String> {
+        self.stage.schedule(WATCH_INTERVAL, Step::Watch);
+        (0..self.spec.nodes).try_for_each(|node| self.read_events(node))?;
+        let Some(lasting) = &mut self.lasting else { return Ok(()) };
+        lasting.truth.watch(&self.stage, &self.hosts);
+        if lasting.meter.is_none() && self.stage.now + quiet::window(self.spec) >= Instant::ZERO + self.spec.duration {
+            lasting.calls.report(&self.hosts, &mut lasting.findings);
+            lasting.meter = Some(Meter::start(self.stage.now, &self.hosts));
+        }
+        Ok(())
+    }
+
+    /// Ends the checks at the end of the run.
+    pub(super) fn conclude(&self, lasting: Lasting) -> Result<Findings, String> {
+        let Lasting { healthy, truth, meter, mut findings, .. } = lasting;
+        truth.report(&self.stage, &self.hosts, &mut findings);
+        let meter = meter.ok_or("the run is too short for its checks")?;
+        quiet::report(self, &meter, &healthy, &mut findings)?;
+        Ok(findings)
+    }
+}
+
+/// Returns the lines of the trace for an event about members or about a loss.
+fn describe(stage: &Stage, event: &Event<u64>) -> Vec<String> {
+    let name = |id| stage.number(id).map_or_else(|| format!("{id:?}"), |node| format!("n{node}"));
+    match event {
+        Event::Members(batch) => {
+            let changes = batch.iter().filter(|it| it.change != MemberChange::Updated);
+            changes.map(|it| format!("{} {:?}, incarnation {}", name(it.id), it.change, it.incarnation)).collect()
+        }
+        Event::Gap { origin, first, last } => vec![format!("Gap in messages {first} to {last} of {}", name(origin.id))],
+        Event::Sent { result: Err(why), .. } => vec![format!("a direct message failed: {why}")],
+        Event::Partition { .. } | Event::Healed { .. } | Event::Lagged(_) | Event::Left => vec![format!("{event:?}")],
+        _ => Vec::new(),
+    }
+}

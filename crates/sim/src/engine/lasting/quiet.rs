@@ -1,0 +1,99 @@
+//! The check "quiet": without work, the healthy part sends and wakes about as much as an idle cluster.
+
+use std::time::Duration;
+
+use gossip_core::Instant;
+
+use super::{BYTES, Findings, WAKEUPS};
+use crate::engine::World;
+use crate::engine::host::Host;
+use crate::report::Value;
+use crate::scenario::Spec;
+use crate::scenario::lasting::Effect;
+use crate::scenario::spec::Action;
+
+/// Length of a measurement. The idle cluster has the same time to settle before it.
+const WINDOW: Duration = Duration::from_secs(30);
+
+/// Length of the last part of a run, which must be quiet.
+pub(super) fn window(spec: &Spec) -> Duration {
+    spec.scaled(WINDOW).min(spec.duration / 2)
+}
+
+/// The counters of all nodes at the beginning of a measurement.
+pub(super) struct Meter {
+    since: Instant,
+    bytes: Vec<u64>,
+    wakeups: Vec<u64>,
+}
+
+/// By node: sent bytes and timer wake-ups in a second.
+struct Rates {
+    bytes: Vec<f64>,
+    wakeups: Vec<f64>,
+}
+
+impl Meter {
+    pub(super) fn start(since: Instant, hosts: &[Host]) -> Self {
+        let bytes = hosts.iter().map(|host| host.sent.1).collect();
+        let wakeups = hosts.iter().map(|host| host.wakeups).collect();
+        Self { since, bytes, wakeups }
+    }
+
+    fn rates(&self, world: &World<'_>) -> Rates {
+        let end = Self::start(world.stage.now, &world.hosts);
+        let seconds = end.since.since(self.since).as_secs_f64();
+        let rates =
+            |from: &[u64], to: &[u64]| from.iter().zip(to).map(|(from, to)| (to - from) as f64 / seconds).collect();
+        Rates { bytes: rates(&self.bytes, &end.bytes), wakeups: rates(&self.wakeups, &end.wakeups) }
+    }
+}
+
+/// Measures the same cluster on the same network, with its NAT, but without faults and work.
+fn idle_rates(spec: &Spec, seed: u64) -> Result<Rates, String> {
+    let mut idle = spec.clone();
+    idle.events.retain(|event| matches!(event.action, Action::Obstacle(_)));
+    let mut world = World::new(&idle, seed);
+    world.run_for(spec.last_join() + spec.scaled(WINDOW))?;
+    let meter = Meter::start(world.stage.now, &world.hosts);
+    world.run_for(spec.scaled(WINDOW))?;
+    Ok(meter.rates(&world))
+}
+
+pub(super) fn report(
+    world: &World<'_>,
+    meter: &Meter,
+    healthy: &[usize],
+    findings: &mut Findings,
+) -> Result<(), String> {
+    // Each start is a join, and fetches keys and messages. So a crash loop is work without an end.
+    if world.spec.faults().iter().any(|fault| fault.effect == Effect::CrashLoop) {
+        findings.add("reached.excused_by_crash_loop", Some(Value::Integer(1)), None);
+        return Ok(());
+    }
+    let idle = idle_rates(world.spec, world.seed).map_err(|what| format!("in the idle cluster, {what}"))?;
+    let last = meter.rates(world);
+    let measures = [(BYTES, "bytes", last.bytes, idle.bytes), (WAKEUPS, "wake-ups", last.wakeups, idle.wakeups)];
+    for (metric, unit, rates, idle) in measures {
+        let Some(busiest) = healthy.iter().copied().max_by(|a, b| rates[*a].total_cmp(&rates[*b])) else { continue };
+        let mean = healthy.iter().map(|node| rates[*node]).sum::<f64>() / healthy.len() as f64;
+        let idle = idle.iter().sum::<f64>() / idle.len() as f64;
+        let most = rates[busiest];
+        let place =
+            format!("{mean:.1} {unit} a second at each healthy member, {most:.1} at n{busiest}, {idle:.1} if idle");
+        let ratio = if mean == 0.0 { 0.0 } else { mean / idle };
+        findings.add(metric, Some(Value::Real(ratio)), Some(place));
+    }
+    Ok(())
+}
+
+impl World<'_> {
+    pub(super) fn run_for(&mut self, time: Duration) -> Result<(), String> {
+        let end = self.stage.now + time;
+        while let Some((at, due)) = self.stage.queue.pop_until(end) {
+            self.handle_at(at, due)?;
+        }
+        self.stage.now = end;
+        Ok(())
+    }
+}
