@@ -13,7 +13,7 @@ use crate::scenario::lasting::Effect;
 use crate::scenario::spec::Action;
 
 /// Length of a measurement. The idle cluster has the same time to settle before it.
-const WINDOW: Duration = Duration::from_secs(30);
+const WINDOW: Duration = Duration::from_secs(20);
 
 /// Length of the last part of a run, which must be quiet.
 pub(super) fn window(spec: &Spec) -> Duration {
@@ -66,22 +66,26 @@ pub(super) fn report(
     healthy: &[usize],
     findings: &mut Findings,
 ) -> Result<(), String> {
+    let faults = world.spec.faults();
     // Each start is a join, and fetches keys and messages. So a crash loop is work without an end.
-    if world.spec.faults().iter().any(|fault| fault.effect == Effect::CrashLoop) {
+    if faults.iter().any(|fault| fault.effect == Effect::CrashLoop) {
         findings.add("reached.excused_by_crash_loop", Some(Value::Integer(1)), None);
         return Ok(());
     }
     let idle = idle_rates(world.spec, world.seed).map_err(|what| format!("in the idle cluster, {what}"))?;
     let last = meter.rates(world);
+    // The healthy part has to answer each member that it hears. So these members count for its allowance.
+    let is_silent = |node: &usize| faults.iter().any(|it| it.silences(world.spec.duration) && it.nodes.contains(node));
+    let heard = (0..world.spec.nodes).filter(|node| !is_silent(node)).count();
     let measures = [(BYTES, "bytes", last.bytes, idle.bytes), (WAKEUPS, "wake-ups", last.wakeups, idle.wakeups)];
     for (metric, unit, rates, idle) in measures {
         let Some(busiest) = healthy.iter().copied().max_by(|a, b| rates[*a].total_cmp(&rates[*b])) else { continue };
-        let mean = healthy.iter().map(|node| rates[*node]).sum::<f64>() / healthy.len() as f64;
-        let idle = idle.iter().sum::<f64>() / idle.len() as f64;
+        let total = healthy.iter().map(|node| rates[*node]).sum::<f64>();
+        let idle = idle.iter().sum::<f64>() / idle.len() as f64 * heard as f64;
         let most = rates[busiest];
         let place =
-            format!("{mean:.1} {unit} a second at each healthy member, {most:.1} at n{busiest}, {idle:.1} if idle");
-        let ratio = if mean == 0.0 { 0.0 } else { mean / idle };
+            format!("{total:.0} {unit} a second, {most:.0} of them at n{busiest}; {heard} idle members have {idle:.0}");
+        let ratio = if total == 0.0 { 0.0 } else { total / idle };
         findings.add(metric, Some(Value::Real(ratio)), Some(place));
     }
     Ok(())

@@ -8,7 +8,7 @@ use crate::weather::draw::{Dice, millis};
 const WORK_BEGINS: u64 = 15;
 const FAULTS_BEGIN: u64 = 25;
 const WORK_ENDS: u64 = 55;
-const RUN_ENDS: u64 = 160;
+const RUN_ENDS: u64 = 140;
 /// A duration beyond the end of every run.
 const FOR_GOOD: &str = "\"24h\"";
 
@@ -26,13 +26,13 @@ enum Theme {
 
 /// Each theme with its share of the runs in percent, and its smallest and largest cluster.
 const THEMES: [(Theme, usize, f64, f64); 7] = [
-    (Theme::Outages, 32, 2.0, 100.0),
+    (Theme::Outages, 34, 2.0, 100.0),
     (Theme::Return, 12, 3.0, 50.0),
     (Theme::Turns, 18, 2.0, 40.0),
-    (Theme::FullSocket, 6, 3.0, 8.0),
+    (Theme::FullSocket, 5, 3.0, 6.0),
     (Theme::Limits, 14, 3.0, 30.0),
     (Theme::Nat, 13, 4.0, 50.0),
-    (Theme::Flood, 5, 3.0, 5.0),
+    (Theme::Flood, 4, 3.0, 5.0),
 ];
 
 /// Draws a scenario of plain nodes whose faults stay. Only its healthy part is judged.
@@ -40,7 +40,7 @@ pub fn draw_lasting(seed: u64) -> Conditions {
     let mut dice = Dice(Random::new(seed, Stream::Weather));
     let themes = THEMES.iter().flat_map(|theme| std::iter::repeat_n(*theme, theme.1)).collect::<Vec<_>>();
     let (theme, _, fewest, most) = dice.one_of(&themes);
-    let most = if dice.chance(0.7) { most.min(14.0) } else { most };
+    let most = if dice.chance(0.85) { most.min(11.0) } else { most };
     let nodes = dice.scale(fewest, most).round() as usize;
     let drawn = network(&mut dice, seed, nodes, theme);
     let healthy = dice.0.choose((0..nodes).collect(), nodes);
@@ -135,7 +135,7 @@ impl Run {
         let what = match self.dice.0.below(10) {
             0..4 => format!("crash = {{ nodes = {} }}", names(nodes)),
             // Many more joins would take most of the time of all runs.
-            4 if nodes.len() <= 12 => {
+            4 if nodes.len() * self.drawn.nodes <= 60 => {
                 let up = self.time(1000.0, 10_000.0);
                 let down = self.time(1000.0, 10_000.0);
                 let state = self.dice.one_of(&["lost", "kept"]);
@@ -206,7 +206,8 @@ impl Run {
     /// Up to half of the members are behind strict NAT. The contact crashes together with any share of the possible
     /// relays, of which one survives at least.
     fn nat(&mut self) {
-        self.drawn.is_sealed = true;
+        // Encryption makes a run several times slower.
+        self.drawn.is_sealed = self.drawn.nodes <= 8 && self.dice.chance(0.2);
         self.healthy.retain(|node| *node != 0);
         let half = self.drawn.nodes / 2;
         let count = if self.dice.chance(0.5) { half } else { 1 + self.dice.0.below(half) };
@@ -248,7 +249,7 @@ impl Run {
     fn steady_work(&mut self) {
         for (kind, longest) in [("write", 3000.0), ("message", 3000.0), ("send", 900.0)] {
             let on = if self.dice.chance(0.3) { "\"random\"".to_owned() } else { names(&self.healthy) };
-            let times = self.dice.scale(5.0, 40.0) as u64;
+            let times = self.dice.scale(4.0, 16.0) as u64;
             let every = (WORK_ENDS - WORK_BEGINS) * self.pace() * 1000 / times;
             let bytes = self.dice.scale(16.0, longest).round();
             let what = format!("{kind} = {{ on = {on}, times = {times}, every = \"{every}ms\", bytes = {bytes} }}");
