@@ -22,13 +22,14 @@ use crate::scenario::spec::{Kind, Work};
 
 const TOPIC: &[u8] = b"t";
 const PORT: u8 = 0;
-/// Time that a restarted member has to join. Messages are due to it from then on.
+/// Time that a member has to join after a restart or an outage. Messages are due to it from then on.
 const JOIN_TIME: Duration = Duration::from_secs(15);
 
 pub(super) struct Calls {
     healthy: Vec<usize>,
     faults: Vec<Fault>,
     join_time: Duration,
+    history: Duration,
     random: Random,
     /// By serial number.
     calls: Vec<Call>,
@@ -59,6 +60,7 @@ impl Calls {
             healthy: spec.healthy(),
             faults: spec.faults(),
             join_time: spec.scaled(JOIN_TIME),
+            history: spec.config.broadcast.history,
             random: Random::new(seed, Stream::Members),
             calls: Vec::new(),
             waiting: vec![BTreeMap::new(); spec.nodes],
@@ -156,6 +158,9 @@ impl Calls {
         if later.any(|fault| fault.nodes.contains(&call.from) || (!is_write && fault.nodes.contains(&to))) {
             return Some("reached.excused_by_restart");
         }
+        if call.kind == Kind::Message && self.outlasts_history(call, to) {
+            return Some("reached.excused_by_outage_beyond_history");
+        }
         if !is_write {
             return self.has(to, Effect::Unread).then_some("reached.excused_by_unread_events");
         }
@@ -165,6 +170,14 @@ impl Calls {
             return Some("reached.excused_by_value_limit");
         }
         (node.kv().iter().count() >= node.config().kv.max_entries).then_some("reached.excused_by_full_store")
+    }
+
+    /// Whether the sender or the receiver was away from the time of a message until members stopped keeping it.
+    fn outlasts_history(&self, call: &Call, to: usize) -> bool {
+        let mut own = self.faults.iter().filter(|fault| fault.nodes.contains(&call.from) || fault.nodes.contains(&to));
+        own.any(|fault| {
+            fault.from <= call.at && fault.until.is_some_and(|end| end + self.join_time > call.at + self.history)
+        })
     }
 
     /// Counts the calls of healthy members that are missing at healthy members.

@@ -29,7 +29,7 @@ const THEMES: [(Theme, usize, f64, f64); 7] = [
     (Theme::Outages, 34, 2.0, 100.0),
     (Theme::Return, 12, 3.0, 50.0),
     (Theme::Turns, 18, 2.0, 40.0),
-    (Theme::FullSocket, 5, 3.0, 6.0),
+    (Theme::FullSocket, 5, 4.5, 6.0),
     (Theme::Limits, 14, 3.0, 30.0),
     (Theme::Nat, 13, 4.0, 50.0),
     (Theme::Flood, 4, 3.0, 5.0),
@@ -185,8 +185,8 @@ impl Run {
     fn full_socket(&mut self) {
         let nodes = names(&self.one_or_all());
         self.add(WORK_BEGINS, format!("turns = {{ nodes = {nodes}, every = \"16ms\", packets = 1 }}"));
-        let times = 100 + self.dice.0.below(300);
-        let at = FAULTS_BEGIN + self.dice.0.below(20) as u64;
+        let times = 300 + self.dice.0.below(500);
+        let at = WORK_BEGINS + self.dice.0.below(15) as u64;
         self.add(at, format!("message = {{ on = \"n{}\", times = {times}, bytes = 900 }}", self.healthy[0]));
     }
 
