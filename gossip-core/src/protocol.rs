@@ -252,7 +252,7 @@ impl<P, I: Urgency> Intents<P, I> {
     }
 
     /// Drops the intents that `keep` refuses. It may change the others.
-    #[cfg(feature = "kv")]
+    #[cfg(any(feature = "kv", feature = "broadcast"))]
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&Target<P>, &mut I) -> bool) {
         self.datagrams.iter_mut().for_each(|queue| queue.retain_mut(|(to, intent)| keep(to, intent)));
         self.frames.retain_mut(|(to, intent)| keep(to, intent));

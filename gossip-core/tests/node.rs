@@ -40,6 +40,7 @@ mod overlay_hostile;
 mod own_keys;
 mod partition;
 mod paths;
+mod repairs_end;
 mod restart;
 mod restarted_sender;
 mod sealed;

@@ -275,10 +275,22 @@ impl<P: Peer> Broadcast<P> {
         let places = ids.take(4 * MAX_PULLED).filter_map(|id| self.log.history.find(id)).take(MAX_PULLED);
         let places: SmallVec<[MessagePlace; 4]> = places.collect();
         if !places.is_empty() {
+            self.withdraw_answers(from, &places);
             let is_large = places.len() > MAX_SMALL_RESPONSE_MESSAGES;
             let to = if is_large { Target::preferring_stream(cx, from.clone()) } else { Target::to(from.clone()) };
             self.send_places(cx, to, places, interests);
         }
+    }
+
+    /// Drops these messages from the answers that are queued for a member, because it has requested them again.
+    fn withdraw_answers(&mut self, member: &P, requested: &[MessagePlace]) {
+        self.intents.retain(|to, intent| match intent {
+            Intent::Messages(places) | Intent::Names(places) if to.addr == *member => {
+                places.retain(|place| !requested.contains(place));
+                !places.is_empty()
+            }
+            _ => true,
+        });
     }
 
     /// Handles the hash of a member's history, which came with a ping or an ack. If it differs from this node's, the

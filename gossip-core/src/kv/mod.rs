@@ -58,6 +58,7 @@ use self::own::signed::OwnKeys;
 use self::repair::catch_up::CatchingUp;
 use self::repair::compare::{self, Comparison};
 use self::repair::frames_in_flight::FramesInFlight;
+use self::repair::futile::Stalemates;
 use self::repair::pull::{Pull, Span};
 use self::repair::sync::{DeltaIntent, MAX_BEYOND};
 use self::reports::acks::Awaiting;
@@ -153,6 +154,8 @@ pub(crate) struct KvState<P> {
     broadcast_progress: spread::BroadcastProgress,
     /// This node's anti-entropy requests: the one in flight, and the next one.
     pull: Pull<P>,
+    /// The differences to other members that anti-entropy has not changed.
+    stalemates: Stalemates,
     /// Counts the received context pages that showed a different store but few missing writes. Every so many of them
     /// start a key-by-key comparison.
     mismatched_pages: u32,
@@ -196,6 +199,7 @@ impl<P: Peer> KvState<P> {
             #[cfg(feature = "broadcast")]
             broadcast_progress: spread::BroadcastProgress::new(placeholder_writer),
             pull: Pull::new(now),
+            stalemates: Stalemates::default(),
             mismatched_pages: 0,
             frames_in_flight: FramesInFlight::new(),
             comparison: Comparison::default(),
@@ -286,8 +290,16 @@ impl<P: Peer> KvState<P> {
             }
         } else if from.is_known() {
             self.stability.has(from.sender, fingerprint);
-            self.on_fingerprint_mismatch(cx, from.addr);
+            if self.try_repair(cx.now, fingerprint) {
+                self.on_fingerprint_mismatch(cx, from.addr);
+            }
         }
+    }
+
+    /// Returns whether a request to a member with this fingerprint is worth a try now, and counts that try.
+    fn try_repair(&mut self, now: Instant, fingerprint: u64) -> bool {
+        let own = (self.context.fingerprint(), self.store.fingerprint_of_all());
+        self.stalemates.try_repair(now, own, fingerprint)
     }
 
     /// Whether new writes are sent as broadcast messages. Otherwise they are pushed to random members.

@@ -24,6 +24,7 @@ use super::key::Key;
 use crate::config::Safeguard;
 use crate::event::Event;
 use crate::identity::Identity;
+use crate::kv::repair::futile::Limit;
 use crate::kv::{KvEvent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -42,8 +43,16 @@ pub(in crate::kv) enum JoinOutcome {
     Changed,
     /// The other member's item had nothing that this node needs to store.
     Unchanged,
-    /// The item was not stored, because it exceeds a limit or its owner's signature could not be verified.
+    /// The item was not stored, because its owner's signature could not be verified, or earlier writes are missing.
     Rejected,
+    /// The item was not stored, because it exceeds a limit.
+    Exceeds(Limit),
+}
+
+impl JoinOutcome {
+    pub(in crate::kv) fn is_rejected(self) -> bool {
+        matches!(self, Self::Rejected | Self::Exceeds(_))
+    }
 }
 
 /// Whether a key had a value that readers can see, before a change and after it.
@@ -56,12 +65,12 @@ pub(in crate::kv) struct Visibility {
 impl<P: Peer> KvState<P> {
     /// Merges an item that came from another member, after checking its signatures and the limits of the store.
     pub(in crate::kv) fn join_remote(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
-        if !self.is_by_owner(cx, key, incoming) || !self.fits_store_and_context(cx, key, incoming) {
+        if !self.is_by_owner(cx, key, incoming) {
             return JoinOutcome::Rejected;
         }
 
-        let outcome = self.join(cx, key, incoming);
-        if outcome == JoinOutcome::Rejected {
+        let outcome = self.refusal(cx, key, incoming).unwrap_or_else(|| self.join(cx, key, incoming));
+        if matches!(outcome, JoinOutcome::Exceeds(_)) {
             cx.stats.kv_dropped += 1;
         }
         outcome
@@ -96,7 +105,7 @@ impl<P: Peer> KvState<P> {
         after.prune(|dot| self.stability.is_stable(dot));
 
         if is_too_large(&after, cx.config.kv.max_value) && after.size() > before.size() {
-            return JoinOutcome::Rejected;
+            return JoinOutcome::Exceeds(Limit::Size);
         }
         if after.heads().is_empty() {
             // The join left no head: each was overwritten by a newer write that this node has not received yet. The
@@ -178,17 +187,18 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Whether the store has room for the key, and the context has room for all dots of the item. If not, the item is
-    /// counted in the statistics as dropped or postponed.
+    /// Returns a refusal unless the store has room for the key, and the context has room for all dots of the item.
     ///
     /// An item must not be stored unless its writes fit into the context. If the key is deleted later and its tombstone
     /// expires, only the context keeps those writes from coming back.
-    fn fits_store_and_context(&self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> bool {
+    fn refusal(&self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> Option<JoinOutcome> {
         let max_writers = max_writers(cx.config);
         let is_store_full = self.store.len() >= cx.config.kv.max_entries && !self.store.contains(key);
-        if is_store_full || item.dots().iter().any(|dot| !self.context.has_room_for_writer(max_writers, dot.writer)) {
-            cx.stats.kv_dropped += 1;
-            return false;
+        if is_store_full {
+            return Some(JoinOutcome::Exceeds(Limit::Entries));
+        }
+        if item.dots().iter().any(|dot| !self.context.has_room_for_writer(max_writers, dot.writer)) {
+            return Some(JoinOutcome::Exceeds(Limit::Writers));
         }
 
         // The context stores a writer's counters as ranges, and limits the number of ranges. An item that needs one
@@ -200,7 +210,7 @@ impl<P: Peer> KvState<P> {
         if !fits_context {
             cx.stats.kv_postponed += 1;
         }
-        fits_context
+        (!fits_context).then_some(JoinOutcome::Rejected)
     }
 }
 

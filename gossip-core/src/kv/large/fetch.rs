@@ -9,7 +9,9 @@ use gossip_crdt::Dot;
 
 use super::parts::{PART, encode};
 use crate::identity::{Identity, NodeId};
+use crate::kv::data::join::JoinOutcome;
 use crate::kv::persist::read_item;
+use crate::kv::repair::futile::Refusals;
 use crate::kv::repair::pull::{patience, spread};
 use crate::kv::{Intent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
 use crate::path::RoundTrip;
@@ -36,6 +38,7 @@ const HEAD: usize = 1 << 16;
 pub(in crate::kv) struct Fetching<P> {
     waiting: VecDeque<Wanted<P>>,
     open: Vec<Open<P>>,
+    refusals: Refusals,
     /// Number of requests so far.
     requests: u64,
     /// Maximum number of parts on their way. It grows with each part, until answers take longer than the path does.
@@ -113,6 +116,7 @@ impl<P> Default for Fetching<P> {
         Self {
             waiting: VecDeque::new(),
             open: Vec::new(),
+            refusals: Refusals::default(),
             requests: 0,
             window: INITIAL_WINDOW,
             is_slow: false,
@@ -169,6 +173,9 @@ impl<P: Peer> KvState<P> {
             return self.take_part(cx, from, wanted, &part);
         }
         self.note_announced(from.addr, dot);
+        if self.is_refused(cx, part.sum) {
+            return;
+        }
         // The key has changed, and may no longer have the requested parts. Nobody would ever answer, so begin again.
         self.fetching.open.retain(|open| !(open.is_stalled() && open.wanted.dot == dot && open.wanted.sum != part.sum));
         let is_same = |other: &Wanted<P>| other.dot == dot || (other.total, other.sum) == (part.total, part.sum);
@@ -187,6 +194,12 @@ impl<P: Peer> KvState<P> {
         } else if !self.has_whole(cx, &wanted) {
             self.fetching.waiting.push_back(wanted);
         }
+    }
+
+    /// Whether a key was refused before, and would be again. A comparison for the application still needs its name.
+    fn is_refused(&self, cx: &Cx<'_, P>, checksum: u64) -> bool {
+        let needs_names = self.comparison.running.as_ref().is_some_and(|running| running.report.is_some());
+        !needs_names && self.fetching.refusals.holds(cx.now, checksum, self.store.len() >= cx.config.kv.max_entries)
     }
 
     /// Whether this node has seen the write that names a key. Members may differ although they have seen the same. So
@@ -246,7 +259,9 @@ impl<P: Peer> KvState<P> {
         let mut told = Vec::new();
         self.note_theirs(cx, from.addr, &key, &item);
         self.end_diff_if_named(cx);
-        self.take_state(cx, &key, &item, true, &mut told);
+        if let JoinOutcome::Exceeds(limit) = self.take_state(cx, &key, &item, true, &mut told) {
+            self.fetching.refusals.insert(cx.now, sum, limit);
+        }
         self.answer_states(cx, from.addr.clone(), told);
     }
 

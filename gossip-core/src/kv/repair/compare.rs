@@ -273,13 +273,14 @@ impl<P: Peer> KvState<P> {
         item: &Item,
         wants_answer: bool,
         told: &mut Vec<State>,
-    ) {
+    ) -> JoinOutcome {
         for dot in item.dots() {
             self.check_identity_conflict(cx, dot.writer, dot.counter);
         }
         let seen: SmallVec<[_; 2]> = item.dots().into_iter().filter(|dot| self.context.contains(dot)).collect();
-        if self.join_remote(cx, key, item) == JoinOutcome::Rejected || !wants_answer {
-            return;
+        let outcome = self.join_remote(cx, key, item);
+        if outcome.is_rejected() || !wants_answer {
+            return outcome;
         }
         let known = self.store.open(key).unwrap_or_default();
         let shown = known.dots();
@@ -288,6 +289,7 @@ impl<P: Peer> KvState<P> {
             seen.into_iter().filter(|dot| !shown.contains(dot)).partition(|dot| known.covers(dot));
         told.extend((!outlived.is_empty()).then(|| State::Of(key.clone())));
         told.extend(gone.into_iter().map(|dot| State::Gone(key.clone(), dot)));
+        outcome
     }
 
     pub(in crate::kv) fn write_comparison(

@@ -3,6 +3,7 @@
 pub(super) mod catch_up;
 pub(super) mod compare;
 pub(super) mod frames_in_flight;
+pub(super) mod futile;
 pub(super) mod news;
 pub(super) mod pull;
 pub(super) mod sync;

@@ -12,7 +12,6 @@ use super::pull::Span;
 use crate::identity::Identity;
 use crate::kv::data::context::{encode_beyond, max_writers, missing};
 use crate::kv::data::item::Item;
-use crate::kv::data::join::JoinOutcome;
 use crate::kv::data::key::Key;
 use crate::kv::sending::push::with_entry;
 use crate::kv::{Intent, KvState};
@@ -46,6 +45,17 @@ pub(crate) struct DeltaIntent {
     pub(in crate::kv) packets: u8,
     /// Whether the receiver lacks more than these ranges.
     pub(in crate::kv) more: bool,
+}
+
+/// Moves a random number of the newest writes of the first range to the front. A member that refuses the oldest writes
+/// would otherwise get only those, again and again. Each order of magnitude of that number is equally likely.
+fn begin_near_the_end<P>(cx: &mut Cx<'_, P>, ranges: &mut SmallVec<[Range; 2]>) {
+    let (writer, first, last) = ranges[0];
+    let Some(magnitudes) = (last - first).checked_ilog2() else { return };
+    let most = (last - first) >> cx.rng.below(magnitudes as usize + 1);
+    let start = last - cx.rng.below(most.min(u32::MAX.into()) as usize) as u64;
+    ranges[0].1 = start;
+    ranges.push((writer, first, start - 1));
 }
 
 impl<P: Peer> KvState<P> {
@@ -147,11 +157,15 @@ impl<P: Peer> KvState<P> {
             // Several members may answer the same request. Begin at a random range, so that their first packets differ.
             let first = cx.rng.below(ranges.len());
             ranges.rotate_left(first);
+            if page.after.is_none() && self.stalemates.is_repeated(cx.now, page.fingerprints.0) {
+                begin_near_the_end(cx, &mut ranges);
+            }
             let to = self.answer_target(cx, from.addr, &ranges, versions);
             let packets = if to.lane == Lane::Stream { FRAMES_PER_PAGE } else { PACKETS_PER_PAGE };
             self.intents.push(cx.stats, to, Intent::Delta(DeltaIntent { ranges, packets, more }));
         }
-        if let Some((first, last)) = lacks.filter(|_| !page.reply) {
+        let fingerprint = page.fingerprints.0 ^ page.fingerprints.1.rotate_left(32);
+        if let Some((first, last)) = lacks.filter(|_| !page.reply && self.try_repair(cx.now, fingerprint)) {
             self.pull_from(cx, from, Span::of(first, last));
         }
     }
@@ -347,7 +361,7 @@ impl<P: Peer> KvState<P> {
                     // An item is stale if this node has seen all its latest writes. Its other writes stay unseen: the
                     // write that replaced the item may still be in flight, and brings those that are still valid.
                     let is_stale = item.is_stale(self.context.dots());
-                    if self.join_remote(cx, &key, &item) == JoinOutcome::Rejected || is_stale {
+                    if self.join_remote(cx, &key, &item).is_rejected() || is_stale {
                         let is_unseen = |dot: &&Dot<_>| dot.writer == writer && !self.context.contains(dot);
                         refused.extend(item.dots().iter().filter(is_unseen).map(|dot| dot.counter));
                         refused.sort_unstable();

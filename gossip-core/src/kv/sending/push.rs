@@ -118,7 +118,7 @@ impl<P: Peer> KvState<P> {
             let Ok(Some((key, item))) = self.read_unseen_entry(cx, &entry) else { continue };
             self.check_identity_conflict(cx, entry.writer, entry.counter);
             let outcome = self.join_remote(cx, &key, &item);
-            if outcome == JoinOutcome::Rejected {
+            if outcome.is_rejected() {
                 continue;
             }
 

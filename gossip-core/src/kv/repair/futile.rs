@@ -1,0 +1,106 @@
+//! Slows down repairs that cannot succeed, such as those of a member whose limits are too low for some keys.
+//!
+//! Such a member's fingerprint differs for good. A *stalemate* is a difference that requests have not changed on either
+//! side. Its requests become rare. Any change of either store ends it, so news and new room take effect at once.
+
+use core::time::Duration;
+
+use gossip_collections::{BTreeMap, backoff};
+
+use crate::time::Instant;
+
+/// A difference is a stalemate after this many tries and this time. Until then, lost packets may explain it.
+const FREE_TRIES: u32 = 8;
+const FREE_TIME: Duration = Duration::from_secs(10);
+/// The first interval between the tries of a stalemate, and the number of times that it doubles.
+const FIRST_INTERVAL: Duration = Duration::from_secs(4);
+const MAX_DOUBLINGS: u32 = 4;
+/// Maximum number of differing fingerprints that are tracked.
+const MAX_DIFFERENCES: usize = 256;
+/// Maximum number of contexts of other members that are tracked.
+const MAX_ANSWERED: usize = 32;
+/// Maximum number of refused keys that are remembered.
+const MAX_REFUSED: usize = 4096;
+/// Time for which a refusal is remembered. A set or a map may fit later, after its local part has shrunk.
+const REFUSAL_LIFETIME: Duration = Duration::from_secs(3600);
+
+#[derive(Debug)]
+struct Difference {
+    since: Instant,
+    tries: u32,
+    next_try: Instant,
+}
+
+/// The differences to other stores since this node's store last changed.
+#[derive(Debug, Default)]
+pub(in crate::kv) struct Stalemates {
+    own_fingerprints: (u64, u64),
+    by_fingerprint: BTreeMap<u64, Difference>,
+    /// When a member with this context was first sent writes. Changes of this node's store do not reset it.
+    answered: BTreeMap<u64, Instant>,
+}
+
+impl Stalemates {
+    /// Notes an answer to a member with this context. Returns whether answers have long left that context unchanged.
+    pub(in crate::kv) fn is_repeated(&mut self, now: Instant, context: u64) -> bool {
+        if self.answered.len() > MAX_ANSWERED {
+            self.answered.clear();
+        }
+        // All new members have the empty context.
+        context != 0 && now >= *self.answered.entry(context).or_insert(now) + FREE_TIME
+    }
+
+    /// Returns whether a repair with a store of the fingerprint `theirs` is worth a try now, and counts that try.
+    pub(in crate::kv) fn try_repair(&mut self, now: Instant, own: (u64, u64), theirs: u64) -> bool {
+        if self.own_fingerprints != own || self.by_fingerprint.len() > MAX_DIFFERENCES {
+            self.own_fingerprints = own;
+            self.by_fingerprint.clear();
+        }
+        let difference =
+            self.by_fingerprint.entry(theirs).or_insert(Difference { since: now, tries: 0, next_try: now });
+        if now < difference.next_try {
+            return false;
+        }
+
+        if difference.tries < FREE_TRIES {
+            difference.tries += 1;
+        } else if now >= difference.since + FREE_TIME {
+            difference.next_try = now + backoff(FIRST_INTERVAL, difference.tries - FREE_TRIES, MAX_DOUBLINGS);
+            difference.tries = difference.tries.saturating_add(1);
+        }
+        true
+    }
+}
+
+/// The limit that a key exceeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::kv) enum Limit {
+    Entries,
+    Writers,
+    Size,
+}
+
+/// The large keys that were fetched and then refused, by their checksums.
+#[derive(Debug, Default)]
+pub(in crate::kv) struct Refusals {
+    by_checksum: BTreeMap<u64, Limit>,
+    forget_at: Instant,
+}
+
+impl Refusals {
+    pub(in crate::kv) fn insert(&mut self, now: Instant, checksum: u64, limit: Limit) {
+        if now >= self.forget_at {
+            self.by_checksum.clear();
+            self.forget_at = now + REFUSAL_LIFETIME;
+        }
+        if self.by_checksum.len() < MAX_REFUSED {
+            self.by_checksum.insert(checksum, limit);
+        }
+    }
+
+    /// Whether a key would be refused again.
+    pub(in crate::kv) fn holds(&self, now: Instant, checksum: u64, is_store_full: bool) -> bool {
+        let limit = self.by_checksum.get(&checksum).filter(|_| now < self.forget_at);
+        limit.is_some_and(|limit| *limit != Limit::Entries || is_store_full)
+    }
+}
