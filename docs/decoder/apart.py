@@ -8,7 +8,7 @@ from math import inf
 
 from .reader import Malformed, Reader, check, text
 
-TAGS = {44, 45, 46, 56, 57, 58, 59, *range(67, 74), *range(80, 84)}
+TAGS = {44, 45, 46, 56, 57, 58, 59, *range(67, 74), *range(80, 84), 98, 99}
 STATUSES = ["confirms", "supplies", "question", "confirmed", "doubtful"]
 
 
@@ -84,6 +84,15 @@ def parts(r: Reader) -> int:
     return r.varint(0, (1 << 20) + 1)
 
 
+def flow_report(r: Reader) -> str:
+    """Reads FLOW_REPORT."""
+    token, received, unread, dropped = (r.varint() for _ in range(4))
+    bitmap = int.from_bytes(r.blob(128), "little")
+    r.rest()
+    wanted = [min(received + 1 + bit, 2**64 - 1) for bit in range(bitmap.bit_length()) if bitmap >> bit & 1]
+    return f"flow_report token={token} received={received} unread={unread} dropped={dropped} wanted={wanted}"
+
+
 def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
     """Reads the body of a section."""
     match tag:
@@ -129,6 +138,11 @@ def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
             yield f"path flags={flags} token={token:08x} echo={echo:08x} addr={r.address(transport)}"
         case 83:
             yield f"via {r.number(4):08x}"
+        case 98:
+            yield f"flow_question token={r.varint()} confirmed={r.varint()} released={r.varint()} mark={r.varint()}"
+            r.rest()
+        case 99:
+            yield flow_report(r)
 
 
 def read(tag: int, r: Reader, transport: str) -> list[str]:

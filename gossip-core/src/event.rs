@@ -18,6 +18,10 @@ use crate::identity::NodeId;
 use crate::kv::KvEvent;
 #[cfg(feature = "reports")]
 use crate::kv::{Diff, Version};
+#[cfg(feature = "broadcast")]
+use crate::time::Instant;
+#[cfg(feature = "broadcast")]
+use crate::unread::{Arrears, Unread};
 
 /// An event for the application, from [`crate::Node::poll_event`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -164,6 +168,10 @@ pub enum Event<P> {
     /// The application polled too slowly, and this many events were dropped at this point. The member table and the
     /// key-value store still hold the current state.
     Lagged(u64),
+    /// This node has stopped waiting for a member or for a reader there, which now misses messages. Reported once, until
+    /// that member has missed none for five minutes. [`crate::broadcast::Broadcasts::laggards`] has the count.
+    #[cfg(feature = "broadcast")]
+    LeftBehind(NodeId),
 }
 
 /// One of two nodes that claim the same id.
@@ -242,11 +250,21 @@ pub(crate) struct Events<P> {
     open: Vec<MemberEvent<P>>,
     max: usize,
     lost: u64,
+    #[cfg(feature = "broadcast")]
+    unread: Unread,
 }
 
 impl<P> Events<P> {
     pub(crate) fn new(max: usize) -> Self {
-        Self { queue: VecDeque::new(), queued: 0, open: Vec::new(), max, lost: 0 }
+        Self {
+            queue: VecDeque::new(),
+            queued: 0,
+            open: Vec::new(),
+            max,
+            lost: 0,
+            #[cfg(feature = "broadcast")]
+            unread: Unread::default(),
+        }
     }
 
     pub(crate) fn push(&mut self, event: Event<P>) {
@@ -257,6 +275,25 @@ impl<P> Events<P> {
         } else {
             self.lost += 1;
         }
+    }
+
+    /// Queues a message. For an application that keeps reading, the queue grows up to `max_bytes`.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn push_message(&mut self, now: Instant, message: Message, max_bytes: usize) {
+        self.close_batch();
+        let has_room = self.lost == 0 && self.queued < self.max;
+        let max_bytes = if self.lost == 0 { max_bytes } else { 0 };
+        if self.unread.admit(now, message.payload().len(), has_room, max_bytes) {
+            self.queued += 1;
+            self.queue.push_back(Event::Broadcast(message));
+        } else {
+            self.lost += 1;
+        }
+    }
+
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn take_arrears(&mut self, now: Instant) -> Arrears {
+        self.unread.take_arrears(now, self.max)
     }
 
     /// Adds a member's change to the open batch. It replaces an earlier change of the same member there.
@@ -278,6 +315,10 @@ impl<P> Events<P> {
     pub(crate) fn poll(&mut self, dropped: &mut u64) -> Option<Event<P>> {
         if let Some(event) = self.queue.pop_front() {
             self.queued -= if let Event::Members(changes) = &event { changes.len() } else { 1 };
+            #[cfg(feature = "broadcast")]
+            if let Event::Broadcast(message) = &event {
+                self.unread.on_read(message.payload().len());
+            }
             return Some(event);
         }
         if !self.open.is_empty() {
@@ -289,8 +330,11 @@ impl<P> Events<P> {
     }
 
     pub(crate) fn has_room(&self) -> bool {
+        let waiting = self.queued + self.open.len();
+        #[cfg(feature = "broadcast")]
+        let waiting = waiting - self.unread.exempt();
         // After the first loss, further events are dropped until the loss is reported, so that `Lagged` marks the gap.
-        self.lost == 0 && self.queued + self.open.len() < self.max
+        self.lost == 0 && waiting < self.max
     }
 
     fn close_batch(&mut self) {

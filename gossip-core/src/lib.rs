@@ -69,6 +69,10 @@ mod seal;
 mod snapshot;
 mod stats;
 mod time;
+// Public for the queues of the drivers.
+#[cfg(feature = "broadcast")]
+#[doc(hidden)]
+pub mod unread;
 #[cfg(any(feature = "broadcast", feature = "direct"))]
 mod window;
 // Public for the simulator, the fuzz targets and the benchmarks. `docs/wire-format.md` specifies the format.

@@ -226,12 +226,13 @@ fn the_first_ordered_message_of_a_sender_is_a_gap_if_it_comes_too_late() {
 }
 
 #[test]
-fn messages_that_overflow_the_history_during_a_short_cut_are_a_gap_soon() {
+fn messages_that_overflow_the_history_while_a_member_is_down_are_a_gap_soon() {
     for sent_before in [0, 1] {
         let mut cluster = linked(3, 1 << 20, |config| config.broadcast.history_bytes = 64 << 10);
         let mut accepted = burst(&mut cluster, 1, 10, sent_before);
         cluster.run(1);
         cluster.cut = |a, b| a == 3 || b == 3;
+        cluster.until(30, "3 is down", |cluster| cluster.nodes[&1].members().live() == 2);
         for _ in 0..10 {
             accepted.extend(burst(&mut cluster, 1, 1000, 15));
             cluster.run_for(Duration::from_millis(100));

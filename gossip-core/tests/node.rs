@@ -22,6 +22,7 @@ mod detection;
 mod diff;
 mod direct;
 mod former_members;
+mod floods;
 mod hostile;
 mod identities;
 mod journal;

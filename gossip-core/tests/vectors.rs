@@ -19,7 +19,7 @@ use gossip_core::wire::{ClusterKey, Packet, Section, Sender, Writer, section_siz
 use gossip_core::{Identity, NodeId, Peer};
 
 /// All tags of this version.
-const TAGS: [u8; 71] = [
+const TAGS: [u8; 73] = [
     tag::PING,
     tag::ACK,
     tag::PING_REQUEST,
@@ -69,6 +69,8 @@ const TAGS: [u8; 71] = [
     tag::BODY_PART,
     tag::BODY_STATUS,
     tag::BODY_ORDER,
+    tag::FLOW_QUESTION,
+    tag::FLOW_REPORT,
     tag::BODY_SPAN,
     tag::DIRECT,
     tag::DIRECT_ACK,

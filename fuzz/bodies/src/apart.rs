@@ -7,7 +7,7 @@ use gossip_core::wire::tag;
 use crate::input::Input;
 
 /// The tags of these sections.
-pub(crate) const TAGS: [u8; 14] = [
+pub(crate) const TAGS: [u8; 16] = [
     tag::BODY_STATUS,
     tag::BODY_ORDER,
     tag::BODY_SPAN,
@@ -22,6 +22,8 @@ pub(crate) const TAGS: [u8; 14] = [
     tag::RELAYED,
     tag::PATH,
     tag::VIA,
+    tag::FLOW_QUESTION,
+    tag::FLOW_REPORT,
 ];
 
 /// Values that a section must have to concern its receiver.
@@ -53,6 +55,10 @@ pub(crate) fn body(kind: u8, aim: Aim, input: &mut Input<'_>) -> Vec<u8> {
             out.extend(short.to_be_bytes());
             out.extend(varint::encode(part(input).into()));
             out.resize(out.len() + input.below(8) * input.below(256), 0);
+        }
+        tag::FLOW_QUESTION | tag::FLOW_REPORT => {
+            (0..4).for_each(|_| out.extend(varint::encode(input.number())));
+            out.extend([1, input.byte()]);
         }
         tag::PROGRESS => progress(short, input, &mut out),
         tag::AVERAGE_ASK | tag::AVERAGE_ANSWER => average(aim.period, input, &mut out),

@@ -71,6 +71,9 @@ impl<P: Peer> Broadcast<P> {
         let class = message.class();
         let origin = cx.table.find(id.origin);
         let elapsed = AGE_UNIT * u32::from(age);
+        if arrival.is_none() {
+            self.enter_window(cx, &message);
+        }
         let (place, short_id) = self.store_message(cx, message, age, origin)?;
 
         // Two neighbours have the message already: the one that forwarded it, and its origin.
@@ -210,6 +213,9 @@ impl<P: Peer> Broadcast<P> {
     ) {
         let is_cancellation = matches!(wire.body, Body::Withdrawn { back: 1.. });
         let message = Held::new(cx.now, id, wire.class, &wire.body);
+        if self.is_too_early(cx, &message) {
+            return;
+        }
         let Some(place) = self.accept_message(cx, message, wire.age, Some(arrival)) else {
             cx.stats.broadcast_origins_full += 1;
             return;

@@ -31,7 +31,7 @@ pub enum BroadcastError {
         /// Maximum number of topics.
         max: usize,
     },
-    /// Too much is queued, or too many large payloads are held for others. Nothing was sent; the call may be repeated.
+    /// Too much is queued, or too many messages are held for others. Nothing was sent; the call may be repeated.
     Busy {
         /// Suggested wait: about as long as the queued messages have waited so far, or ten seconds if large payloads
         /// of this node fill its store. They make room once no member has asked for them for that long.

@@ -4,6 +4,8 @@ use bytes::Bytes;
 
 use super::Broadcast;
 use super::error::BroadcastError;
+use super::flow::Flow;
+use super::flow::follower::Laggard;
 use super::log::history::History;
 use super::message::{MessageId, SendOptions};
 use super::receipts::coverage::{Coverage, Survey};
@@ -16,6 +18,7 @@ use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
+use crate::unread::Arrears;
 use crate::wire::broadcast::{Class, MAX_TOPIC};
 
 /// Read access to broadcast, from [`crate::Node::broadcasts`]. Cheap to create.
@@ -26,6 +29,7 @@ pub struct Broadcasts<'a> {
     /// The samples, the time, and the number of other live members.
     samples: (&'a Samples, Instant, usize),
     topics: &'a Topics,
+    flow: &'a Flow,
     bulk_bytes: usize,
     mtu: usize,
 }
@@ -36,10 +40,11 @@ impl<'a> Broadcasts<'a> {
         receipts: &'a Receipts,
         samples: (&'a Samples, Instant, usize),
         topics: &'a Topics,
+        flow: &'a Flow,
         bulk_bytes: usize,
         config: &Config,
     ) -> Self {
-        Self { history, receipts, samples, topics, bulk_bytes, mtu: config.transport.datagram_mtu }
+        Self { history, receipts, samples, topics, flow, bulk_bytes, mtu: config.transport.datagram_mtu }
     }
 
     /// Returns how far a message has spread, while `broadcast.history` keeps it. Mostly useful for own messages.
@@ -64,6 +69,26 @@ impl<'a> Broadcasts<'a> {
     /// Returns the topics that this node subscribes to, or `None` if it receives all.
     pub fn topics(&self) -> Option<impl Iterator<Item = &'a [u8]> + use<'a>> {
         self.topics.names().map(|names| names.iter().map(|name| &**name))
+    }
+
+    /// Returns the members that have held up this node's messages for a second or more, and those that have missed some
+    /// in the last five minutes because this node has stopped waiting.
+    pub fn laggards(&self) -> impl Iterator<Item = Laggard> + use<'a> {
+        let (_, now, _) = self.samples;
+        self.flow.laggards(now)
+    }
+
+    /// Whether this node refuses messages until other members have confirmed earlier ones.
+    #[doc(hidden)]
+    pub fn awaits_members(&self, config: &Config) -> bool {
+        self.flow.retry_after(config, false).is_some()
+    }
+
+    /// Number of messages that readers on this node have missed because they were stuck, or 0 after five minutes without
+    /// such a loss.
+    pub fn missed_by_readers(&self) -> u64 {
+        let (_, now, _) = self.samples;
+        self.flow.readers.missed.recent(now)
     }
 
     /// Number of messages kept for members that missed them.
@@ -213,6 +238,12 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         if self.state.topics.names().is_some() {
             self.state.restrict(&mut self.cx, None);
         }
+    }
+
+    /// Tells the node how far the readers behind a driver's own queues lag, so that senders wait for them.
+    #[doc(hidden)]
+    pub fn handle_arrears(&mut self, arrears: Arrears) {
+        self.state.flow.readers.note_driver(self.cx.now, arrears);
     }
 
     fn is_running(&self) -> Result<(), BroadcastError> {

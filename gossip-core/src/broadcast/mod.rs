@@ -11,6 +11,7 @@
 //! | `tree` | chooses the links of the tree |
 //! | `push` | sends along links, and retransmits |
 //! | `pull` | repairs what was missed |
+//! | `flow` | slows a sender down to the pace of the slowest member |
 //! | `log` | records what was received, and holds the *history* of recent messages |
 //! | `topics` | brings content only to the members that subscribe to it |
 //! | `bulk` | carries large payloads in parts, after a *manifest* that describes them |
@@ -20,6 +21,7 @@ mod accept;
 mod bulk;
 mod error;
 mod facade;
+mod flow;
 #[cfg(test)]
 mod lab;
 mod log;
@@ -41,6 +43,7 @@ use gossip_collections::SmallVec;
 
 pub use error::BroadcastError;
 pub use facade::{Broadcasts, BroadcastsMut};
+pub use flow::follower::Laggard;
 pub use message::{Message, MessageId, SendOptions};
 pub(crate) use overlay::estimate::Path;
 pub use receipts::Delivery;
@@ -48,6 +51,7 @@ pub use receipts::coverage::{Coverage, Survey};
 pub(crate) use receipts::hand_over::MessageHandOver;
 
 use self::bulk::{Bulk, MAX_WANTED};
+use self::flow::Flow;
 use self::log::Log;
 use self::message::MessagePlace;
 use self::modes::Gossip;
@@ -63,8 +67,7 @@ use self::topics::Topics;
 use self::topics::fetch::Fetches;
 use self::tree::Tree;
 use crate::config::{BroadcastConfig, BroadcastMode, Config};
-#[cfg(feature = "kv")]
-use crate::identity::NodeId;
+use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
 use crate::path::congestion::pacing::Pacing;
@@ -122,6 +125,10 @@ pub(crate) enum Intent {
         /// The position in the history of the first message to write. Earlier ones went in other packets.
         from: MessagePlace,
     },
+    /// The messages of this node that a member has requested in its report, and then the next question to it.
+    FlowQuestion(NodeId),
+    /// The answer to such a question.
+    FlowReport(alloc::boxed::Box<(Identity, crate::wire::flow::Question)>),
     /// Parts of large payloads, and questions about them.
     Bulk(bulk::Intent),
 }
@@ -129,7 +136,7 @@ pub(crate) enum Intent {
 impl Urgency for Intent {
     fn rank(&self) -> usize {
         match self {
-            Self::Link(_) | Self::Advert(_) | Self::Outbox(_) => 0,
+            Self::Link(_) | Self::Advert(_) | Self::Outbox(_) | Self::FlowQuestion(_) | Self::FlowReport(_) => 0,
             _ => 1,
         }
     }
@@ -158,6 +165,7 @@ pub(crate) struct Broadcast<P> {
     /// Requests and responses that set up, check or drop links. They are sent before the other intents.
     link_intents: Intents<P, Intent>,
     log: Log,
+    flow: Flow,
     /// Highest number of messages of one class that ever waited for one neighbour.
     outbox_peak: usize,
     links: Links<P>,
@@ -206,6 +214,7 @@ impl<P: Peer> Broadcast<P> {
             intents: Intents::new(MAX_INTENTS),
             link_intents: Intents::new(MAX_INTENTS),
             log: Log::new(rng),
+            flow: Flow::default(),
             outbox_peak: 0,
             links: Links::new(),
             overlay: Overlay::new(now),
@@ -238,7 +247,7 @@ impl<P: Peer> Broadcast<P> {
     /// Returns the read-only view for the application. `others` is the number of other live members.
     pub(crate) fn facade(&self, now: Instant, others: usize, config: &Config) -> Broadcasts<'_> {
         let samples = (&self.samples, now, others);
-        Broadcasts::new(&self.log.history, &self.receipts, samples, &self.topics, self.bulk.bytes(), config)
+        Broadcasts::new(&self.log.history, &self.receipts, samples, &self.topics, &self.flow, self.bulk.bytes(), config)
     }
 
     /// Returns a message if its content is still kept.
@@ -357,6 +366,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
 
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>) {
         self.handle_timers(cx);
+        self.review_followers_if_due(cx);
         self.follow_manifests(cx);
         self.bulk.handle_timeout(cx);
         self.report_complete(cx);
@@ -364,11 +374,12 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
 
     fn settle(&mut self, cx: &mut Cx<'_, P>, _: Option<&Source<'_, P>>) {
         self.tend_gaps(cx);
+        self.settle_flow(cx);
         self.follow_manifests(cx);
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.next_timer(), self.bulk.poll_timeout(), self.log.holes_at])
+        earliest([self.next_timer(), self.bulk.poll_timeout(), self.log.holes_at, self.flow.review_at])
     }
 
     fn poll_intent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
@@ -422,6 +433,8 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
             }
             Intent::Call => _ = packet.section(tag::RUMOURS, |_| Ok(())),
             Intent::Rumours { from } => self.write_rumours(cx, to, from, packet),
+            Intent::FlowQuestion(member) => self.write_to_follower(cx, to, member, packet),
+            Intent::FlowReport(asked) => self.write_report(cx, asked.0, &asked.1, packet),
             Intent::Bulk(intent) => self.bulk.write(cx, to, intent, packet),
         }
     }

@@ -6,9 +6,8 @@ use alloc::vec::Vec;
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec};
 
 use super::log::gaps::report_gap;
-use super::message::MessagePlace;
+use super::message::{Held, MessagePlace};
 use super::{Broadcast, Message, MessageId};
-use crate::event::Event;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::stats::Fill;
@@ -90,6 +89,17 @@ impl Order {
 }
 
 impl<P: Peer> Broadcast<P> {
+    /// Whether a message would have to wait, and there is no room for that. If its origin keeps it for this node, it is
+    /// better fetched again later than delivered without those before it.
+    pub(super) fn is_too_early(&self, cx: &Cx<'_, P>, held: &Held) -> bool {
+        let Held::Content(message, _) = held else { return false };
+        if self.order.bytes + message.len() + OVERHEAD <= cx.config.broadcast.ordered_bytes {
+            return false;
+        }
+        let previous = message.order().and_then(|(previous, _)| previous);
+        previous.is_some_and(|id| self.log.is_kept_by_origin(id) && (!self.log.knows(id) || self.is_awaited(id)))
+    }
+
     /// Delivers a message that has arrived, unless it comes after others that were not delivered.
     pub(super) fn deliver(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, message: Message) {
         let Some(short) = self.log.history.short(place) else { return };
@@ -207,7 +217,7 @@ impl<P: Peer> Broadcast<P> {
     /// one.
     pub(super) fn report(&mut self, cx: &mut Cx<'_, P>, message: Message) {
         if message.topic().first() != Some(&0) {
-            cx.events.push(Event::Broadcast(message));
+            cx.events.push_message(cx.now, message, crate::unread::max_bytes(cx.config));
         } else if cfg!(feature = "kv") {
             self.internal.push(message);
         }

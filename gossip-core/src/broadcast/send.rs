@@ -61,7 +61,8 @@ impl<P: Peer> Broadcast<P> {
         if topic.len() > MAX_TOPIC {
             return Err(BroadcastError::TopicLength);
         }
-        self.check_backpressure(cx, options.class)?;
+        let is_internal = topic.first() == Some(&0) || topic.starts_with(crate::reserved::topic::PREFIX);
+        self.check_backpressure(cx, options.class, is_internal)?;
 
         let fits_datagram = topic.len() + payload.len() <= max_bytes;
         if !fits_datagram && options.ordered {
@@ -144,7 +145,7 @@ impl<P: Peer> Broadcast<P> {
     /// Cancels `target`, a message of this node, by sending a cancellation that refers to it. Fails if the history no
     /// longer has the content of `target`.
     pub(super) fn cancel(&mut self, cx: &mut Cx<'_, P>, target: MessageId) -> Result<MessageId, BroadcastError> {
-        self.check_backpressure(cx, Class::Urgent)?;
+        self.check_backpressure(cx, Class::Urgent, false)?;
         let canceled = self.log.history.find(target).and_then(|place| self.log.history.get(place));
         let class = canceled.ok_or(BroadcastError::Gone)?.class;
         let id = self.next_id(cx);
@@ -161,10 +162,11 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Records `id` as this node's latest ordered message. Returns how many sequence numbers back the previous ordered
-    /// message is. Returns 0 if there is none from this run of the node, or if it has left the history.
+    /// message is. Returns 0 if there is none from this run of the node, or if it is no longer kept.
     fn chain_ordered(&mut self, id: MessageId) -> u64 {
         let previous = self.last_ordered.replace(id).filter(|previous| previous.origin() == id.origin());
-        let previous = previous.filter(|previous| self.log.history.find(*previous).is_some());
+        let previous =
+            previous.filter(|previous| self.flow.holds(*previous) || self.log.history.find(*previous).is_some());
         previous.map_or(0, |previous| id.sequence - previous.sequence)
     }
 
@@ -180,9 +182,10 @@ impl<P: Peer> Broadcast<P> {
         MessageId::new(*cx.me, sequence)
     }
 
-    /// Applies back-pressure: fails with `Busy` while too much waits to be sent.
-    fn check_backpressure(&self, cx: &mut Cx<'_, P>, class: Class) -> Result<(), BroadcastError> {
-        match self.is_busy(cx, class) {
+    /// Applies back-pressure: fails with `Busy` while too much waits to be sent, or to be confirmed.
+    fn check_backpressure(&self, cx: &mut Cx<'_, P>, class: Class, is_internal: bool) -> Result<(), BroadcastError> {
+        let may_use_reserve = is_internal || class == Class::Urgent;
+        match self.is_busy(cx, class).or_else(|| self.flow.retry_after(cx.config, may_use_reserve)) {
             Some(retry_after) => Err(busy_error(cx, retry_after)),
             None => Ok(()),
         }

@@ -48,6 +48,8 @@ pub struct Config {
     pub max_bytes_per_second: u64,
     /// Maximum number of events queued for [`crate::Node::poll_event`], at least 16. Each change of a member counts as
     /// one. At the limit new events are dropped, and [`crate::Event::Lagged`] reports their number.
+    /// Broadcast messages slow their senders instead, while the application keeps reading them. Those in flight may then
+    /// exceed the limit, by at most 16 times `broadcast.history_bytes`.
     pub max_events: usize,
     /// Packet sizes.
     pub transport: TransportConfig,

@@ -277,6 +277,10 @@ impl<P: Peer> Node<P> {
             Section::Unknown(tag @ tag::BODY_STATUS..=tag::BODY_SPAN, body) => {
                 self.broadcast.handle_streamed(cx, source, tag, body);
             }
+            #[cfg(feature = "broadcast")]
+            Section::Unknown(tag @ (tag::FLOW_QUESTION | tag::FLOW_REPORT), body) => {
+                self.broadcast.handle_flow(cx, source, tag, body);
+            }
             #[cfg(feature = "kv")]
             Section::Kv(section) => {
                 if let crate::wire::kv::Section::Summary(fingerprint) = section {

@@ -17,6 +17,8 @@ mod cluster;
 mod codec;
 mod coordinate;
 pub mod direct;
+#[cfg(feature = "broadcast")]
+pub mod flow;
 mod interests;
 pub mod kv;
 pub mod membership;
@@ -235,6 +237,10 @@ pub mod tag {
     /// Topics wanted on the sender's side of a link, or in the answer to this packet:
     /// [`Interests`](super::broadcast::Interests).
     pub const INTERESTS: u8 = 97;
+    /// Asks how many of the sender's messages the receiver has.
+    pub const FLOW_QUESTION: u8 = 98;
+    /// The answer to `FLOW_QUESTION`. It may request missing messages.
+    pub const FLOW_REPORT: u8 = 99;
     /// The ids that sections refer to. It is the last section, and missing if there are none.
     pub const IDS: u8 = 127;
 }

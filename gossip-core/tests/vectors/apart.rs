@@ -4,6 +4,7 @@
 use std::fmt::Display;
 
 use gossip_core::wire::average::Average;
+use gossip_core::wire::flow::{Question, Report};
 use gossip_core::wire::progress::Progress;
 use gossip_core::wire::relay::{Carried, Path};
 use gossip_core::wire::{streamed, tag};
@@ -25,6 +26,16 @@ pub(super) fn of<P: Peer + Display>(tag: u8, body: &[u8], names: Names<'_>) -> V
             let Average { period, name, version, .. } = average;
             let head = format!("{word} period={period} name={} version={version}", bytes(name.as_bytes()));
             items(head, [extremes(&average, names), sums(&average)])
+        }),
+        tag::FLOW_QUESTION => Question::read(body).ok().map(|Question { token, confirmed, released, mark, .. }| {
+            vec![format!("flow_question token={token} confirmed={confirmed} released={released} mark={mark}")]
+        }),
+        tag::FLOW_REPORT => Report::read(body).ok().map(|report| {
+            let Report { token, received, unread, dropped, .. } = report;
+            let wanted: Vec<u64> = report.sequences().collect();
+            vec![format!(
+                "flow_report token={token} received={received} unread={unread} dropped={dropped} wanted={wanted:?}"
+            )]
         }),
         tag::KV_JOINING => Some(vec!["kv_joining".into()]),
         tag::BODY_STATUS..=tag::BODY_SPAN => streamed::Section::read(tag, body).ok().map(of_bodies),

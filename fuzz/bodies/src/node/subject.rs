@@ -156,12 +156,18 @@ impl Subject {
         Some((to, len))
     }
 
-    /// Takes up to `most` events, and checks how many waited. Each change of a member counts as one.
+    /// Takes up to `most` events, and checks how many waited. Each change of a member counts as one. Broadcast
+    /// messages count once they exceed their own limit of bytes.
     pub(crate) fn poll_events(&mut self, most: usize) {
+        let mut room = gossip_core::unread::max_bytes(self.node.config());
         let told = self.run(|node| {
             let changes = |event| match event {
                 Event::Members(changes) => changes.len(),
                 Event::Lagged(_) => 0,
+                Event::Broadcast(message) if room > 0 => {
+                    room = room.saturating_sub(message.payload().len() + 128);
+                    0
+                }
                 _ => 1,
             };
             (0..most).map_while(|_| node.poll_event()).map(changes).sum::<usize>()

@@ -64,6 +64,14 @@ pub(crate) struct Placed {
     pub(crate) displaced: bool,
 }
 
+/// A message that has left the history.
+pub(crate) struct Evicted {
+    pub(crate) held: Held,
+    pub(crate) born: Instant,
+    /// Short name of the origin.
+    pub(crate) origin: u32,
+}
+
 #[derive(Debug)]
 pub(crate) struct History {
     kept: VecDeque<Kept>,
@@ -109,6 +117,17 @@ impl History {
             bytes: 0,
             peak: 0,
         }
+    }
+
+    /// Returns another history, without messages.
+    pub(super) fn empty_like(&self) -> Self {
+        Self::new(self.hasher.clone())
+    }
+
+    /// Whether a kept message cancels or replaces this older one.
+    pub(super) fn displaces(&self, older: &Message) -> bool {
+        self.displacer(self.taken_back(older.id)).is_some()
+            || older.key().is_some_and(|key| self.has_message_with_key(older.id.origin(), older.topic(), key))
     }
 
     /// Adds a message that is not kept yet.
@@ -364,13 +383,14 @@ impl History {
     }
 
     /// Removes the oldest message if it arrived before `before`, or if the history has more than `max` bytes.
-    pub(crate) fn pop_old(&mut self, before: Instant, max: usize) -> Option<MessageId> {
+    pub(crate) fn pop_old(&mut self, before: Instant, max: usize) -> Option<Evicted> {
         let oldest = self.kept.front()?;
         if oldest.at >= before && self.bytes <= max {
             self.peak = self.peak.max(self.bytes);
             return None;
         }
-        let (id, displaces, short) = (oldest.held.id(), oldest.displaces, oldest.short());
+        let displaces = oldest.displaces;
+        let short = oldest.short();
         if let Ok(entry) = self.by_id.find_entry(oldest.hash, |place| *place == self.front) {
             entry.remove();
         }
@@ -390,7 +410,7 @@ impl History {
         // Messages that leave early for lack of room must not fill the schedules.
         self.leaving.shed(self.front, self.kept.len());
         self.expiring.shed(self.front, self.kept.len());
-        Some(id)
+        Some(Evicted { held: oldest.held, born: oldest.born, origin: oldest.origin })
     }
 
     /// Returns the next message that arrived before `before` and can be announced, and adds it to the fingerprint.
@@ -490,7 +510,8 @@ fn age(now: Instant, born: Instant) -> u16 {
 /// A message younger than this is in transit and is sent without an age.
 const ON_ITS_WAY: Duration = Duration::from_millis(300);
 
-fn size(held: &Held) -> usize {
+/// Approximate size of a kept message in bytes.
+pub(crate) fn size(held: &Held) -> usize {
     OVERHEAD + if let Held::Content(message, _) = held { message.len() } else { 0 }
 }
 

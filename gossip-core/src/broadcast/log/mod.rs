@@ -3,8 +3,9 @@
 mod former;
 pub(super) mod gaps;
 pub(super) mod history;
-mod origin;
+pub(super) mod origin;
 mod overdue;
+pub(super) mod retained;
 mod schedule;
 
 use alloc::vec::Vec;
@@ -15,7 +16,8 @@ use gossip_collections::{BTreeMap, SmallVec};
 
 use self::gaps::{CHECK_INTERVAL, DROPPED_PATIENCE};
 use self::history::{History, Placed};
-use self::origin::Origin;
+use self::origin::{MAX_SEQUENCE_GAP, Origin};
+use self::retained::Retained;
 use super::message::{Held, MessageId};
 use super::timing;
 use crate::identity::{Identity, NodeId};
@@ -32,6 +34,7 @@ pub(crate) struct Log {
     origins: BTreeMap<NodeId, Origin>,
     former: FormerGenerations,
     pub(crate) history: History,
+    pub(crate) retained: Retained,
     /// The last origin that was written into a digest.
     announced: NodeId,
     /// When to look for missing numbers next.
@@ -88,7 +91,7 @@ pub(crate) struct Incoming {
 /// Result of taking in a message.
 pub(crate) struct Accepted {
     pub(crate) placed: Placed,
-    /// Number of older messages of the origin that were given up, for lack of room or after too long a wait.
+    /// Number of older messages of the origin that were given up after too long a wait.
     pub(crate) given_up: u64,
     /// Range in which those messages lie. `None` if the origin was not heard of before.
     pub(crate) gap: Option<(u64, u64)>,
@@ -101,6 +104,7 @@ impl Log {
             origins: BTreeMap::new(),
             former: FormerGenerations::default(),
             history,
+            retained: Retained::default(),
             announced: NodeId::from_bytes([0; 16]),
             holes_at: None,
             given_up: Vec::new(),
@@ -130,6 +134,11 @@ impl Log {
         }
     }
 
+    /// Whether the origin of a message has said that it keeps that message until this node confirms it.
+    pub(crate) fn is_kept_by_origin(&self, id: MessageId) -> bool {
+        self.record(id).and_then(|origin| origin.progress.as_ref()).is_some_and(|it| id.sequence > it.released)
+    }
+
     /// Takes in a message. Returns `None` if it is known already, or if there is no room for its origin.
     pub(crate) fn accept(
         &mut self,
@@ -155,17 +164,18 @@ impl Log {
         let starts_late = origin.note_arrival(now, sequence, late);
         let skips = sequence > origin.top.saturating_add(1).max(origin.from);
         // Messages from before the origin was first heard of do not count as missed.
-        let given_up = origin.insert(sequence);
-        let mut given_up = if heard { given_up.min(origin.floor().saturating_add(1).saturating_sub(first)) } else { 0 };
-        let mut gap = (heard && given_up > 0 && first <= origin.floor()).then(|| (first, origin.floor()));
-        if let Some((first, last, count)) = origin.look_for_holes(now, sequence, give_up_after) {
-            given_up += count;
-            gap = gap.map(|(from, _)| (from, last)).or(Some((first, last)));
+        let overrun = origin.insert(sequence);
+        let last_overrun = sequence.saturating_sub(MAX_SEQUENCE_GAP);
+        if heard && overrun > 0 && first <= last_overrun {
+            origin.add_loss(now, (first, last_overrun, overrun.min(last_overrun - first + 1)));
         }
+        let overdue = origin.look_for_holes(now, sequence, give_up_after);
+        let given_up = overdue.map_or(0, |(_, _, count)| count);
+        let gap = overdue.map(|(first, last, _)| (first, last));
         origin.heard = now;
         origin.held += 1;
         origin.first_held = origin.first_held.min(sequence);
-        if skips || starts_late {
+        if skips || starts_late || overrun > 0 {
             self.holes_at.get_or_insert(now + CHECK_INTERVAL);
         }
         let born = now.saturating_sub(Duration::from_millis(100) * u32::from(age));
@@ -184,7 +194,8 @@ impl Log {
             let life = Identity::new(*id, origin.generation);
             let dropped = origin.give_up_dropped(now, DROPPED_PATIENCE.max(keeping.settled_after * 25), overflows);
             let old = origin.look_for_holes(now, origin.top, keeping.history);
-            self.given_up.extend(dropped.into_iter().chain(old).map(|numbers| (life, numbers)));
+            dropped.into_iter().chain(old).for_each(|numbers| origin.add_loss(now, numbers));
+            self.given_up.extend(origin.take_loss(now).map(|numbers| (life, numbers)));
             self.holes_at = Some(now + CHECK_INTERVAL);
             to_ask.extend(origin.needs_digest(now.saturating_sub(CHECK_INTERVAL)).then_some(life));
         }
@@ -248,14 +259,19 @@ impl Log {
     /// Makes room for another origin. Forgets the one silent longest, out of a few that have nothing in the history.
     fn forget_origin(&mut self) -> Option<()> {
         let after = self.origins.range(self.announced..).chain(self.origins.iter()).take(32);
-        let unused = after.filter(|(_, origin)| origin.held == 0 && origin.former.is_empty());
+        let unused = after.filter(|(_, origin)| origin.held == 0 && origin.former.is_empty() && !origin.has_loss());
         let silent = unused.min_by_key(|(_, origin)| origin.heard);
         let id = *silent?.0;
         self.origins.remove(&id).map(|_| ())
     }
 
     pub(crate) fn forget_old(&mut self, now: Instant, keeping: &Keeping) {
-        while let Some(id) = self.history.pop_old(now.saturating_sub(keeping.history), keeping.history_bytes) {
+        let oldest = now.saturating_sub(keeping.history);
+        while let Some(evicted) = self.history.pop_old(oldest, keeping.history_bytes) {
+            let id = evicted.held.id();
+            if evicted.born >= oldest {
+                self.retained.offer(now, &self.history, evicted);
+            }
             if let Some(origin) = self.record_mut(id) {
                 // An origin that was forgotten meanwhile counts from 0 again.
                 origin.held = origin.held.saturating_sub(1);

@@ -1,5 +1,6 @@
 //! Tracks which messages of an origin were received, and which of them are kept.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -10,7 +11,32 @@ use crate::window::{WINDOW, Window};
 use crate::wire::broadcast::Announcement;
 
 /// Maximum distance from a missing number to the highest one: seconds of messages at a rate that fills a link.
-pub(super) const MAX_SEQUENCE_GAP: u64 = 16 * WINDOW;
+pub(crate) const MAX_SEQUENCE_GAP: u64 = 16 * WINDOW;
+
+/// Maximum time for which the report of a loss waits because the loss may still grow.
+const MAX_REPORT_DELAY: Duration = Duration::from_secs(20);
+
+/// Numbers that were given up and are not reported yet. In a flood, each new message may add one.
+#[derive(Debug)]
+struct Loss {
+    since: Instant,
+    first: u64,
+    last: u64,
+    count: u64,
+}
+
+/// How far this node has come with the messages that their origin keeps for it.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// The origin keeps the messages after this number.
+    pub(crate) released: u64,
+    /// No kept message up to this number is missing.
+    pub(crate) received: u64,
+    /// Since when the next message is known to be missing.
+    pub(crate) stalled_since: Option<Instant>,
+    /// The missing messages up to this number are requested from the origin.
+    pub(crate) repair_through: u64,
+}
 
 /// Messages received from one generation of an origin.
 #[derive(Debug)]
@@ -22,6 +48,9 @@ pub(crate) struct Origin {
     /// When messages of the origin were last requested.
     pub(crate) asked: Option<Instant>,
     pub(super) pass: Pass,
+    /// `None` until the origin has asked for a confirmation.
+    pub(crate) progress: Option<Box<Progress>>,
+    loss: Option<Box<Loss>>,
     /// Lowest number that may still be in the history.
     pub(crate) first_held: u64,
     /// Highest number that is old enough to be announced.
@@ -36,7 +65,7 @@ pub(crate) struct Origin {
     pub(crate) last_ordered: u64,
     /// The last range of ordered messages that was reported as a gap.
     pub(crate) ordered_gap: (u64, u64),
-    /// Lowest number received, and when that message came, if it came late.
+    /// Lowest number received, and when that message came, if it came late. It is 0 once the beginning is settled.
     lowest: u64,
     late_start: Option<Instant>,
     /// The origin's own history begins after this number, and since when that is known.
@@ -61,6 +90,8 @@ impl Origin {
             heard: now,
             asked: None,
             pass: Pass::default(),
+            progress: None,
+            loss: None,
             first_held: u64::MAX,
             last_aged: 0,
             held: 0,
@@ -102,7 +133,46 @@ impl Origin {
     /// Drops the record of a former generation for good. Returns its missing numbers, as [`Self::give_up`] does.
     pub(super) fn close(&mut self, mut former: Self) -> Option<(u64, u64, u64)> {
         self.first_open_generation = self.first_open_generation.max(former.generation.saturating_add(1));
-        former.give_up(former.top)
+        if let Some(numbers) = former.give_up(former.top) {
+            former.add_loss(former.heard, numbers);
+        }
+        former.loss.map(|loss| (loss.first, loss.last, loss.count))
+    }
+
+    /// Adds numbers that were given up to the next report.
+    pub(super) fn add_loss(&mut self, now: Instant, (first, last, count): (u64, u64, u64)) {
+        let loss = self.loss.get_or_insert_with(|| Box::new(Loss { since: now, first, last, count: 0 }));
+        loss.first = loss.first.min(first);
+        loss.last = loss.last.max(last);
+        loss.count = loss.count.saturating_add(count);
+    }
+
+    pub(super) fn has_loss(&self) -> bool {
+        self.loss.is_some()
+    }
+
+    /// Takes the numbers to report, unless the number after them is missing too.
+    pub(super) fn take_loss(&mut self, now: Instant) -> Option<(u64, u64, u64)> {
+        let floor = self.floor();
+        let loss = self
+            .loss
+            .take_if(|loss| loss.last != floor || floor >= self.top || now >= loss.since + MAX_REPORT_DELAY)?;
+        Some((loss.first, loss.last, loss.count))
+    }
+
+    /// Notes that the messages from `first` on were meant for this node, even if it heard of the origin only later.
+    pub(crate) fn expect_from(&mut self, now: Instant, first: u64) {
+        self.begin(first);
+        if first < self.from.min(self.lowest) {
+            let last = self.floor().min(self.from.min(self.lowest) - 1);
+            if first <= last {
+                self.add_loss(now, (first, last, last - first + 1));
+            }
+            self.from = first;
+        }
+        // The beginning is known now, and need not be guessed.
+        self.late_start = None;
+        self.lowest = 0;
     }
 
     /// Whether the history has messages of this generation that are old enough to be listed in a digest.
@@ -179,7 +249,8 @@ impl Origin {
         let is_over = |since: Instant| now >= asked.max(since) + patience;
         if self.late_start.take_if(|since| is_over(*since)).is_some() && overflows {
             self.from = self.from.max(self.lowest);
-            return Some((1, self.lowest - 1, self.lowest - 1));
+            let last = core::mem::take(&mut self.lowest) - 1;
+            return Some((1, last, last));
         }
         let (last, _) = self.dropped.take_if(|(_, since)| is_over(*since))?;
         self.give_up(last)
@@ -187,7 +258,7 @@ impl Origin {
 
     /// Whether a number below the highest one is missing, or may be.
     pub(crate) fn has_holes(&self) -> bool {
-        self.late_start.is_some() || self.missing(self.from, self.top).next().is_some()
+        self.has_loss() || self.late_start.is_some() || self.missing(self.from, self.top).next().is_some()
     }
 
     /// Whether a number has been missing since before `before`, and it is not known that the origin has dropped it.

@@ -206,6 +206,9 @@ impl<P: Peer> Broadcast<P> {
             cx.stats.broadcast_strangers += 1;
             return;
         }
+        if self.handle_flow_receipt(cx, from, &receipt) {
+            return;
+        }
         match receipt {
             Receipt::Question { token, ids } => {
                 let bits =

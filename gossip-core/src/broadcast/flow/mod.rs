@@ -1,0 +1,220 @@
+//! Flow control from the origin of messages to the readers on all members, whatever path the messages take.
+//!
+//! The origin keeps its messages in a sliding *window*, and refuses new ones while that is full. After each quarter of
+//! the window it sets a *mark*, and asks all members, its *followers*, until they have confirmed the messages up to the
+//! mark. It also sets one when the messages of others push its own out of the history. A follower's *report* may request
+//! missing messages. Messages also leave the window by age, so a member that sends little never asks.
+
+pub(super) mod follower;
+mod repair;
+mod report;
+mod window;
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::BTreeMap;
+
+use self::follower::{Follower, Laggard};
+use self::repair::Repair;
+use self::report::Readers;
+use self::window::Window;
+use super::log::history::size;
+use super::log::retained::Retained;
+use super::message::{Held, MessageId};
+use super::{Broadcast, Intent, timing};
+use crate::config::Config;
+use crate::event::Event;
+use crate::identity::NodeId;
+use crate::lane::Lane;
+use crate::membership::Status;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::time::{Instant, earliest};
+use crate::wire::flow::{Question, Report};
+use crate::wire::tag;
+
+/// Percentage of the window from one mark to the next.
+const MARK_PERCENT: u64 = 25;
+/// Percentage of the window from which a member counts as holding this node up.
+const LAG_PERCENT: u64 = 80;
+/// Percentage of the window that urgent and internal messages may fill, so that a flood does not block them.
+const RESERVE_PERCENT: u64 = 125;
+/// Percentage of the window that is left while a reader lags by the windows of several senders.
+const CROWDED_PERCENT: u64 = 6;
+/// The first mark of ordered messages follows after this part of `broadcast.ordered_bytes`. Receivers have to learn that
+/// they can fetch such messages again, before they run out of room for them.
+const ORDERED_PART: u64 = 16;
+/// Time after which a refused sender should try again.
+const RETRY_AFTER: Duration = Duration::from_millis(10);
+/// Minimum time between two reviews of all followers, and the maximum number of questions in one review.
+const REVIEW_INTERVAL: Duration = Duration::from_millis(2);
+const MAX_QUESTIONS: usize = 16;
+/// Minimum time until a question is repeated, and the time that each follower adds to it.
+const MIN_ASK_INTERVAL: Duration = Duration::from_millis(20);
+const ASK_INTERVAL_PER_FOLLOWER: Duration = Duration::from_millis(1);
+
+#[derive(Debug, Default)]
+pub(crate) struct Flow {
+    /// The generation of this node whose messages are in the window.
+    generation: u64,
+    window: Window,
+    followers: BTreeMap<NodeId, Follower>,
+    /// Whether an awaited follower is crowded.
+    is_crowded: bool,
+    pub(super) review_at: Option<Instant>,
+    repairs: Vec<Repair>,
+    pub(super) readers: Readers,
+    /// Whether the present packet had a section of flow control.
+    is_in_packet: bool,
+}
+
+impl Flow {
+    /// Returns when to try again, if the window is full.
+    pub(super) fn retry_after(&self, config: &Config, may_use_reserve: bool) -> Option<Duration> {
+        let usual = if self.is_crowded { CROWDED_PERCENT } else { 100 };
+        let percent = if may_use_reserve { RESERVE_PERCENT } else { usual };
+        self.window.after(0).fills(config, percent).then_some(RETRY_AFTER)
+    }
+
+    /// Whether a message of this node is still in the window.
+    pub(super) fn holds(&self, id: MessageId) -> bool {
+        id.sequence > self.window.released
+    }
+
+    pub(super) fn laggards(&self, now: Instant) -> impl Iterator<Item = Laggard> {
+        self.followers.iter().filter_map(move |(id, follower)| follower.as_laggard(now, *id))
+    }
+
+    fn review_soon(&mut self, now: Instant) {
+        self.review_at = earliest([self.review_at, Some(now + REVIEW_INTERVAL)]);
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// Adds a new message of this node to the window.
+    pub(super) fn enter_window(&mut self, cx: &mut Cx<'_, P>, message: &Held) {
+        self.reset_flow_if_renewed(cx);
+        self.flow.window.push(cx.now, size(message), message.is_for_application() && cx.config.broadcast.repair);
+        self.slide_window(cx, 0);
+
+        let window = &self.flow.window;
+        let unmarked = window.after(window.mark);
+        let needs_early_mark = window.mark == 0
+            && unmarked.bytes >= cx.config.broadcast.ordered_bytes as u64 / ORDERED_PART
+            && self.last_ordered == Some(message.id());
+        if needs_early_mark || unmarked.fills(cx.config, MARK_PERCENT) {
+            self.set_mark(cx);
+        }
+    }
+
+    /// Begins anew if this node has moved to another generation, whose messages count from 1 again.
+    fn reset_flow_if_renewed(&mut self, cx: &Cx<'_, P>) {
+        if self.flow.generation != cx.me.generation {
+            let readers = core::mem::take(&mut self.flow.readers);
+            self.flow = Flow { generation: cx.me.generation, readers, ..Flow::default() };
+            self.log.retained = Retained::default();
+        }
+    }
+
+    pub(super) fn settle_flow(&mut self, cx: &mut Cx<'_, P>) {
+        self.flow.is_in_packet = false;
+        self.flow.readers.note_node(cx.now, cx.events.take_arrears(cx.now));
+        if self.flow.window.is_empty() {
+            return;
+        }
+        self.reset_flow_if_renewed(cx);
+        self.slide_window(cx, 0);
+        if self.log.retained.evicted > self.flow.window.mark.max(self.flow.window.released) {
+            self.set_mark(cx);
+        }
+    }
+
+    /// Takes the messages up to `through` out of the window, and those that are too old for any history.
+    fn slide_window(&mut self, cx: &Cx<'_, P>, through: u64) {
+        self.flow.window.release(through, cx.now.saturating_sub(timing::kept_for(cx)));
+        self.log.retained.release(MessageId::new(*cx.me, self.flow.window.released));
+    }
+
+    /// Begins to ask all live members for the messages so far.
+    #[cold]
+    fn set_mark(&mut self, cx: &mut Cx<'_, P>) {
+        let Flow { window, followers, .. } = &mut self.flow;
+        window.mark = window.last();
+        for row in cx.table.rows().filter(|row| row.status.is_live() && row.member.id != cx.me.id) {
+            let new = || Follower::new(row.member.generation, window.released);
+            let follower = followers.entry(row.member.id).or_insert_with(new);
+            if follower.generation != row.member.generation {
+                *follower = new();
+            }
+            follower.on_new_mark(cx.now);
+        }
+        self.review_followers(cx);
+    }
+
+    pub(super) fn review_followers_if_due(&mut self, cx: &mut Cx<'_, P>) {
+        if self.flow.review_at.is_some_and(|at| at <= cx.now) {
+            self.review_followers(cx);
+        }
+    }
+
+    /// Moves the window up to the slowest awaited follower, and asks the followers whose turn it is.
+    fn review_followers(&mut self, cx: &mut Cx<'_, P>) {
+        let Flow { window, followers, .. } = &mut self.flow;
+        followers.retain(|id, follower| {
+            let Some(row) = cx.table.find(*id).map(|row| cx.table.row(row)) else { return false };
+            follower.review(cx.now, window, row.status.is_live());
+            row.member.generation == follower.generation && row.status != Status::Left
+        });
+        let slowest = followers.values().filter(|it| it.is_awaited()).map(|it| it.read).fold(window.mark, u64::min);
+        self.slide_window(cx, slowest);
+
+        let Flow { window, followers, is_crowded, .. } = &mut self.flow;
+        *is_crowded = !window.is_empty() && followers.values().any(|it| it.is_awaited() && it.is_crowded);
+        for (id, follower) in followers.iter_mut() {
+            let missed = follower.take_missed(window.released, self.log.retained.evicted);
+            if follower.missed.add(cx.now, missed) {
+                cx.events.push(Event::LeftBehind(*id));
+            }
+            let holds_window = follower.is_crowded || window.after(follower.read).fills(cx.config, LAG_PERCENT);
+            let lags = holds_window && follower.is_awaited() && follower.owes_report(window);
+            follower.lags_since = lags.then(|| follower.lags_since.unwrap_or(cx.now));
+        }
+        self.ask_followers(cx);
+    }
+
+    /// Queues the questions that are due, and sets the time of the next review.
+    fn ask_followers(&mut self, cx: &mut Cx<'_, P>) {
+        let Flow { window, followers, review_at, .. } = &mut self.flow;
+        let min_interval = MIN_ASK_INTERVAL + ASK_INTERVAL_PER_FOLLOWER * followers.len() as u32;
+        let mut asked = 0;
+        *review_at = None;
+        for (id, follower) in followers.iter_mut().filter(|(_, follower)| follower.owes_report(window)) {
+            let Some(row) = cx.table.find(*id).filter(|row| cx.table.row(*row).status.is_live()) else { continue };
+            if follower.ask_at <= cx.now && asked < MAX_QUESTIONS {
+                asked += 1;
+                follower.on_asked(cx.now, cx.table.response_timeout(row).max(min_interval));
+                if !self.intents.is_full(Lane::Datagram) && !core::mem::replace(&mut follower.is_queued, true) {
+                    self.intents.push(cx.stats, Target::member(cx.table, row), Intent::FlowQuestion(*id));
+                }
+            }
+            *review_at = earliest([*review_at, Some(follower.ask_at.max(cx.now + REVIEW_INTERVAL))]);
+        }
+    }
+
+    /// Handles a section of flow control. Only the first one of a packet counts, so that a packet causes one answer.
+    pub(crate) fn handle_flow(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
+        if core::mem::replace(&mut self.flow.is_in_packet, true) {
+            return;
+        }
+        let is_member = |row| cx.table.is_live_at(row, from.addr) && cx.table.is_member(row, from.sender);
+        if !from.is_known() || !from.row.is_some_and(is_member) {
+            cx.stats.broadcast_strangers += 1;
+        } else if tag == tag::FLOW_QUESTION {
+            let Ok(question) = Question::read(body) else { return };
+            self.intents.push(cx.stats, Target::answer(from), Intent::FlowReport((from.sender, question).into()));
+        } else if let Ok(report) = Report::read(body) {
+            self.handle_report(cx, from, &report);
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The origin's side of the exchange with one follower: it reads a report, sends the requested messages, and asks again.
+//! The next question follows the last message, so a repair runs at the pace of its path.
+
+use core::time::Duration;
+
+use gossip_collections::VecDeque;
+
+use super::Flow;
+use crate::broadcast::{Broadcast, Intent, MessageId};
+use crate::event::Event;
+use crate::identity::NodeId;
+use crate::lane::Lane;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::time::Instant;
+use crate::wire::broadcast::{Receipt, ShortId};
+use crate::wire::flow::{Question, Report};
+use crate::wire::{Item as _, Writer, tag};
+
+/// Maximum number of followers that get messages at a time. They pass them on to their neighbours.
+const MAX_REPAIRS: usize = 4;
+/// Maximum number of datagrams that answer one report.
+const MAX_PACKETS: usize = 48;
+/// Time after which a repair without a further report makes room for another one.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(1);
+/// The token of the request for a receipt that follows a question. Versions up to 0.1.3 answer only that request.
+const RECEIPT_TOKEN: u16 = 0xf10e;
+
+/// The answer to a report that has requested messages.
+#[derive(Debug)]
+pub(super) struct Repair {
+    member: NodeId,
+    /// The number up to which the member had all messages.
+    received: u64,
+    unsent: VecDeque<u64>,
+    packets: usize,
+    until: Instant,
+}
+
+impl<P: Peer> Broadcast<P> {
+    pub(super) fn handle_report(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, report: &Report<'_>) {
+        let member = from.sender.id;
+        let Some(follower) = self.flow.followers.get_mut(&member) else { return };
+        follower.on_report(cx.now, &self.flow.window, report);
+
+        let dropped_before = follower.dropped.unwrap_or(report.dropped);
+        follower.dropped = Some(report.dropped.max(dropped_before));
+        if follower.missed.add(cx.now, report.dropped.saturating_sub(dropped_before)) {
+            cx.events.push(Event::LeftBehind(member));
+        }
+
+        if report.token == follower.token && follower.is_awaited() {
+            self.begin_repair(cx, from, report);
+        }
+        self.flow.review_soon(cx.now);
+    }
+
+    /// Replaces a member's last repair by the one that its report requests, if any.
+    fn begin_repair(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, report: &Report<'_>) {
+        let member = from.sender.id;
+        let Flow { followers, repairs, .. } = &mut self.flow;
+        let Some(follower) = followers.get_mut(&member) else { return };
+        let was_in_vain = repairs.iter().any(|repair| repair.member == member && repair.received == report.received);
+        repairs.retain(|repair| repair.member != member && cx.now < repair.until);
+        // After a repair that has brought nothing, the next one waits for the timer of the questions.
+        if report.wanted.is_empty() || was_in_vain {
+            return;
+        }
+        if repairs.len() >= MAX_REPAIRS || self.intents.is_full(Lane::Datagram) {
+            return follower.excuse();
+        }
+
+        follower.token += 1;
+        let mut unsent = VecDeque::new();
+        report.sequences().for_each(|sequence| unsent.push_back(sequence));
+        repairs.push(Repair { member, received: report.received, unsent, packets: 0, until: cx.now + REPAIR_TIMEOUT });
+        if !core::mem::replace(&mut follower.is_queued, true) {
+            self.intents.push(cx.stats, Target::answer(from), Intent::FlowQuestion(member));
+        }
+    }
+
+    /// Writes the next messages of a follower's repair. If there are none, writes the question.
+    pub(in crate::broadcast) fn write_to_follower(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        to: &Target<P>,
+        member: NodeId,
+        packet: &mut Writer<'_>,
+    ) {
+        if self.write_repair(cx, member, packet) {
+            return self.intents.push(cx.stats, to.clone(), Intent::FlowQuestion(member));
+        }
+        let Flow { followers, window, .. } = &mut self.flow;
+        let Some(follower) = followers.get_mut(&member) else { return };
+        follower.is_queued = false;
+
+        let confirmed = if follower.is_awaited() { follower.received.max(window.released) } else { follower.received };
+        let question = Question { token: follower.token, confirmed, released: window.released, mark: window.mark };
+        if packet.section(tag::FLOW_QUESTION, |w| question.write(w)).is_ok() && follower.dropped.is_none() {
+            _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::ask(RECEIPT_TOKEN, &[ShortId(0)], w));
+        }
+    }
+
+    /// Returns whether it has written any message.
+    fn write_repair(&mut self, cx: &Cx<'_, P>, member: NodeId, packet: &mut Writer<'_>) -> bool {
+        let is_open = |repair: &&mut Repair| repair.member == member && repair.packets < MAX_PACKETS;
+        let Some(repair) = self.flow.repairs.iter_mut().find(is_open) else { return false };
+        repair.packets += 1;
+        let written = packet.list(tag::MESSAGES, |w| {
+            let id = repair.unsent.front().map(|sequence| MessageId::new(*cx.me, *sequence));
+            let Some(message) = id.and_then(|id| self.log.own_to_wire(cx.now, id)) else { return Ok(false) };
+            message.write(w)?;
+            repair.unsent.pop_front();
+            Ok(true)
+        });
+        written > 0
+    }
+
+    /// Looks at a receipt, or at a request for one. Returns whether the request needs no answer, because a report follows.
+    ///
+    /// A member that sends the receipt is of an older version. It runs, but cannot say what it lacks.
+    pub(in crate::broadcast) fn handle_flow_receipt(
+        &mut self,
+        cx: &Cx<'_, P>,
+        from: &Source<'_, P>,
+        receipt: &Receipt<'_>,
+    ) -> bool {
+        let Flow { followers, window, .. } = &mut self.flow;
+        let older = followers.get_mut(&from.sender.id).filter(|follower| follower.dropped.is_none());
+        if let (Some(follower), Receipt::Answer { token: RECEIPT_TOKEN, .. }) = (older, receipt) {
+            let report = Report { token: 0, received: window.mark, unread: 0, dropped: 0, wanted: &[] };
+            follower.on_report(cx.now, window, &report);
+            self.flow.review_soon(cx.now);
+        }
+        self.flow.is_in_packet
+    }
+}

@@ -1,0 +1,112 @@
+//! A follower's side: it tells an origin which of its messages are here, and how far the readers lag.
+
+use super::follower::Missed;
+use crate::broadcast::log::Keeping;
+use crate::broadcast::log::gaps::CHECK_INTERVAL;
+use crate::broadcast::log::origin::Origin;
+use crate::broadcast::{Broadcast, timing};
+use crate::identity::Identity;
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::Instant;
+use crate::unread::Arrears;
+use crate::wire::flow::{MAX_WANTED_BYTES, Question, Report};
+use crate::wire::{Writer, tag};
+
+/// Approximate maximum size of the messages that one report requests.
+const MAX_REQUESTED_BYTES: usize = 64 << 10;
+
+/// The state of the readers on this node.
+#[derive(Debug, Default)]
+pub(crate) struct Readers {
+    /// Number of unread messages in the node's event queue, and in the queues of its driver.
+    unread_in_node: usize,
+    unread_in_driver: usize,
+    /// Number of all messages that readers have missed.
+    dropped: u64,
+    pub(crate) missed: Missed,
+}
+
+impl Readers {
+    pub(super) fn note_node(&mut self, now: Instant, arrears: Arrears) {
+        self.unread_in_node = arrears.unread;
+        self.count_dropped(now, arrears.dropped);
+    }
+
+    pub(crate) fn note_driver(&mut self, now: Instant, arrears: Arrears) {
+        self.unread_in_driver = arrears.unread;
+        self.count_dropped(now, arrears.dropped);
+    }
+
+    fn count_dropped(&mut self, now: Instant, count: u64) {
+        self.dropped = self.dropped.saturating_add(count);
+        self.missed.add(now, count);
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// Writes the answer to an origin's question. A node that takes no part in broadcast or repair needs nothing.
+    pub(in crate::broadcast) fn write_report(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        of: Identity,
+        question: &Question,
+        packet: &mut Writer<'_>,
+    ) {
+        let readers = &self.flow.readers;
+        let unread = readers.unread_in_node.saturating_add(readers.unread_in_driver) as u64;
+        let mut wanted = [0; MAX_WANTED_BYTES];
+        let mut report =
+            Report { token: question.token, received: question.mark, unread, dropped: readers.dropped, wanted: &[] };
+
+        let usual_bytes = self.log.history.usual_bytes();
+        let takes_part = cx.config.broadcast.enabled && cx.config.broadcast.repair;
+        if let Some(origin) = takes_part.then(|| self.log.origin(cx.now, &Keeping::new(cx), true, of)).flatten() {
+            let (received, repair_through) = note_question(cx, origin, question);
+            let last = repair_through.min(received.saturating_add(8 * MAX_WANTED_BYTES as u64));
+            let most = if self.pull_rate_limit.allows(cx.now) { MAX_REQUESTED_BYTES.div_ceil(usual_bytes) } else { 0 };
+            let mut len = 0;
+            for sequence in (received..last).map(|before| before + 1).filter(|it| !origin.contains(*it)).take(most) {
+                let bit = (sequence - received - 1) as usize;
+                wanted[bit / 8] |= 1 << (bit % 8);
+                len = bit / 8 + 1;
+                cx.stats.broadcast_pulls += 1;
+                self.pull_rate_limit.spend(usual_bytes);
+            }
+            if len > 0 {
+                origin.asked = Some(cx.now);
+            }
+            if question.confirmed < question.released {
+                self.log.holes_at.get_or_insert(cx.now + CHECK_INTERVAL);
+            }
+            report.received = received;
+            report.wanted = &wanted[..len];
+        }
+        _ = packet.section(tag::FLOW_REPORT, |w| report.write(w));
+    }
+}
+
+/// Returns the number up to which no kept message is missing, and the number up to which missing ones are overdue.
+fn note_question<P: Peer>(cx: &Cx<'_, P>, origin: &mut Origin, question: &Question) -> (u64, u64) {
+    if question.confirmed < question.released {
+        origin.expect_from(cx.now, question.confirmed + 1);
+    }
+    let known = question.released.max(question.confirmed);
+    let first = known.saturating_add(1);
+    origin.begin(first);
+    let received = origin.missing(first, origin.top).next().map_or(origin.top.max(known), |missing| missing - 1);
+
+    let progress = origin.progress.get_or_insert_default();
+    progress.released = question.released;
+    if core::mem::replace(&mut progress.received, received) != received {
+        progress.stalled_since = None;
+    }
+    let reach = timing::reach(cx.table);
+    if received < question.mark && cx.now >= *progress.stalled_since.get_or_insert(cx.now) + reach {
+        // While messages arrive, those above the highest number probably wait in a queue on the way.
+        let is_arriving = cx.now < origin.heard + timing::settled_after(cx).max(reach);
+        let overdue = if is_arriving { origin.top.min(question.mark) } else { question.mark };
+        progress.repair_through = progress.repair_through.max(overdue);
+    }
+    (received, progress.repair_through)
+}

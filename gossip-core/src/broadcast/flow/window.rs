@@ -1,0 +1,83 @@
+//! The messages of this node that some member may still need.
+
+use gossip_collections::VecDeque;
+
+use crate::broadcast::log::origin::MAX_SEQUENCE_GAP;
+use crate::config::Config;
+use crate::time::Instant;
+
+/// Number of messages in a full window. With the reserve it stays below the span of numbers that a receiver tracks.
+pub(super) const MAX_MESSAGES: u64 = MAX_SEQUENCE_GAP / 4 * 3;
+
+/// A number of messages, and their size.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Amount {
+    messages: u64,
+    pub(super) bytes: u64,
+}
+
+impl Amount {
+    /// Whether the messages fill this percentage of a window, by their number or by their size.
+    pub(super) fn fills(self, config: &Config, percent: u64) -> bool {
+        self.messages * 100 >= MAX_MESSAGES * percent
+            || self.bytes * 100 >= (config.broadcast.history_bytes as u64).saturating_mul(percent)
+    }
+}
+
+#[derive(Debug)]
+struct Sent {
+    at: Instant,
+    /// The size of all earlier messages.
+    offset: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Window {
+    /// The number of the last message that has left the window.
+    pub(super) released: u64,
+    /// The number of the last message that the members are asked to confirm.
+    pub(super) mark: u64,
+    /// The number of the application's last message. Updates of keys have their own repair, and alone need no window.
+    last_of_application: u64,
+    sent: VecDeque<Sent>,
+    total_bytes: u64,
+}
+
+impl Window {
+    pub(super) fn last(&self) -> u64 {
+        self.released + self.sent.len() as u64
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.sent.is_empty()
+    }
+
+    /// Adds the message with the next number.
+    pub(super) fn push(&mut self, now: Instant, bytes: usize, is_for_application: bool) {
+        self.sent.push_back(Sent { at: now, offset: self.total_bytes });
+        self.total_bytes += bytes as u64;
+        if is_for_application {
+            self.last_of_application = self.last();
+        }
+    }
+
+    /// Returns the messages in the window that follow this number.
+    pub(super) fn after(&self, sequence: u64) -> Amount {
+        let skipped = sequence.saturating_sub(self.released) as usize;
+        self.sent.get(skipped).map_or_else(Amount::default, |first| Amount {
+            messages: (self.sent.len() - skipped) as u64,
+            bytes: self.total_bytes - first.offset,
+        })
+    }
+
+    /// Removes the messages up to `through`, and those that were sent before `oldest`.
+    pub(super) fn release(&mut self, through: u64, oldest: Instant) {
+        while let Some(first) = self.sent.front() {
+            if (through..self.last_of_application).contains(&self.released) && first.at >= oldest {
+                break;
+            }
+            self.sent.pop_front();
+            self.released += 1;
+        }
+    }
+}
