@@ -9,15 +9,16 @@ use gossip_core::broadcast::MessageId;
 use gossip_core::reserved::topic::PREFIX;
 use gossip_core::{MemberChange, MemberEvent};
 use gossip_member::Placement;
-use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::RecvError;
 
 use crate::lock;
 use crate::members::Arrivals;
 use crate::mesh::{Mesh, Shared};
-use crate::messages::{Backlog, Message, OwnBatch, StoredMessage};
+use crate::messages::{Backlog, Message, Queue, QueueItem, Received, StoredMessage};
 use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
+
+/// Number of own messages after which the node's events get a turn. Without one, their reader would count as stuck.
+const MAX_OWN_IN_A_ROW: u32 = 4;
 
 /// An item of [`Mesh::events`].
 #[derive(Clone, Debug)]
@@ -48,9 +49,10 @@ impl<P: Address> Mesh<P> {
 pub(crate) struct Events<P: Address> {
     pub(crate) shared: Arc<Shared<P>>,
     node: gossip_handle::Events<P>,
-    own: Receiver<OwnBatch>,
-    /// Number of own messages before the next expected one.
-    own_count: u64,
+    /// The messages of this member. `None` if they are not wanted, or have ended.
+    own: Option<Queue>,
+    /// Number of own messages since the node's events last had a turn.
+    own_in_a_row: u32,
     arrivals: Arrivals<P>,
     /// Messages that wait for older ones. Only a subscription with history has a backlog.
     backlog: Option<Backlog<StoredMessage>>,
@@ -60,24 +62,33 @@ pub(crate) struct Events<P: Address> {
 }
 
 enum Woken<P> {
-    Own(Result<OwnBatch, RecvError>),
+    Own(Option<QueueItem>),
     Node(Option<gossip_core::Event<P>>),
     Due,
 }
 
 impl<P: Address> Events<P> {
-    pub(crate) fn new(shared: &Arc<Shared<P>>, has_history: bool) -> Self {
-        let (own, own_count) = shared.topics.subscribe_own();
-        let mut events = Self {
+    fn of(shared: &Arc<Shared<P>>, node: gossip_handle::Events<P>) -> Self {
+        Self {
             shared: Arc::clone(shared),
-            node: shared.handle.events(),
-            own,
-            own_count,
+            node,
+            own: None,
+            own_in_a_row: 0,
             arrivals: Arrivals::new(),
-            backlog: has_history.then(Backlog::new),
+            backlog: None,
             listed: HashSet::new(),
             ready: VecDeque::new(),
-        };
+        }
+    }
+
+    pub(crate) fn without_messages(shared: &Arc<Shared<P>>) -> Self {
+        Self::of(shared, shared.handle.events_without_messages())
+    }
+
+    fn new(shared: &Arc<Shared<P>>, has_history: bool) -> Self {
+        let mut events = Self::of(shared, shared.handle.events());
+        events.own = Some(shared.topics.subscribe_own());
+        events.backlog = has_history.then(Backlog::new);
         if has_history {
             let recent = lock(&shared.past).recent();
             events.listed.extend(recent.iter().map(|kept| kept.id));
@@ -118,15 +129,10 @@ impl<P: Address> Events<P> {
         });
     }
 
-    fn take_own(&mut self, OwnBatch { published_before: before, messages }: OwnBatch) {
-        if before > self.own_count {
-            self.ready.push_back(Event::Node(gossip_core::Event::Lagged(before - self.own_count)));
-        }
-        self.own_count = before + messages.len() as u64;
-        for kept in messages.iter() {
-            if self.listed.is_empty() || !self.listed.remove(&kept.id) {
-                self.report(kept.clone());
-            }
+    fn take_own(&mut self, message: StoredMessage) {
+        self.own_in_a_row += 1;
+        if self.listed.is_empty() || !self.listed.remove(&message.id) {
+            self.report(message);
         }
     }
 
@@ -134,11 +140,11 @@ impl<P: Address> Events<P> {
         if (!self.listed.is_empty() && self.listed.remove(&message.id)) || message.topic().starts_with(PREFIX) {
             return;
         }
-        let (kept, is_new) = self.shared.receive(message);
+        let Received { message: kept, is_new, at } = self.shared.receive(message);
         let passed = match &mut self.backlog {
             Some(backlog) => {
                 let joined = lock(&self.shared.past).joined;
-                backlog.take(self.shared.now(), joined, kept.sent, !is_new, kept)
+                backlog.take(at, joined, kept.sent, !is_new, kept)
             }
             None => is_new.then_some(kept),
         };
@@ -150,6 +156,12 @@ impl<P: Address> Events<P> {
     }
 
     async fn wait(&mut self) -> Woken<P> {
+        if self.own_in_a_row >= MAX_OWN_IN_A_ROW {
+            self.own_in_a_row = 0;
+            if let Some(event) = self.node.try_recv() {
+                return Woken::Node(Some(event));
+            }
+        }
         let due = self.arrivals.due().into_iter().chain(self.backlog.as_ref().and_then(Backlog::due)).min();
         let Self { shared, node, own, .. } = self;
         let timer = async {
@@ -159,8 +171,15 @@ impl<P: Address> Events<P> {
             }
             Woken::Due
         };
+        let own = async {
+            match own {
+                Some(own) => Woken::Own(own.recv().await),
+                None => pending().await,
+            }
+        };
+        let node = async { Woken::Node(node.recv().await) };
         // Own messages come first, so that those from before the node's end are not lost.
-        or(async { Woken::Own(own.recv().await) }, or(async { Woken::Node(node.recv().await) }, timer)).await
+        or(own, or(node, timer)).await
     }
 }
 
@@ -170,10 +189,12 @@ impl<P: Address> Source for Events<P> {
     async fn next(&mut self) -> Option<Event<P>> {
         while self.ready.is_empty() {
             match self.wait().await {
-                Woken::Own(Ok(own)) => self.take_own(own),
-                // The next batch shows how many messages were missed.
-                Woken::Own(Err(RecvError::Lagged(_))) => {}
-                Woken::Own(Err(RecvError::Closed)) | Woken::Node(None) => return None,
+                Woken::Own(Some(QueueItem::Message(message))) => self.take_own(message),
+                Woken::Own(Some(QueueItem::Gap(missed))) => {
+                    return Some(Event::Node(gossip_core::Event::Lagged(missed)));
+                }
+                Woken::Own(None) => self.own = None,
+                Woken::Node(None) => return None,
                 Woken::Node(Some(gossip_core::Event::Members(changes))) => self.take_members(changes),
                 Woken::Node(Some(gossip_core::Event::Broadcast(message))) => self.take_message(&message),
                 Woken::Node(Some(other)) => return Some(Event::Node(other)),

@@ -47,7 +47,7 @@ pub(crate) struct Shared<P: Address> {
     pub(crate) disk: Disk,
     pub(crate) changes: OnceLock<Arc<ChangeLog<P>>>,
     pub(crate) past: Mutex<Past>,
-    pub(crate) topics: Topics,
+    pub(crate) topics: Arc<Topics>,
     /// Notified when messages have come into the inbox.
     pub(crate) letters: watch::Sender<()>,
     pub(crate) queries: queries::Waiting,
@@ -90,6 +90,9 @@ impl<P: Address> Shared<P> {
             )
         };
         let (id, history) = handle.with(|node, _| (node.identity().id, node.config().broadcast.history_bytes));
+        let topics = Arc::new(Topics::default());
+        let watched = Arc::clone(&topics);
+        handle.watch_arrears(move |now| watched.take_arrears(now));
         Self {
             past: Mutex::new(Past::new(files.as_mut().and_then(Files::take_seen), history)),
             name,
@@ -103,7 +106,7 @@ impl<P: Address> Shared<P> {
             seen_at: Mutex::default(),
             disk: Disk::new(files),
             changes: OnceLock::new(),
-            topics: Topics::default(),
+            topics,
             letters: watch::Sender::new(()),
             queries: queries::Waiting::default(),
             #[cfg(feature = "tasks")]

@@ -106,3 +106,49 @@ fn a_restarted_member_is_heard_and_gets_each_message_once() {
         Ok(())
     });
 }
+
+#[test]
+fn slow_readers_here_and_on_another_member_miss_nothing_of_a_flood() {
+    const MESSAGES: usize = 110_000;
+    for reader in 0..2 {
+        Network::run(5, async |net| {
+            let members = net.start(["a", "b"]).await?;
+            let mut slow = members[reader].topic("t").subscribe();
+            let topic = members[0].topic("t");
+            let payloads = vec![Bytes::from(vec![7; 1000]); MESSAGES];
+            let sender = tokio::spawn(async move { topic.publish_many(SendOptions::new(), payloads).await });
+            slow.next().await.unwrap()?;
+            net.sleep(15 * S).await;
+            assert!(!sender.is_finished());
+            for _ in 1..MESSAGES {
+                slow.next().await.unwrap()?;
+            }
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_stuck_reader_of_events_is_told_once_and_both_members_show_it() {
+    const MESSAGES: u64 = 30_000;
+    Network::run(6, async |net| {
+        let [a, b] = net.start(["a", "b"]).await?;
+        let mut stuck = b.events();
+        a.topic("t").publish("first").await?;
+        while !matches!(stuck.next().await, Some(Event::Message(_))) {}
+        a.topic("t").publish_many(SendOptions::new(), (0..MESSAGES).map(|_| "x")).await?;
+        net.sleep(2 * S).await;
+        assert!(a.problems().iter().any(|problem| problem.kind.name() == "left_behind"));
+        assert!(b.problems().iter().any(|problem| problem.kind.name() == "stuck_reader"));
+
+        let mut read = 0;
+        loop {
+            match stuck.next().await.unwrap() {
+                Event::Message(_) => read += 1,
+                Event::Node(gossip_core::Event::Lagged(missed)) => break assert_eq!(read + missed, MESSAGES),
+                _ => (),
+            }
+        }
+        Ok(())
+    });
+}

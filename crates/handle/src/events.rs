@@ -14,6 +14,7 @@ use crate::hub::Queue;
 ///
 /// The queue holds at most `Config::max_events` events. At the limit, new events are dropped and replaced by a single
 /// [`Event::Lagged`] with their number. The member table and the map hold the current state.
+/// Broadcast messages slow their senders down instead, as those of a [`Topic`](crate::Topic) do.
 #[derive(Debug)]
 pub struct Events<P> {
     queue: Arc<Queue<P>>,

@@ -258,6 +258,7 @@ impl<P: Peer> Handle<P> {
     ) -> Result<Vec<MessageId>, BroadcastError> {
         self.run(|state, now| {
             state.writable(BroadcastError::Leaving)?;
+            state.readers.keep_checking(now);
             let mut ids = Vec::with_capacity(payloads.len());
             for payload in payloads {
                 match state.node.publish_bytes(now, options, topic, payload.clone()) {

@@ -5,7 +5,9 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use gossip_core::Event;
+use gossip_core::broadcast::Message;
+use gossip_core::unread::{Arrears, Unread};
+use gossip_core::{Event, Instant};
 
 /// All subscriptions to one node.
 pub(crate) struct Hub<P> {
@@ -21,8 +23,9 @@ pub(crate) struct Queue<P> {
 }
 
 struct Inner<P> {
-    /// At most `capacity` events, and one [`Event::Lagged`] at the end.
+    /// At most `capacity` events, and one [`Event::Lagged`] at the end. An awaited reader may have more messages.
     waiting: VecDeque<Event<P>>,
+    unread: Unread,
     closed: bool,
     reader: Option<Waker>,
 }
@@ -37,7 +40,7 @@ impl<P: Clone> Hub<P> {
     /// Subscribes to future events that `wants` selects. [`Event::Lagged`] is always included.
     pub(crate) fn subscribe(&mut self, capacity: usize, wants: fn(&Event<P>) -> bool) -> Arc<Queue<P>> {
         self.forget_abandoned();
-        let inner = Inner { waiting: VecDeque::new(), closed: self.closed, reader: None };
+        let inner = Inner { waiting: VecDeque::new(), unread: Unread::default(), closed: self.closed, reader: None };
         let queue = Arc::new(Queue { wants, capacity, inner: Mutex::new(inner) });
         if !self.closed {
             self.queues.push(Arc::clone(&queue));
@@ -55,6 +58,26 @@ impl<P: Clone> Hub<P> {
         if last.wants(&event) {
             woken.extend(last.push(event));
         }
+    }
+
+    /// The same for a message. The queue of a reader that senders wait for grows up to `max_bytes`.
+    pub(crate) fn publish_message(&mut self, now: Instant, message: Message, max_bytes: usize, woken: &mut Vec<Waker>) {
+        self.forget_abandoned();
+        let len = message.payload().len();
+        let event = Event::Broadcast(message);
+        for queue in self.queues.iter().filter(|queue| queue.wants(&event)) {
+            let mut inner = queue.lock();
+            let has_room = inner.waiting.len() < queue.capacity;
+            let is_admitted = inner.unread.admit(now, len, has_room, max_bytes);
+            woken.extend(inner.push(if is_admitted { event.clone() } else { Event::Lagged(1) }));
+        }
+    }
+
+    /// Returns how far the slowest reader of messages is behind.
+    pub(crate) fn take_arrears(&mut self, now: Instant) -> Arrears {
+        self.forget_abandoned();
+        let each = self.queues.iter().map(|queue| queue.lock().unread.take_arrears(now, queue.capacity));
+        each.fold(Arrears::default(), Arrears::worst)
     }
 
     /// Ends all subscriptions. Queued events can still be read.
@@ -82,7 +105,7 @@ impl<P> Queue<P> {
     /// Returns the next event, or none once the node is closed and everything was read.
     pub(crate) fn poll_next(&self, cx: &Context<'_>) -> Poll<Option<Event<P>>> {
         let mut inner = self.lock();
-        if let Some(event) = inner.waiting.pop_front() {
+        if let Some(event) = inner.pop() {
             return Poll::Ready(Some(event));
         }
         if inner.closed {
@@ -96,7 +119,7 @@ impl<P> Queue<P> {
     }
 
     pub(crate) fn try_next(&self) -> Option<Event<P>> {
-        self.lock().waiting.pop_front()
+        self.lock().pop()
     }
 
     fn wants(&self, event: &Event<P>) -> bool {
@@ -106,23 +129,31 @@ impl<P> Queue<P> {
     /// Queues an event. Like the node, a full queue drops new events, so that [`Event::Lagged`] marks the gap.
     fn push(&self, event: Event<P>) -> Option<Waker> {
         let mut inner = self.lock();
-        let missed = match event {
-            Event::Lagged(missed) => missed,
-            _ if inner.waiting.len() < self.capacity => 0,
-            _ => 1,
-        };
-        if missed == 0 {
-            inner.waiting.push_back(event);
-        } else if let Some(Event::Lagged(before)) = inner.waiting.back_mut() {
-            *before = before.saturating_add(missed);
-        } else {
-            inner.waiting.push_back(Event::Lagged(missed));
-        }
-        inner.reader.take()
+        let fits = matches!(event, Event::Lagged(_)) || inner.waiting.len() - inner.unread.exempt() < self.capacity;
+        inner.push(if fits { event } else { Event::Lagged(1) })
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner<P>> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<P> Inner<P> {
+    /// Appends an event, or adds a loss to the one at the end. Returns the waker of a waiting reader.
+    fn push(&mut self, event: Event<P>) -> Option<Waker> {
+        match (self.waiting.back_mut(), event) {
+            (Some(Event::Lagged(before)), Event::Lagged(missed)) => *before = before.saturating_add(missed),
+            (_, event) => self.waiting.push_back(event),
+        }
+        self.reader.take()
+    }
+
+    fn pop(&mut self) -> Option<Event<P>> {
+        let event = self.waiting.pop_front()?;
+        if let Event::Broadcast(message) = &event {
+            self.unread.on_read(message.payload().len());
+        }
+        Some(event)
     }
 }
 

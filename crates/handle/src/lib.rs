@@ -35,6 +35,7 @@ mod inbox;
 mod members;
 mod metrics;
 mod ports;
+mod readers;
 mod sending;
 mod shared;
 mod suspend;

@@ -7,12 +7,13 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use atomic_waker::AtomicWaker;
-use gossip_core::{Clock, Event, Instant, Node, Peer};
+use gossip_core::{Clock, Event, Instant, Node, Peer, unread};
 
 use crate::attached::Layers;
 use crate::calls::Calls;
 use crate::hub::Hub;
 use crate::inbox::Inboxes;
+use crate::readers::Readers;
 use crate::sending::Waiters;
 use crate::topics::Topics;
 use crate::transport::TransportCounters;
@@ -40,6 +41,7 @@ pub(crate) struct State<P: Peer> {
     pub(crate) node: Box<dyn Calls<P>>,
     pub(crate) hub: Hub<P>,
     pub(crate) topics: Topics<P>,
+    pub(crate) readers: Readers,
     pub(crate) inboxes: Inboxes,
     pub(crate) sending: Waiters,
     pub(crate) layers: Layers<P>,
@@ -58,6 +60,7 @@ impl<P: Peer> Shared<P> {
             node: Box::new(node),
             hub: Hub::default(),
             topics: Topics::new(),
+            readers: Readers::default(),
             inboxes: Inboxes::default(),
             sending: Waiters::default(),
             layers: Layers::default(),
@@ -93,6 +96,7 @@ impl<P: Peer> Shared<P> {
         let (now, unix_ms) = self.read_clock.as_ref().map(|read| read()).unzip();
         let now = now.unwrap_or_else(|| self.clock.now());
         state.update_wall_clock(now, unix_ms);
+        state.check_readers(now);
         let State { node, inboxes, layers, .. } = &mut *state;
         inboxes.update_rooms(node.node_mut());
         layers.open_ports(node.node_mut());
@@ -200,7 +204,13 @@ impl<P: Peer> State<P> {
                     self.left = true;
                     self.sending.close(woken);
                 }
-                Event::Broadcast(ref message) if !self.topics.deliver(&mut *self.node, now, message, woken) => continue,
+                Event::Broadcast(message) => {
+                    self.readers.keep_checking(now);
+                    if self.topics.deliver(&mut *self.node, now, &message, woken) {
+                        self.hub.publish_message(now, message, unread::max_bytes(self.node.node().config()), woken);
+                    }
+                    continue;
+                }
                 Event::Lagged(missed) => {
                     self.sending.settle_missed(self.node.node(), woken);
                     self.topics.lag(missed, woken);

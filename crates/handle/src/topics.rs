@@ -9,6 +9,7 @@ use std::task::{Context, Poll, Waker};
 use futures_core::Stream;
 use gossip_core::broadcast::{BroadcastError, Message};
 use gossip_core::reserved::{port, topic};
+use gossip_core::unread::{self, Arrears};
 use gossip_core::wire::broadcast::MAX_TOPIC;
 use gossip_core::{Event, Instant, Peer};
 
@@ -70,7 +71,8 @@ impl<P: Peer> Handle<P> {
 
 /// The messages of one topic from other members, from [`Handle::topic`]. Also a [`futures_core::Stream`].
 ///
-/// The queue holds at most `Config::max_events` messages. At the limit, new ones are replaced by one [`Lagged`].
+/// A reader that is `Config::max_events` messages behind slows their senders down. If it has read no message yet, or fewer
+/// than 200 in 20 seconds, new ones are replaced by one [`Lagged`] instead.
 #[derive(Debug)]
 pub struct Topic<P> {
     events: Events<P>,
@@ -203,12 +205,17 @@ impl<P: Peer> Topics<P> {
             // The topic may have left the filter with its last stream, after the node had queued this message.
             return is_in_filter(node, message.topic()) != Some(false);
         };
-        streams.hub.publish(Event::Broadcast(message.clone()), woken);
+        streams.hub.publish_message(now, message.clone(), unread::max_bytes(node.node().config()), woken);
         let is_extra = streams.is_extra;
         if !streams.hub.is_read() {
             self.forget_abandoned(node, now);
         }
         !is_extra
+    }
+
+    /// Returns how far the slowest stream is behind.
+    pub(crate) fn take_arrears(&mut self, now: Instant) -> Arrears {
+        self.streams.values_mut().map(|streams| streams.hub.take_arrears(now)).fold(Arrears::default(), Arrears::worst)
     }
 
     /// Tells all streams that the node has dropped events.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip_api::{CancelMessage, Class, Coverage, Publish, PublishMany, millis};
+use gossip_api::{CancelMessage, Class, Coverage, GetStatus, Publish, PublishMany, millis};
 use serde_json::json;
 use tokio::sync::{Semaphore, mpsc};
 
@@ -29,7 +29,11 @@ fn class(args: &PublishArgs) -> Class {
 pub(super) async fn publish(client: &Client, args: PublishArgs, json: bool) -> Result<(), Failure> {
     if args.each_line {
         let mut published = 0;
-        return match publish_lines(client, &args, &mut published).await {
+        let result = publish_lines(client, &args, &mut published).await;
+        if result.is_ok() {
+            warn_of_losses(client).await;
+        }
+        return match result {
             Ok(()) if json => output::json(&json!({ "topic": args.topic, "published": published })),
             Ok(()) => output::line(&published.to_string()),
             Err(failure) => Err(failure.suffixed(&format!("; {published} messages were published before"))),
@@ -49,6 +53,14 @@ pub(super) async fn publish(client: &Client, args: PublishArgs, json: bool) -> R
     let answer = client.call(&request).await?;
     answer.show(json, |published| output::line(&published.version))?;
     answer.coverage.as_ref().map_or(Ok(()), |coverage| covered(coverage, json))
+}
+
+/// Warns if the agent has stopped waiting for members or readers. The messages are published even if it cannot be asked.
+async fn warn_of_losses(client: &Client) {
+    let Ok(status) = client.call(&GetStatus).await else { return };
+    for problem in status.problems.iter().filter(|problem| matches!(&*problem.kind, "left_behind" | "stuck_reader")) {
+        output::warn(&output::printable(&problem.problem));
+    }
 }
 
 /// Publishes all lines that have been read in one request, and reads on meanwhile.

@@ -69,7 +69,8 @@ pub(crate) fn described(event: &Reply<Event>) -> String {
             format!("namesake {name}: {addr} keeps the id, {loser_addr} stops")
         }
         Event::Gap { from, first, last, .. } => {
-            format!("messages {first} to {last} of {from}, or some of them, are missing")
+            let count = last.saturating_sub(*first).saturating_add(1);
+            format!("messages {first} to {last} of {from}, or some of them, are missing: up to {count}")
         }
         Event::Leader { role, leader: Some(leader), token } => {
             format!("leader: {leader} leads {role}, token {}", token.unwrap_or_default())
@@ -132,7 +133,7 @@ mod tests {
             ),
             (
                 json!({ "event": "gap", "from": "a", "generation": 1, "first": 2, "last": 21 }),
-                "messages 2 to 21 of a, or some of them, are missing",
+                "messages 2 to 21 of a, or some of them, are missing: up to 20",
             ),
             (json!({ "event": "message", "from": "a", "topic": "t", "payload_hex": "ff" }), "message a t: ff"),
             (json!({ "event": "message", "from": "a", "topic": "t", "payload_hex": "ff".repeat(5000) }), &long),

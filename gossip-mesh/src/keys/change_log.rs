@@ -56,7 +56,7 @@ impl<P: Peer> Drop for Follower<P> {
 impl<P: Peer> ChangeLog<P> {
     /// Starts at revision 0 and keeps the last changes of at most `max` keys.
     pub(crate) fn spawn(runtime: &dyn Runtime, handle: &Handle<P>, max: usize) -> Arc<Self> {
-        let inner = Mutex::new(Inner { log: Log::new(max), events: handle.events() });
+        let inner = Mutex::new(Inner { log: Log::new(max), events: handle.events_without_messages() });
         let changes = Arc::new(Self { inner, tip: watch::Sender::default() });
         let follow = Follower(Arc::clone(&changes));
         runtime.spawn(Box::pin(async move { while poll_fn(|cx| follow.0.poll_follow(cx)).await {} }));

@@ -181,7 +181,7 @@ impl<P: Address> Members<P> {
     /// # Ok(()) });
     /// ```
     pub fn watch(&self) -> Subscription<MemberChange<P>> {
-        let mut events = Events::new(&self.0.shared, false);
+        let mut events = Events::without_messages(&self.0.shared);
         events.repeat_members();
         Subscription::new(Watch { events, live: BTreeMap::new(), unsure: VecDeque::new() })
     }

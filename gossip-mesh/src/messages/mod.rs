@@ -8,6 +8,7 @@
 
 mod backlog;
 mod past;
+mod queue;
 mod topics;
 
 use std::net::SocketAddr;
@@ -15,21 +16,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use gossip_core::Event;
 use gossip_core::broadcast::{self, BroadcastError};
 pub use gossip_core::broadcast::{Class, MessageId, SendOptions};
 use gossip_core::reserved::topic::PREFIX;
+use gossip_core::{Event, Instant};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock;
 use crate::mesh::{Mesh, Shared};
 use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
-use topics::QueueItem;
 
 pub(crate) use backlog::Backlog;
 pub(crate) use past::{Past, StoredMessage};
-pub(crate) use topics::{OwnBatch, SUBSCRIPTION_GRACE_PERIOD, Topics};
+pub(crate) use queue::{Queue, QueueItem};
+pub(crate) use topics::{SUBSCRIPTION_GRACE_PERIOD, Topics};
 
 /// Time to wait before publishing again when the node's send queues are full.
 const BUSY_RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -108,24 +109,34 @@ impl<P: Address> Mesh<P> {
             return Err(BroadcastError::ReservedTopic);
         }
 
+        let sent_at = self.shared.now();
+        if self.shared.topics.is_held_up(sent_at, &topic) {
+            return Err(BroadcastError::Busy { retry_after: BUSY_RETRY_INTERVAL });
+        }
         let ids = self.handle().publish_many(options, &topic, first_batch(payloads))?;
 
-        let sent_at = self.shared.now();
         let to_stored = |(id, payload): (&MessageId, &Bytes)| StoredMessage {
             id: *id,
             sent: sent_at,
             topic: topic.clone(),
             payload: payload.clone(),
         };
-        let messages: Arc<[StoredMessage]> = ids.iter().zip(payloads).map(to_stored).collect();
+        let messages: Vec<StoredMessage> = ids.iter().zip(payloads).map(to_stored).collect();
         let mut past = lock(&self.shared.past);
-        for message in messages.iter() {
+        for message in &messages {
             past.store(message.clone());
         }
         drop(past);
 
-        self.shared.topics.deliver_own(messages);
+        self.shared.topics.deliver_own(sent_at, &topic, &messages);
         Ok(ids)
+    }
+
+    /// Whether messages of this topic are refused until a member or a reader has caught up.
+    #[doc(hidden)]
+    pub fn awaits_receivers(&self, topic: &[u8]) -> bool {
+        self.handle().inspect(|node, _| node.broadcasts().awaits_members(node.config()))
+            || self.shared.topics.is_held_up(self.shared.now(), topic)
     }
 }
 
@@ -141,7 +152,8 @@ fn first_batch(payloads: &[Bytes]) -> &[Bytes] {
 }
 
 impl<P: Address> Topic<P> {
-    /// Sends a message to the subscribers on all members, this one included. It waits while the send queues are full.
+    /// Sends a message to the subscribers on all members, this one included. It waits while the send queues are full,
+    /// and while a member or a subscriber is far behind.
     ///
     /// # Errors
     /// If the topic is invalid, the payload is too long, or the member has stopped.
@@ -198,10 +210,11 @@ impl<P: Address> Topic<P> {
     ///
     /// In the first ten seconds after this member starts, messages wait for the first subscription to their topic.
     ///
-    /// A subscriber that misses messages, for example because it is 64 MiB behind, gets one [`ErrorKind::Lagged`]. The
+    /// A subscriber that falls far behind slows the senders down. If it has read no message yet, or fewer than 200 in 20
+    /// seconds, it misses those beyond 64 MiB instead. It gets one [`ErrorKind::Lagged`] for a loss. The
     /// subscription then continues.
     pub fn subscribe(&self) -> Subscription<Result<Message>> {
-        let queue = self.mesh.shared.topics.subscribe(&self.name);
+        let queue = self.mesh.shared.topics.subscribe(self.mesh.shared.now(), &self.name);
 
         let subscribed = self.mesh.handle().with(|node, now| {
             if self.name.starts_with(PREFIX) {
@@ -231,7 +244,7 @@ struct Reader<P: Address> {
 }
 
 enum ReaderState {
-    Subscribed(topics::Queue),
+    Subscribed(Queue),
     /// Subscribing has failed. The reader yields this error once, and then ends.
     Refused(Option<Error>),
 }
@@ -246,9 +259,19 @@ impl<P: Address> Source for Reader<P> {
         };
         Some(match queue.recv().await? {
             QueueItem::Message(message) => Ok(self.shared.with_sender_name(message)),
-            QueueItem::Gap => Err(Error::new(ErrorKind::Lagged, "messages of this topic may have been missed")),
+            QueueItem::Gap(missed) => Err(Error::new(
+                ErrorKind::Lagged,
+                format!("up to {missed} messages of this topic may have been missed"),
+            )),
         })
     }
+}
+
+/// A message of another member.
+pub(crate) struct Received {
+    pub(crate) message: StoredMessage,
+    pub(crate) is_new: bool,
+    pub(crate) at: Instant,
 }
 
 impl<P: Address> Shared<P> {
@@ -265,25 +288,26 @@ impl<P: Address> Shared<P> {
                 *lock(&self.seen_at) = (observed != advertised).then(|| observed.clone());
             }
             Event::Broadcast(message) => {
-                let (message, is_new) = self.receive(message);
+                let Received { message, is_new, at } = self.receive(message);
                 if is_new && !message.topic.starts_with(PREFIX) {
-                    self.topics.deliver(message);
+                    self.topics.deliver(at, message);
                 }
             }
-            Event::Gap { .. } | Event::Lagged(_) => self.topics.report_gap(),
+            Event::Gap { first, last, .. } => self.topics.report_gap(last.saturating_sub(*first).saturating_add(1)),
+            Event::Lagged(missed) => self.topics.report_gap(*missed),
             _ => {}
         }
     }
 
     /// Stores a received message. Returns it, and whether it is new to the application. A message is not new if it was
     /// sent before this member joined, or if this member received it before a restart.
-    pub(crate) fn receive(&self, message: &broadcast::Message) -> (StoredMessage, bool) {
+    pub(crate) fn receive(&self, message: &broadcast::Message) -> Received {
         let (sent, now) = self.handle.inspect(|node, now| (node.broadcasts().sent_at(message.id).unwrap_or(now), now));
         let topic = Bytes::copy_from_slice(message.topic());
         let payload = message.payload_bytes();
         let stored = StoredMessage { id: message.id, sent, topic, payload };
         let is_new = lock(&self.past).receive(now, &stored);
-        (stored, is_new)
+        Received { message: stored, is_new, at: now }
     }
 
     /// Converts a stored message to the form that the application gets, which has the name of the sender.

@@ -104,7 +104,9 @@ impl<P: Address> Shared<P> {
     pub(crate) fn deliver_query(self: &Arc<Self>, news: News) {
         match news {
             // The history that comes with a join has questions that an earlier generation has answered.
-            News::Question(question) if question.message.as_ref().is_none_or(|message| self.receive(message).1) => {
+            News::Question(question)
+                if question.message.as_ref().is_none_or(|message| self.receive(message).is_new) =>
+            {
                 self.offer(question);
             }
             News::Run(question) => self.runtime.spawn(Box::pin(Arc::clone(self).answer(question))),

@@ -2,6 +2,7 @@
 
 #[cfg(feature = "committee")]
 pub(crate) mod committee;
+mod flow;
 pub(crate) mod node;
 mod partition;
 mod routes;
@@ -92,6 +93,9 @@ kinds! {
     NoWorker = "no_worker": "Tasks wait that no live worker can take.",
     Partition = "partition": "Many members became unreachable at once: the network is split, or they have crashed.",
     Minority = "minority": "This member hears fewer than half of the members that it knows.",
+    SlowReceivers = "slow_receivers": "This member's messages wait for other members, or for their readers.",
+    LeftBehind = "left_behind": "Other members or their readers have missed messages, because the wait for them has ended.",
+    StuckReader = "stuck_reader": "A reader on this member has missed messages.",
 }
 
 impl Problem {

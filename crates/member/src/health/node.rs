@@ -19,6 +19,7 @@ pub(crate) fn problems<P: Peer>(node: &Node<P>, now: Instant) -> Vec<Problem> {
         .into_iter()
         .flatten()
         .chain(super::routes::problems(node))
+        .chain(super::flow::problems(node))
         .collect()
 }
 

@@ -70,12 +70,34 @@ pub(crate) fn too_long(state: &State, longest_body: usize) -> Option<ApiError> {
     (bulk < longest_body).then(refused).flatten().map(of_message)
 }
 
+/// Publishes a message. It waits for members and readers that are behind, but not for a full send queue.
+async fn publish_one(
+    state: &State,
+    options: SendOptions<'_>,
+    topic: Bytes,
+    payload: Bytes,
+) -> Result<MessageId, BroadcastError> {
+    let end = Instant::now() + Duration::from_millis(MAX_TIMEOUT_MS);
+    let try_publish = || state.mesh.try_publish(options, topic.clone(), payload.clone());
+    loop {
+        let was_held_up = state.mesh.awaits_receivers(&topic);
+        match try_publish() {
+            Err(BroadcastError::Busy { .. })
+                if Instant::now() < end && (was_held_up || state.mesh.awaits_receivers(&topic)) =>
+            {
+                tokio::time::sleep(RETRY_PAUSE).await
+            }
+            result => return result,
+        }
+    }
+}
+
 pub(crate) async fn publish(state: &State, mut publish: Publish) -> Result<Published, ApiError> {
     let payload = bytes("payload", publish.payload.take(), publish.payload_hex.take())?;
     let topic = topic(&publish.topic)?;
     let (options, wait) = (options(publish.class, publish.expires_ms, publish.ordered)?, wait(&publish)?);
     let options = publish.key.as_ref().map_or(options, |key| options.key(key.as_bytes()));
-    let id = state.mesh.try_publish(options, topic, payload.into()).map_err(of_message)?;
+    let id = publish_one(state, options, topic, payload.into()).await.map_err(of_message)?;
     let mut answer = Published { topic: publish.topic, version: message_id(id), coverage: None };
     if let Some((share, within)) = wait {
         let coverage = state.handle.wait_coverage(id, share, within).await;

@@ -1,0 +1,117 @@
+//! The queue of one subscriber. Senders wait for a reader that falls behind, by the rule of [`Unread`]. Messages that do
+//! not fit are dropped, and one *gap* marker with their number takes their place.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+
+use gossip_core::Instant;
+use gossip_core::unread::{Arrears, Unread};
+use tokio::sync::mpsc;
+
+use super::StoredMessage;
+use crate::lock;
+
+/// Number of unread bytes at which a queue is full. The last message may take the queue past this size.
+pub(super) const MAX_UNREAD_BYTES: usize = 64 << 20;
+/// Number of unread bytes from which the senders on other members slow down.
+const TOLERATED_BYTES: usize = MAX_UNREAD_BYTES / 2;
+/// The size up to which the queue of an awaited reader takes the messages that are in flight.
+const MAX_AWAITED_BYTES: usize = MAX_UNREAD_BYTES + TOLERATED_BYTES;
+
+/// An entry in a subscriber's queue.
+pub(crate) enum QueueItem {
+    Message(StoredMessage),
+    /// Up to this many messages are missing at this point.
+    Gap(u64),
+}
+
+#[derive(Default)]
+struct Account {
+    unread: Unread,
+    /// The size of each queued gap. The last one may still grow.
+    gaps: VecDeque<u64>,
+}
+
+/// The sending end of a subscriber's queue.
+pub(super) struct Subscriber {
+    /// `None` marks a gap.
+    sender: mpsc::UnboundedSender<Option<StoredMessage>>,
+    account: Arc<Mutex<Account>>,
+    ends_in_gap: bool,
+}
+
+/// The receiving end of a subscriber's queue.
+pub(crate) struct Queue {
+    receiver: mpsc::UnboundedReceiver<Option<StoredMessage>>,
+    account: Arc<Mutex<Account>>,
+}
+
+pub(super) fn channel() -> (Subscriber, Queue) {
+    let (sender, receiver) = mpsc::unbounded_channel();
+    let account = Arc::default();
+    (Subscriber { sender, account: Arc::clone(&account), ends_in_gap: false }, Queue { receiver, account })
+}
+
+impl Subscriber {
+    pub(super) fn is_open(&self) -> bool {
+        !self.sender.is_closed()
+    }
+
+    /// Queues a message, or a gap marker if the queue is full.
+    pub(super) fn push(&mut self, now: Instant, message: &StoredMessage) {
+        if !self.is_open() {
+            return;
+        }
+        let mut account = lock(&self.account);
+        let has_room = account.unread.bytes() < MAX_UNREAD_BYTES;
+        let is_admitted = account.unread.admit(now, content_len(message), has_room, MAX_AWAITED_BYTES);
+        drop(account);
+
+        if is_admitted {
+            self.ends_in_gap = false;
+            _ = self.sender.send(Some(message.clone()));
+        } else {
+            self.push_gap(1);
+        }
+    }
+
+    pub(super) fn push_gap(&mut self, missed: u64) {
+        let mut account = lock(&self.account);
+        if let Some(gap) = account.gaps.back_mut().filter(|_| self.ends_in_gap) {
+            *gap = gap.saturating_add(missed);
+            return;
+        }
+        account.gaps.push_back(missed);
+        drop(account);
+        self.ends_in_gap = true;
+        _ = self.sender.send(None);
+    }
+
+    /// Whether the senders on this member have to wait for the reader.
+    pub(super) fn holds_up(&self, now: Instant) -> bool {
+        let unread = &mut lock(&self.account).unread;
+        unread.bytes() >= MAX_UNREAD_BYTES && self.is_open() && unread.is_awaited(now)
+    }
+
+    /// Returns how far the reader is behind, for the senders on other members.
+    pub(super) fn take_arrears(&self, now: Instant) -> Arrears {
+        let unread = &mut lock(&self.account).unread;
+        let usual_bytes = unread.bytes().checked_div(unread.messages()).unwrap_or(1);
+        unread.take_arrears(now, TOLERATED_BYTES / usual_bytes)
+    }
+}
+
+impl Queue {
+    /// Waits for the next item. Returns `None` once the node has stopped and the queue is empty.
+    pub(crate) async fn recv(&mut self) -> Option<QueueItem> {
+        let item = self.receiver.recv().await?;
+        let mut account = lock(&self.account);
+        let Some(message) = item else { return account.gaps.pop_front().map(QueueItem::Gap) };
+        account.unread.on_read(content_len(&message));
+        Some(QueueItem::Message(message))
+    }
+}
+
+fn content_len(message: &StoredMessage) -> usize {
+    message.topic.len() + message.payload.len()
+}
