@@ -100,6 +100,16 @@ fn an_ordered_flood_loses_nothing_behind_a_hole() {
 }
 
 #[test]
+fn ordered_messages_wait_for_as_long_as_their_sender_repairs_the_hole() {
+    let mut cluster = linked(5, 1 << 20, |config| {
+        config.broadcast.ordered_wait = Duration::from_secs(2);
+        config.broadcast.catch_up_bytes_per_second = 200_000;
+    });
+    let accepted = flood(&mut cluster, &[1, 2], SendOptions::new().ordered(), 26_000, short_cut);
+    all_arrive(&mut cluster, &accepted, 60);
+}
+
+#[test]
 fn a_slow_reader_sets_the_pace() {
     let mut cluster = members(4);
     cluster.unpolled.insert(3);

@@ -93,11 +93,13 @@ impl<P: Peer> Broadcast<P> {
     /// better fetched again later than delivered without those before it.
     pub(super) fn is_too_early(&self, cx: &Cx<'_, P>, held: &Held) -> bool {
         let Held::Content(message, _) = held else { return false };
-        if self.order.bytes + message.len() + OVERHEAD <= cx.config.broadcast.ordered_bytes {
+        // A quarter of the room is left to the origins that keep nothing.
+        if self.order.bytes + message.len() + OVERHEAD <= cx.config.broadcast.ordered_bytes / 4 * 3 {
             return false;
         }
         let previous = message.order().and_then(|(previous, _)| previous);
-        previous.is_some_and(|id| self.log.is_kept_by_origin(id) && (!self.log.knows(id) || self.is_awaited(id)))
+        previous
+            .is_some_and(|id| self.log.kept_by_origin_at(id).is_some() && (!self.log.knows(id) || self.is_awaited(id)))
     }
 
     /// Delivers a message that has arrived, unless it comes after others that were not delivered.
@@ -226,8 +228,20 @@ impl<P: Peer> Broadcast<P> {
     /// Gives up waits that took too long.
     pub(super) fn tend_order(&mut self, cx: &mut Cx<'_, P>) {
         while let Some((_, id)) = self.order.due.first().copied().filter(|(due, _)| *due <= cx.now) {
-            self.give_up_waiting(cx, id);
+            if !self.is_being_repaired(cx, id) {
+                self.give_up_waiting(cx, id);
+            } else if let Some(waiting) = self.order.release(id) {
+                self.order.hold(Waiting { due: cx.now + cx.config.broadcast.ordered_wait, ..waiting });
+            }
         }
+    }
+
+    /// Whether a message waits for an earlier one that its origin keeps for this node, and the origin is still at work on that.
+    fn is_being_repaired(&self, cx: &Cx<'_, P>, id: MessageId) -> bool {
+        let first = self.order.first_up_to(id).and_then(|first| self.order.waiting.get(&first));
+        let missing = first.and_then(|first| first.message.order()?.0).filter(|previous| !self.log.knows(*previous));
+        let kept_at = missing.and_then(|previous| self.log.kept_by_origin_at(previous));
+        kept_at.is_some_and(|at| cx.now < at + cx.config.broadcast.ordered_wait)
     }
 }
 

@@ -98,6 +98,7 @@ fn note_question<P: Peer>(cx: &Cx<'_, P>, origin: &mut Origin, question: &Questi
 
     let progress = origin.progress.get_or_insert_default();
     progress.released = question.released;
+    progress.asked_at = cx.now;
     if core::mem::replace(&mut progress.received, received) != received {
         progress.stalled_since = None;
     }

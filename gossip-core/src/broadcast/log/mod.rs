@@ -134,9 +134,10 @@ impl Log {
         }
     }
 
-    /// Whether the origin of a message has said that it keeps that message until this node confirms it.
-    pub(crate) fn is_kept_by_origin(&self, id: MessageId) -> bool {
-        self.record(id).and_then(|origin| origin.progress.as_ref()).is_some_and(|it| id.sequence > it.released)
+    /// Returns when the origin of a message last said that it keeps that message until this node confirms it.
+    pub(crate) fn kept_by_origin_at(&self, id: MessageId) -> Option<Instant> {
+        let progress = self.record(id)?.progress.as_ref()?;
+        (id.sequence > progress.released).then_some(progress.asked_at)
     }
 
     /// Takes in a message. Returns `None` if it is known already, or if there is no room for its origin.
@@ -202,7 +203,7 @@ impl Log {
         to_ask
     }
 
-    /// Whether an ordered message lies in the last gap that was reported for its origin.
+    /// Whether a late ordered message lies in a gap that was reported for its origin.
     pub(crate) fn is_in_ordered_gap(&self, id: MessageId) -> bool {
         self.record(id).is_some_and(|origin| (origin.ordered_gap.0..=origin.ordered_gap.1).contains(&id.sequence))
     }
@@ -237,7 +238,8 @@ impl Log {
         let origin = self.record_mut(id)?;
         let last = origin.last_ordered.max(origin.from.saturating_sub(1));
         (previous.sequence > last && !is_known).then(|| {
-            origin.ordered_gap = (last + 1, previous.sequence);
+            let first = if origin.ordered_gap.0 == 0 { last + 1 } else { origin.ordered_gap.0 };
+            origin.ordered_gap = (first, previous.sequence);
             last
         })
     }

@@ -30,6 +30,8 @@ struct Loss {
 pub(crate) struct Progress {
     /// The origin keeps the messages after this number.
     pub(crate) released: u64,
+    /// When the origin last asked.
+    pub(crate) asked_at: Instant,
     /// No kept message up to this number is missing.
     pub(crate) received: u64,
     /// Since when the next message is known to be missing.
@@ -63,7 +65,7 @@ pub(crate) struct Origin {
     pub(crate) history: u64,
     /// Number of the last ordered message that was delivered.
     pub(crate) last_ordered: u64,
-    /// The last range of ordered messages that was reported as a gap.
+    /// The range from the first to the last ordered message that was reported in a gap.
     pub(crate) ordered_gap: (u64, u64),
     /// Lowest number received, and when that message came, if it came late. It is 0 once the beginning is settled.
     lowest: u64,
