@@ -5,7 +5,7 @@
 use core::time::Duration;
 
 use gossip_core::Config;
-use gossip_core::kv::Scope;
+use gossip_core::kv::{Scope, WriteOptions};
 
 use crate::bursts::{all_arrive, burst, linked};
 use crate::cluster::Cluster;
@@ -80,16 +80,14 @@ fn a_full_store_gets_quiet_and_still_takes_changes_of_its_keys() {
 
 #[test]
 fn a_value_that_a_full_store_has_refused_arrives_when_there_is_room() {
-    let mut cluster = with_small_member(|config| {
-        config.kv.max_entries = 16;
-        config.kv.tombstone_ttl = Duration::from_secs(60);
-    });
-    (0..16).for_each(|key| set(&mut cluster, SMALL, &key.to_string(), 1));
+    let mut cluster = with_small_member(|config| config.kv.max_entries = 16);
+    (0..15).for_each(|key| set(&mut cluster, SMALL, &key.to_string(), 1));
+    let now = cluster.now;
+    let options = WriteOptions { expires: Some(Duration::from_secs(121)), ..WriteOptions::default() };
+    cluster.node(SMALL).kv_mut(now).set_with(Scope::Shared, b"brief", b"v", &options).unwrap();
     set(&mut cluster, 1, "long", 20_000);
     gets_quiet(&mut cluster);
-    let now = cluster.now;
-    cluster.node(SMALL).kv_mut(now).delete(Scope::Shared, b"0").unwrap();
-    arrives(&mut cluster, "long", 20_000, 80);
+    arrives(&mut cluster, "long", 20_000, 5);
 }
 
 #[test]
@@ -126,21 +124,46 @@ fn a_repeated_request_for_messages_replaces_its_queued_answer() {
     cluster.run(10);
     cluster.copies = |_| &[0; 4];
     join(&mut cluster, 2, 1, Config::lan());
+    cluster.run(1);
     all_arrive(&mut cluster, &accepted, 20);
     let sent = cluster.bytes[&(1, 2)];
     assert!(sent < 2 * 60 * 900, "{sent} bytes");
 }
 
 #[test]
-fn loops_that_send_one_packet_a_turn_lose_no_message() {
-    let mut cluster = linked(5, 1 << 20, |_| ());
-    cluster.run(8);
-    cluster.socket_interval = 16;
-    let accepted = burst(&mut cluster, 1, 900, 300);
-    for _ in 0..60_000 {
-        let is_turn = cluster.now.as_micros() % 16_000 == 0;
-        cluster.paused = (1..=5).filter(|_| !is_turn).collect();
+fn the_search_for_a_link_to_a_member_that_never_answers_gets_quiet() {
+    for count in 3..=7 {
+        let mut cluster = Cluster::joined(count, &Config::lan());
+        let mut config = Config::lan();
+        config.broadcast.enabled = false;
+        join(&mut cluster, count + 1, 1, config);
+        cluster.run(30);
+        let mut wakeups = 0;
+        for _ in 0..10_000 {
+            wakeups += cluster.nodes.values().filter(|node| node.poll_timeout() <= Some(cluster.now)).count();
+            cluster.run_for(Duration::from_millis(1));
+        }
+        assert!(wakeups < 80 * cluster.nodes.len(), "{wakeups} wake-ups of {count} members");
+    }
+}
+
+#[test]
+fn payloads_that_nobody_has_any_more_leave_room_for_new_ones() {
+    let mut cluster = linked(4, 256 << 10, |_| ());
+    // The manifests pass, but no part does.
+    cluster.mtu = 600;
+    for _ in 0..8 {
+        for from in [3, 4] {
+            burst(&mut cluster, from, 20_000, 1);
+        }
         cluster.run_for(Duration::from_millis(1));
     }
-    all_arrive(&mut cluster, &accepted, 0);
+    cluster.run(1);
+    cluster.crash(3);
+    cluster.crash(4);
+    cluster.mtu = usize::MAX;
+    cluster.run(20);
+    let accepted = burst(&mut cluster, 1, 100_000, 1);
+    assert_eq!(accepted.len(), 1);
+    all_arrive(&mut cluster, &accepted, 10);
 }

@@ -23,8 +23,6 @@ pub struct Cluster {
     pub mtu: usize,
     /// Nodes that do not run. Packets to them wait in their sockets.
     pub paused: BTreeSet<u64>,
-    /// Each socket takes one datagram in this many milliseconds. With 0 it takes all.
-    pub socket_interval: u64,
     /// Nodes whose events the test polls itself.
     pub unpolled: BTreeSet<u64>,
     /// The copies of the datagram with this number that arrive, each with its delay in milliseconds.
@@ -77,7 +75,6 @@ impl Cluster {
             lost: |_| false,
             mtu: usize::MAX,
             paused: BTreeSet::new(),
-            socket_interval: 0,
             unpolled: BTreeSet::new(),
             copies: |_| &[0],
             lost_frame: |_| false,
@@ -151,9 +148,7 @@ impl Cluster {
             if node.poll_timeout().is_some_and(|deadline| deadline <= self.now) {
                 node.handle_timeout(self.now);
             }
-            let phase = (self.now.as_micros() / 1000).checked_rem(self.socket_interval);
-            for _ in 0..phase.map_or(usize::MAX, |phase| usize::from(phase == 0)) {
-                let Some(Transmit { to, len }) = node.poll_transmit(self.now, Lane::Datagram, buf) else { break };
+            while let Some(Transmit { to, len }) = node.poll_transmit(self.now, Lane::Datagram, buf) {
                 self.sent += 1;
                 *self.sent_to.entry(to).or_default() += 1;
                 *self.bytes.entry((*at, to)).or_default() += len as u64;

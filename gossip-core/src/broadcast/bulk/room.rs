@@ -48,6 +48,7 @@ impl<P: Peer> Bulk<P> {
         }
         if !self.evict(cx, len) {
             self.review_stalled(cx, true);
+            self.set_hopeless_aside(cx, len);
         }
         let retry_after = if self.bodies.has_only_own() { self.own_retry_after() } else { patience(cx) };
         if self.bodies.has_room(len, max) { Ok(()) } else { Err(retry_after) }
@@ -178,12 +179,33 @@ impl<P: Peer> Bulk<P> {
         let stalled: Vec<(ShortId, bool)> =
             stalled.map(|(short, body)| (short, is_gone(body))).filter(|(_, gone)| *gone || crowded).collect();
         for (short, gone) in stalled {
-            let Some(Body { head, manifest, progress, .. }) = self.forget(short) else { continue };
-            if gone {
-                self.lose(cx, head.id);
-            } else {
-                self.defer(cx, Deferred { short, head, manifest, progress, supplier: None }, true);
+            if !gone {
+                self.return_to_backlog(cx, short);
+            } else if let Some(body) = self.forget(short) {
+                self.lose(cx, body.head.id);
             }
+        }
+    }
+
+    /// Makes room for an own payload at the cost of those whose origin is gone, and that nobody has offered for long. They
+    /// take turns in the store until they are given up, and would keep it full all that time.
+    fn set_hopeless_aside(&mut self, cx: &mut Cx<'_, P>, len: usize) {
+        while !self.bodies.has_room(len, cx.config.broadcast.bulk_bytes) {
+            let is_hopeless = |body: &Body| {
+                let origin = body.head.id.origin();
+                cx.now >= body.progress + IDLE
+                    && body.have.is_empty()
+                    && body.is_held_by_nobody()
+                    && !cx.table.find(origin.id).is_some_and(|row| cx.table.is_member(row, origin))
+            };
+            let Some((short, _)) = self.bodies.unsettled().find(|(_, body)| is_hopeless(body)) else { return };
+            self.return_to_backlog(cx, short);
+        }
+    }
+
+    fn return_to_backlog(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
+        if let Some(Body { head, manifest, progress, .. }) = self.forget(short) {
+            self.defer(cx, Deferred { short, head, manifest, progress, supplier: None }, true);
         }
     }
 

@@ -79,6 +79,8 @@ pub(crate) struct Overlay {
     unanswered: u32,
     /// Number of requests refused since one was accepted or a link was lost.
     refused: u32,
+    /// Since when this node has looked for further links.
+    seeking_since: Option<Instant>,
 }
 
 impl Overlay {
@@ -94,6 +96,7 @@ impl Overlay {
             late_answer: None,
             unanswered: 0,
             refused: 0,
+            seeking_since: None,
         }
     }
 

@@ -27,6 +27,8 @@ const MIN_MEASURED: usize = 8;
 pub(crate) const LOST: u32 = 2;
 /// Time after the loss of a link in which two members are asked for each missing one, because they may be gone as well.
 const FAST_REPAIR_TIME: Duration = Duration::from_secs(2);
+/// Time after which a node with a place in the tree stops hurrying to find further links.
+const FAST_SEEK_TIME: Duration = Duration::from_secs(20);
 /// Time after which a silent link is checked.
 const IDLE_CHECK_DELAY: Duration = Duration::from_secs(25);
 
@@ -50,8 +52,18 @@ impl<P: Peer> Broadcast<P> {
             }
             (false, false) => UPKEEP,
         };
+        let wait = if self.seeks_in_vain(cx.now, seeking) { wait.max(UPKEEP) } else { wait };
         let jitter = cx.rng.below(wait.as_micros() as usize / 4) as u64;
         self.overlay.next_upkeep = cx.now + (wait - Duration::from_micros(jitter));
+    }
+
+    /// Notes whether links are missing. Returns whether that has long been so, and this node can do without them. The
+    /// remaining members may never answer, for example because their member tables are full.
+    fn seeks_in_vain(&mut self, now: Instant, is_seeking: bool) -> bool {
+        let can_wait = is_seeking && self.links.len() > 0 && self.tree.lost_since().is_none();
+        let since = self.overlay.seeking_since.unwrap_or(now).max(self.overlay.lost_link.unwrap_or(Instant::ZERO));
+        self.overlay.seeking_since = can_wait.then_some(since);
+        can_wait && now >= since + FAST_SEEK_TIME
     }
 
     /// Updates the tree, and the topics that are wanted along it, after a change.
