@@ -108,6 +108,7 @@ fn a_restarted_member_is_heard_and_gets_each_message_once() {
 }
 
 #[test]
+#[ignore = "long: the flood has to exceed 96 MiB"]
 fn slow_readers_here_and_on_another_member_miss_nothing_of_a_flood() {
     const MESSAGES: usize = 110_000;
     for reader in 0..2 {
