@@ -143,13 +143,19 @@ impl Demo {
         Begun { name, since: Instant::now(), bytes_before: self.fleet.bytes_sent(), limit }
     }
 
-    /// Waits until all conditions of the phase hold or its time is over. Checks again after every event of a member.
+    /// Waits until all conditions of the phase hold or none has been added for its time limit. So a slow machine only
+    /// takes longer. Checks again after every event of a member.
     async fn wait(&mut self, begun: Begun, mut check: impl FnMut(&Fleet) -> Progress) -> Result<(), Failure> {
-        let deadline = begun.deadline();
+        let mut deadline = begun.deadline();
+        let mut most_done = 0;
         loop {
             self.fleet.changed.mark_unchanged();
             let progress = check(&self.fleet);
             self.show.progress(&progress);
+            if progress.done > most_done {
+                most_done = progress.done;
+                deadline = Instant::now() + begun.limit;
+            }
             if progress.complete() || Instant::now() >= deadline {
                 return self.end(&begun, &progress);
             }
