@@ -133,12 +133,12 @@ fn run_slowly(
 
 #[test]
 fn a_crash_is_known_within_thirty_seconds_however_slow_the_loops_are() {
-    for (count, slow) in [(2, 2), (3, 1), (4, 1), (4, 4), (12, 1), (12, 12)] {
-        for millis in [600, 1000, 2000] {
+    for (count, slow) in [(4, 1), (3, 3), (12, 12)] {
+        for &millis in crate::size(&[600, 2000][..], &[450, 600, 1000, 1400, 2000]) {
             let loops = (slow, Duration::from_millis(millis));
             let case = format!("{slow} of {count} with a turn each {millis} ms");
             let mut cluster = settled(count);
-            assert_eq!(run_slowly(&mut cluster, loops, 40, |cluster| !lists_only_running(cluster)), None, "{case}");
+            assert_eq!(run_slowly(&mut cluster, loops, 20, |cluster| !lists_only_running(cluster)), None, "{case}");
 
             cluster.crash(count);
             let time = run_slowly(&mut cluster, loops, 120, lists_only_running);

@@ -54,10 +54,10 @@ impl Turns {
         self.late.is_some_and(|late| late.is_stall && now < late.grace_until)
     }
 
-    /// Fits the timeout for a response to a slow loop. The wait covers a whole turn, because the driver may run the
-    /// timers before it reads. The turn after the usual round trip is margin enough.
+    /// Fits the timeout for a response to a slow loop. The response of a peer at the same pace takes up to two turns,
+    /// and the driver may run the timers before it reads. The turn after that is margin enough.
     pub(crate) fn fit_timeout(&self, timeout: Duration, round_trip: Duration) -> Duration {
         let pace = self.pace();
-        if pace.is_zero() { timeout } else { round_trip.max(pace) + pace / 2 }
+        if pace.is_zero() { timeout } else { round_trip.max(pace * 2) + pace / 2 }
     }
 }

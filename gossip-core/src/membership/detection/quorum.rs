@@ -28,6 +28,8 @@ use crate::wire::membership::Suspicion;
 
 /// Number of pings that a suspect gets at four per probe interval. After that it gets one per interval.
 const MAX_FAST_PINGS: u8 = 24;
+/// Maximum number of those pings that a slow loop sends in one turn.
+const MAX_PINGS_PER_TURN: u32 = 3;
 /// A node that decides alone waits this many times the configured patience for each member that could have confirmed.
 /// The more members are silent together, the more likely the fault is this node's own.
 const PATIENCES_PER_WITNESS: u32 = 2;
@@ -100,7 +102,9 @@ impl<P: Peer> Membership<P> {
             return;
         }
 
-        self.queue_ping(cx, index, None);
+        for _ in 0..cx.table.paths.turns.periods_per_turn(config.probe_interval / 4, MAX_PINGS_PER_TURN) {
+            self.queue_ping(cx, index, None);
+        }
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         let to_tenths = |time: Duration| u8::try_from(time.as_millis() / 100).unwrap_or(u8::MAX);
         let silent = cx.now.since(check.silent_since);

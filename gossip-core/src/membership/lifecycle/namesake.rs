@@ -49,6 +49,8 @@ pub(in crate::membership) struct Namesakes<P> {
     other: Option<Question<P>>,
     /// When this node last asked about its own id.
     asked: Option<Instant>,
+    /// When a node may be asked again whose id was reported.
+    repeat_at: Instant,
     /// The node that the last record of this node's id with another address named.
     rival: Option<Claimant<P>>,
     /// The reported ids, and when each was reported.
@@ -57,7 +59,7 @@ pub(in crate::membership) struct Namesakes<P> {
 
 impl<P: Peer> Namesakes<P> {
     pub(in crate::membership) fn new() -> Self {
-        Self { own: None, other: None, asked: None, rival: None, told: VecDeque::new() }
+        Self { own: None, other: None, asked: None, repeat_at: Instant::ZERO, rival: None, told: VecDeque::new() }
     }
 
     pub(in crate::membership) fn poll_timeout(&self) -> Option<Instant> {
@@ -141,9 +143,13 @@ impl<P: Peer> Membership<P> {
     #[cold]
     fn ping_namesake(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex) -> bool {
         let asked = if index == ME { &self.namesakes.own } else { &self.namesakes.other };
-        if asked.is_some() || self.namesakes.was_told(cx.now, from.sender.id) {
+        // An older generation that still pings may have lost the record that it was sent.
+        let is_older = from.sender.generation < cx.table.row(index).member.generation;
+        let repeats = index != ME && is_older && cx.now >= self.namesakes.repeat_at;
+        if asked.is_some() || self.namesakes.was_told(cx.now, from.sender.id) && !repeats {
             return false;
         }
+        self.namesakes.repeat_at = cx.now + cx.config.membership.reconnect_interval;
         let question = self.question(cx, from.sender.id, from.addr.clone(), 1);
         self.intents.push(cx.stats, Target::answer(from), Intent::Ping { number: question.number, promise: 0 });
         *(if index == ME { &mut self.namesakes.own } else { &mut self.namesakes.other }) = Some(question);
