@@ -80,6 +80,11 @@ random_nodes() {
     .ci/judge "$gossip" weather "$(seeds 60 1000)"
 }
 
+random_lasting() {
+    build_binary
+    "$gossip" sim random --lasting --seeds "$(seeds 60 1000)"
+}
+
 random_members() {
     build_binary
     "$gossip" sim random --members --seeds "$(seeds 60 2000)"
