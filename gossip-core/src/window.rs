@@ -4,6 +4,9 @@ use gossip_collections::SmallVec;
 
 /// Minimum span of a window.
 pub(crate) const WINDOW: u64 = 1024;
+/// Maximum distance from a missing broadcast message to the highest one: seconds of messages at a rate that fills a link.
+#[cfg(feature = "broadcast")]
+pub(crate) const MAX_SEQUENCE_GAP: u64 = 16 * WINDOW;
 
 /// The set of numbers seen, from 1 on.
 #[derive(Debug)]

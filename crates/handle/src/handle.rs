@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use gossip_core::broadcast::{BroadcastError, Class, Coverage, Delivery, MessageId, SendOptions, Survey};
 use gossip_core::kv::{Content, Diff, KvError, Pen, Scope, Version};
+use gossip_core::unread::Arrears;
 use gossip_core::{Bytes, CommandError, Event, Instant, Node, NodeId, Peer, Stats};
 
 use crate::awaited::Awaited;
@@ -369,6 +370,21 @@ impl<P: Peer> Handle<P> {
         let result = self.shared.run(f);
         self.shared.wake_driver();
         result
+    }
+
+    /// Makes senders also wait for the readers of queues outside this crate. The rules of [`Handle::with`] apply to `read`.
+    #[doc(hidden)]
+    pub fn watch_arrears(&self, read: impl Fn(Instant) -> Arrears + Send + 'static) {
+        self.run(|state, _| state.readers.outer = Some(Box::new(read)));
+    }
+
+    /// Like [`Handle::events`], without broadcast messages. So its reader never slows a sender down.
+    #[doc(hidden)]
+    pub fn events_without_messages(&self) -> Events<P> {
+        self.run(|state, _| {
+            let capacity = state.node.node().config().max_events;
+            Events::new(state.hub.subscribe(capacity, |event| !matches!(event, Event::Broadcast(_))))
+        })
     }
 }
 

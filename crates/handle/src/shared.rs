@@ -165,6 +165,14 @@ impl<P: Peer> fmt::Debug for Shared<P> {
 }
 
 impl<P: Peer> State<P> {
+    /// Tells the node how far the readers of messages lag.
+    fn check_readers(&mut self, now: Instant) {
+        let inner = || self.hub.take_arrears(now).worst(self.topics.take_arrears(now));
+        if let Some(arrears) = self.readers.check(now, inner) {
+            self.node.node_mut().broadcasts_mut(now).handle_arrears(arrears);
+        }
+    }
+
     fn update_wall_clock(&mut self, now: Instant, unix_ms: Option<u64>) {
         if now < self.wall_clock_due {
             return;

@@ -9,6 +9,7 @@
 mod backlog;
 mod past;
 mod queue;
+mod stored;
 mod topics;
 
 use std::net::SocketAddr;
@@ -28,8 +29,9 @@ use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
 
 pub(crate) use backlog::Backlog;
-pub(crate) use past::{Past, StoredMessage};
+pub(crate) use past::Past;
 pub(crate) use queue::{Queue, QueueItem};
+pub(crate) use stored::StoredMessage;
 pub(crate) use topics::{SUBSCRIPTION_GRACE_PERIOD, Topics};
 
 /// Time to wait before publishing again when the node's send queues are full.

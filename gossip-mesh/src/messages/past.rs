@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use bytes::Bytes;
 use gossip_core::broadcast::MessageId;
 use gossip_core::{Instant, NodeId};
 
+use super::stored::{MESSAGE_OVERHEAD_BYTES, StoredMessage};
 use crate::disk::SeenFile;
 
 /// A message that seems to be sent up to this long before the join still counts as new. Ages are sent in tenths of a
@@ -18,23 +18,6 @@ use crate::disk::SeenFile;
 const JOIN_TIME_TOLERANCE: Duration = Duration::from_millis(250);
 /// Maximum size of the recent messages, in bytes.
 const MAX_RECENT_BYTES: usize = 4 << 20;
-/// Size of a kept message besides its topic and payload, in bytes.
-const MESSAGE_OVERHEAD_BYTES: usize = 96;
-
-/// A message that was received or sent here.
-#[derive(Clone, Debug)]
-pub(crate) struct StoredMessage {
-    pub(crate) id: MessageId,
-    pub(crate) sent: Instant,
-    pub(crate) topic: Bytes,
-    pub(crate) payload: Bytes,
-}
-
-impl StoredMessage {
-    pub(crate) fn size(&self) -> usize {
-        self.topic.len() + self.payload.len() + MESSAGE_OVERHEAD_BYTES
-    }
-}
 
 /// The latest messages of this run, and the ids of those that the previous run has received.
 pub(crate) struct Past {
@@ -150,7 +133,7 @@ mod tests {
         let message = |sender: &str, sequence, len| StoredMessage {
             id: MessageId { origin: NodeId::from_name(sender), generation: 1, sequence },
             sent: Instant::ZERO,
-            topic: Bytes::new(),
+            topic: bytes::Bytes::new(),
             payload: vec![0; len].into(),
         };
         let mut past = Past::new(None, 0);

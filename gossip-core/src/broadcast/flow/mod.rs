@@ -8,29 +8,24 @@
 pub(super) mod follower;
 mod repair;
 mod report;
+mod state;
 mod window;
 
-use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::BTreeMap;
-
-use self::follower::{Follower, Laggard};
-use self::repair::Repair;
-use self::report::Readers;
-use self::window::Window;
+use self::follower::Follower;
+pub(super) use self::state::Flow;
+use self::state::REVIEW_INTERVAL;
 use super::log::history::size;
 use super::log::retained::Retained;
 use super::message::{Held, MessageId};
 use super::{Broadcast, Intent, timing};
-use crate::config::Config;
 use crate::event::Event;
-use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::time::{Instant, earliest};
+use crate::time::earliest;
 use crate::wire::flow::{Question, Report};
 use crate::wire::tag;
 
@@ -38,58 +33,14 @@ use crate::wire::tag;
 const MARK_PERCENT: u64 = 25;
 /// Percentage of the window from which a member counts as holding this node up.
 const LAG_PERCENT: u64 = 80;
-/// Percentage of the window that urgent and internal messages may fill, so that a flood does not block them.
-const RESERVE_PERCENT: u64 = 125;
-/// Percentage of the window that is left while a reader lags by the windows of several senders.
-const CROWDED_PERCENT: u64 = 6;
 /// The first mark of ordered messages follows after this part of `broadcast.ordered_bytes`. Receivers have to learn that
 /// they can fetch such messages again, before they run out of room for them.
 const ORDERED_PART: u64 = 16;
-/// Time after which a refused sender should try again.
-const RETRY_AFTER: Duration = Duration::from_millis(10);
-/// Minimum time between two reviews of all followers, and the maximum number of questions in one review.
-const REVIEW_INTERVAL: Duration = Duration::from_millis(2);
+/// Maximum number of questions in one review.
 const MAX_QUESTIONS: usize = 16;
 /// Minimum time until a question is repeated, and the time that each follower adds to it.
 const MIN_ASK_INTERVAL: Duration = Duration::from_millis(20);
 const ASK_INTERVAL_PER_FOLLOWER: Duration = Duration::from_millis(1);
-
-#[derive(Debug, Default)]
-pub(crate) struct Flow {
-    /// The generation of this node whose messages are in the window.
-    generation: u64,
-    window: Window,
-    followers: BTreeMap<NodeId, Follower>,
-    /// Whether an awaited follower is crowded.
-    is_crowded: bool,
-    pub(super) review_at: Option<Instant>,
-    repairs: Vec<Repair>,
-    pub(super) readers: Readers,
-    /// Whether the present packet had a section of flow control.
-    is_in_packet: bool,
-}
-
-impl Flow {
-    /// Returns when to try again, if the window is full.
-    pub(super) fn retry_after(&self, config: &Config, may_use_reserve: bool) -> Option<Duration> {
-        let usual = if self.is_crowded { CROWDED_PERCENT } else { 100 };
-        let percent = if may_use_reserve { RESERVE_PERCENT } else { usual };
-        self.window.after(0).fills(config, percent).then_some(RETRY_AFTER)
-    }
-
-    /// Whether a message of this node is still in the window.
-    pub(super) fn holds(&self, id: MessageId) -> bool {
-        id.sequence > self.window.released
-    }
-
-    pub(super) fn laggards(&self, now: Instant) -> impl Iterator<Item = Laggard> {
-        self.followers.iter().filter_map(move |(id, follower)| follower.as_laggard(now, *id))
-    }
-
-    fn review_soon(&mut self, now: Instant) {
-        self.review_at = earliest([self.review_at, Some(now + REVIEW_INTERVAL)]);
-    }
-}
 
 impl<P: Peer> Broadcast<P> {
     /// Adds a new message of this node to the window.

@@ -5,14 +5,13 @@ use core::time::Duration;
 
 use gossip_collections::VecDeque;
 
-use super::Flow;
+use super::state::{Flow, Repair};
 use crate::broadcast::{Broadcast, Intent, MessageId};
 use crate::event::Event;
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::time::Instant;
 use crate::wire::broadcast::{Receipt, ShortId};
 use crate::wire::flow::{Question, Report};
 use crate::wire::{Item as _, Writer, tag};
@@ -25,17 +24,6 @@ const MAX_PACKETS: usize = 48;
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(1);
 /// The token of the request for a receipt that follows a question. Versions up to 0.1.3 answer only that request.
 const RECEIPT_TOKEN: u16 = 0xf10e;
-
-/// The answer to a report that has requested messages.
-#[derive(Debug)]
-pub(super) struct Repair {
-    member: NodeId,
-    /// The number up to which the member had all messages.
-    received: u64,
-    unsent: VecDeque<u64>,
-    packets: usize,
-    until: Instant,
-}
 
 impl<P: Peer> Broadcast<P> {
     pub(super) fn handle_report(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, report: &Report<'_>) {
@@ -108,7 +96,9 @@ impl<P: Peer> Broadcast<P> {
         repair.packets += 1;
         let written = packet.list(tag::MESSAGES, |w| {
             let id = repair.unsent.front().map(|sequence| MessageId::new(*cx.me, *sequence));
-            let Some(message) = id.and_then(|id| self.log.own_to_wire(cx.now, id)) else { return Ok(false) };
+            let Some(message) = id.and_then(|id| self.log.retained.to_wire(cx.now, &self.log.history, id)) else {
+                return Ok(false);
+            };
             message.write(w)?;
             repair.unsent.pop_front();
             Ok(true)

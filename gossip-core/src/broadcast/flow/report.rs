@@ -1,6 +1,5 @@
 //! A follower's side: it tells an origin which of its messages are here, and how far the readers lag.
 
-use super::follower::Missed;
 use crate::broadcast::log::Keeping;
 use crate::broadcast::log::gaps::CHECK_INTERVAL;
 use crate::broadcast::log::origin::Origin;
@@ -8,41 +7,11 @@ use crate::broadcast::{Broadcast, timing};
 use crate::identity::Identity;
 use crate::peer::Peer;
 use crate::protocol::Cx;
-use crate::time::Instant;
-use crate::unread::Arrears;
 use crate::wire::flow::{MAX_WANTED_BYTES, Question, Report};
 use crate::wire::{Writer, tag};
 
 /// Approximate maximum size of the messages that one report requests.
 const MAX_REQUESTED_BYTES: usize = 64 << 10;
-
-/// The state of the readers on this node.
-#[derive(Debug, Default)]
-pub(crate) struct Readers {
-    /// Number of unread messages in the node's event queue, and in the queues of its driver.
-    unread_in_node: usize,
-    unread_in_driver: usize,
-    /// Number of all messages that readers have missed.
-    dropped: u64,
-    pub(crate) missed: Missed,
-}
-
-impl Readers {
-    pub(super) fn note_node(&mut self, now: Instant, arrears: Arrears) {
-        self.unread_in_node = arrears.unread;
-        self.count_dropped(now, arrears.dropped);
-    }
-
-    pub(crate) fn note_driver(&mut self, now: Instant, arrears: Arrears) {
-        self.unread_in_driver = arrears.unread;
-        self.count_dropped(now, arrears.dropped);
-    }
-
-    fn count_dropped(&mut self, now: Instant, count: u64) {
-        self.dropped = self.dropped.saturating_add(count);
-        self.missed.add(now, count);
-    }
-}
 
 impl<P: Peer> Broadcast<P> {
     /// Writes the answer to an origin's question. A node that takes no part in broadcast or repair needs nothing.

@@ -2,9 +2,9 @@
 
 use gossip_collections::VecDeque;
 
-use crate::broadcast::log::origin::MAX_SEQUENCE_GAP;
 use crate::config::Config;
 use crate::time::Instant;
+use crate::window::MAX_SEQUENCE_GAP;
 
 /// Number of messages in a full window. With the reserve it stays below the span of numbers that a receiver tracks.
 pub(super) const MAX_MESSAGES: u64 = MAX_SEQUENCE_GAP / 4 * 3;

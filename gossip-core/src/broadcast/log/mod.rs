@@ -16,7 +16,7 @@ use gossip_collections::{BTreeMap, SmallVec};
 
 use self::gaps::{CHECK_INTERVAL, DROPPED_PATIENCE};
 use self::history::{History, Placed};
-use self::origin::{MAX_SEQUENCE_GAP, Origin};
+use self::origin::Origin;
 use self::retained::Retained;
 use super::message::{Held, MessageId};
 use super::timing;
@@ -25,6 +25,7 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::random::{MapHasher, Rng};
 use crate::time::Instant;
+use crate::window::MAX_SEQUENCE_GAP;
 use crate::wire::broadcast::ShortId;
 use crate::wire::{Item as _, Writer};
 

@@ -7,11 +7,8 @@ use core::time::Duration;
 use super::overdue::Pass;
 use crate::identity::{Identity, NodeId};
 use crate::time::Instant;
-use crate::window::{WINDOW, Window};
+use crate::window::{MAX_SEQUENCE_GAP, Window};
 use crate::wire::broadcast::Announcement;
-
-/// Maximum distance from a missing number to the highest one: seconds of messages at a rate that fills a link.
-pub(crate) const MAX_SEQUENCE_GAP: u64 = 16 * WINDOW;
 
 /// Maximum time for which the report of a loss waits because the loss may still grow.
 const MAX_REPORT_DELAY: Duration = Duration::from_secs(20);

@@ -3,12 +3,12 @@
 
 use gossip_collections::SmallVec;
 
-use super::origin::MAX_SEQUENCE_GAP;
 use crate::broadcast::pull::MAX_PULLED;
 use crate::broadcast::{Broadcast, Intent, MessageId};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
+use crate::window::MAX_SEQUENCE_GAP;
 use crate::wire::broadcast::Wanted;
 
 /// A missing message is overdue once this part of the history has been filled after it.

@@ -2,7 +2,6 @@
 
 use alloc::boxed::Box;
 
-use super::Log;
 use super::history::{Evicted, History};
 use crate::broadcast::message::MessageId;
 use crate::time::Instant;
@@ -41,18 +40,16 @@ impl Retained {
             messages.pop_old(Instant::ZERO, 0);
         }
     }
-}
 
-impl Log {
     /// Converts a message of this node for sending, wherever it is kept.
-    pub(crate) fn own_to_wire(&self, now: Instant, id: MessageId) -> Option<Message<'_>> {
-        if let Some(place) = self.history.find(id) {
-            return self.history.to_wire(now, place, &|_| None);
+    pub(crate) fn to_wire<'a>(&'a self, now: Instant, history: &'a History, id: MessageId) -> Option<Message<'a>> {
+        if let Some(place) = history.find(id) {
+            return history.to_wire(now, place, &|_| None);
         }
-        let retained = self.retained.messages.as_ref()?;
+        let retained = self.messages.as_ref()?;
         let place = retained.find(id)?;
         let mut wire = retained.to_wire(now, place, &|_| None)?;
-        if retained.get(place).is_some_and(|message| self.history.displaces(message)) {
+        if retained.get(place).is_some_and(|message| history.displaces(message)) {
             wire.body = Body::Withdrawn { back: 0 };
         }
         Some(wire)

@@ -2,98 +2,31 @@
 //!
 //! This module plays the applications of the nodes, and measures. The bounds are in `weather::lasting`.
 
+pub(crate) mod findings;
+mod meter;
 mod quiet;
+mod state;
 #[cfg(test)]
 mod tests;
 mod truth;
 mod work;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use findings::Findings;
 use gossip_core::{Event, Instant, MemberChange};
-use quiet::Meter;
-use truth::Truth;
-use work::Calls;
+use meter::Meter;
+pub(super) use state::Lasting;
 
 use super::World;
 use super::stage::{Stage, Step};
-use crate::report::Value;
-use crate::scenario::Spec;
 use crate::scenario::lasting::{Handicap, HandicapKind};
 use crate::scenario::spec::{Action, Work};
-
-pub(crate) const FALSE_VERDICTS: &str = "true.false_verdicts";
-pub(crate) const APART: &str = "true.pairs_apart";
-pub(crate) const DEAD_ALIVE: &str = "true.dead_alive_s";
-pub(crate) const DEAD_DOWN: &str = "true.dead_down_s";
-pub(crate) const KEYS: &str = "working.keys_missing";
-pub(crate) const MESSAGES: &str = "working.messages_missing";
-pub(crate) const DIRECT: &str = "working.direct_missing";
-pub(crate) const BYTES: &str = "quiet.bytes_ratio";
-pub(crate) const WAKEUPS: &str = "quiet.wakeups_ratio";
 
 /// Interval at which member tables are read.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 /// Time after which an application repeats a refused call.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-
-/// The state of a run whose faults stay.
-pub(super) struct Lasting {
-    healthy: Vec<usize>,
-    truth: Truth,
-    calls: Calls,
-    /// By node: whether a repetition of its refused calls is scheduled.
-    retries: Vec<bool>,
-    /// Present in the last part of the run, which must be quiet.
-    meter: Option<Meter>,
-    findings: Findings,
-}
-
-/// The metrics of the checks, and for each the place where it was worst.
-#[derive(Default)]
-pub(super) struct Findings {
-    pub(super) metrics: BTreeMap<&'static str, Option<Value>>,
-    pub(super) places: BTreeMap<&'static str, String>,
-}
-
-impl Findings {
-    fn add(&mut self, metric: &'static str, value: Option<Value>, place: Option<String>) {
-        self.metrics.insert(metric, value);
-        self.places.extend(place.map(|place| (metric, place)));
-    }
-
-    fn add_tally(&mut self, metric: &'static str, tally: Tally) {
-        self.add(metric, Some(Value::Integer(tally.count)), tally.first);
-    }
-}
-
-/// A number of violations, and the description of the first.
-#[derive(Default)]
-struct Tally {
-    count: u64,
-    first: Option<String>,
-}
-
-impl Tally {
-    fn note(&mut self, describe: impl FnOnce() -> String) {
-        self.count += 1;
-        self.first.get_or_insert_with(describe);
-    }
-}
-
-impl Lasting {
-    pub(super) fn new(spec: &Spec, seed: u64) -> Self {
-        Self {
-            healthy: spec.healthy(),
-            truth: Truth::new(spec),
-            calls: Calls::new(spec, seed),
-            retries: vec![false; spec.nodes],
-            meter: None,
-            findings: Findings::default(),
-        }
-    }
-}
 
 impl World<'_> {
     pub(super) fn begin_handicap(&mut self, event: usize, handicap: &Handicap) {

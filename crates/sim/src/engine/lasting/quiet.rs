@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use gossip_core::Instant;
-
-use super::{BYTES, Findings, WAKEUPS};
+use super::findings::{BYTES, Findings, WAKEUPS};
+use super::meter::{Meter, Rates};
 use crate::engine::World;
-use crate::engine::host::Host;
 use crate::report::Value;
 use crate::scenario::Spec;
 use crate::scenario::lasting::Effect;
@@ -20,35 +18,6 @@ pub(super) fn window(spec: &Spec) -> Duration {
     spec.scaled(WINDOW).min(spec.duration / 2)
 }
 
-/// The counters of all nodes at the beginning of a measurement.
-pub(super) struct Meter {
-    since: Instant,
-    bytes: Vec<u64>,
-    wakeups: Vec<u64>,
-}
-
-/// By node: sent bytes and timer wake-ups in a second.
-struct Rates {
-    bytes: Vec<f64>,
-    wakeups: Vec<f64>,
-}
-
-impl Meter {
-    pub(super) fn start(since: Instant, hosts: &[Host]) -> Self {
-        let bytes = hosts.iter().map(|host| host.sent.1).collect();
-        let wakeups = hosts.iter().map(|host| host.wakeups).collect();
-        Self { since, bytes, wakeups }
-    }
-
-    fn rates(&self, world: &World<'_>) -> Rates {
-        let end = Self::start(world.stage.now, &world.hosts);
-        let seconds = end.since.since(self.since).as_secs_f64();
-        let rates =
-            |from: &[u64], to: &[u64]| from.iter().zip(to).map(|(from, to)| (to - from) as f64 / seconds).collect();
-        Rates { bytes: rates(&self.bytes, &end.bytes), wakeups: rates(&self.wakeups, &end.wakeups) }
-    }
-}
-
 /// Measures the same cluster on the same network, with its NAT, but without faults and work.
 fn idle_rates(spec: &Spec, seed: u64) -> Result<Rates, String> {
     let mut idle = spec.clone();
@@ -57,7 +26,7 @@ fn idle_rates(spec: &Spec, seed: u64) -> Result<Rates, String> {
     world.run_for(spec.last_join() + spec.scaled(WINDOW))?;
     let meter = Meter::start(world.stage.now, &world.hosts);
     world.run_for(spec.scaled(WINDOW))?;
-    Ok(meter.rates(&world))
+    Ok(meter.rates(world.stage.now, &world.hosts))
 }
 
 pub(super) fn report(
@@ -73,7 +42,7 @@ pub(super) fn report(
         return Ok(());
     }
     let idle = idle_rates(world.spec, world.seed).map_err(|what| format!("in the idle cluster, {what}"))?;
-    let last = meter.rates(world);
+    let last = meter.rates(world.stage.now, &world.hosts);
     // The healthy part has to answer each member that it hears. So these members count for its allowance.
     let is_silent = |node: &usize| faults.iter().any(|it| it.silences(world.spec.duration) && it.nodes.contains(node));
     let heard = (0..world.spec.nodes).filter(|node| !is_silent(node)).count();

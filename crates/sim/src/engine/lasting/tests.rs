@@ -1,6 +1,8 @@
 //! The faults do what they say, and each check can fail. For the latter, a test changes the run without telling the checks.
 
+use super::findings::*;
 use super::*;
+use crate::report::Value;
 use crate::trace::Cause;
 use crate::weather::{draw_lasting, judge, replay};
 use crate::{Scenario, SeedReport};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use gossip_core::{Event, Instant, MemberChange, Status};
 
-use super::{APART, DEAD_ALIVE, DEAD_DOWN, FALSE_VERDICTS, Findings, Tally};
+use super::findings::{APART, DEAD_ALIVE, DEAD_DOWN, FALSE_VERDICTS, Findings, Tally};
 use crate::engine::host::Host;
 use crate::engine::stage::Stage;
 use crate::report::Value;

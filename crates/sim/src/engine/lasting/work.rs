@@ -10,7 +10,7 @@ use gossip_core::direct::DirectId;
 use gossip_core::kv::Scope;
 use gossip_core::{Event, Instant, Node};
 
-use super::{DIRECT, Findings, KEYS, MESSAGES, Tally};
+use super::findings::{DIRECT, Findings, KEYS, MESSAGES, Tally};
 use crate::engine::host::Host;
 use crate::engine::ledger::Ledger;
 use crate::engine::stage::Stage;

@@ -1,5 +1,6 @@
 //! Whole members: the driver of [`Services`], with their disks, their clocks and the workloads above them.
 
+mod above;
 mod disk;
 mod disk_faults;
 mod lifecycle;
@@ -15,6 +16,7 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+pub(crate) use above::Above;
 pub(crate) use disk::Disk;
 use gossip_core::wire::direct::PORTS;
 use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId};
@@ -35,41 +37,6 @@ use crate::scenario::spec::{Kind, State, Work};
 
 /// Time after which a suspended process is asked again to handle an alarm.
 const POSTPONED: Duration = Duration::from_millis(50);
-
-/// The layer of a scenario's process. A plain node has no services.
-#[derive(Default)]
-pub(crate) struct Above {
-    pub(super) services: Option<Box<Services<u64>>>,
-    /// Events that the services have left to the application.
-    pub(super) events: VecDeque<Event<u64>>,
-    /// Whether an application takes the events of a plain node.
-    pub(super) has_reader: bool,
-}
-
-impl Layer<u64> for Above {
-    fn port(&self) -> u8 {
-        0
-    }
-
-    fn handle_event(&mut self, node: &mut Node<u64>, now: Instant, event: &Event<u64>) -> bool {
-        if self.services.as_mut().map_or(self.has_reader, |services| !services.handle_event(node, now, event)) {
-            self.events.push_back(event.clone());
-        }
-        true
-    }
-
-    fn handle_timeout(&mut self, node: &mut Node<u64>, now: Instant) {
-        self.services.iter_mut().for_each(|services| services.handle_timeout(node, now));
-    }
-
-    fn poll_timeout(&self) -> Option<Instant> {
-        self.services.as_ref()?.poll_timeout()
-    }
-
-    fn has_news(&self) -> bool {
-        !self.events.is_empty() || self.services.as_ref().is_some_and(|services| services.has_news())
-    }
-}
 
 /// Something that a member is told later, if it has not been killed by then.
 #[derive(Debug)]

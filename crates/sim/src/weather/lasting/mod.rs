@@ -8,7 +8,9 @@ pub use draw::draw_lasting;
 
 use super::Bound;
 use super::physics::Physics;
-use crate::engine::lasting::{APART, BYTES, DEAD_ALIVE, DEAD_DOWN, DIRECT, FALSE_VERDICTS, KEYS, MESSAGES, WAKEUPS};
+use crate::engine::lasting::findings::{
+    APART, BYTES, DEAD_ALIVE, DEAD_DOWN, DIRECT, FALSE_VERDICTS, KEYS, MESSAGES, WAKEUPS,
+};
 use crate::report::{SeedReport, Value};
 use crate::scenario::Spec;
 use crate::scenario::lasting::Effect;

@@ -1,0 +1,99 @@
+//! The state of flow control, as an origin and as a follower.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::{BTreeMap, VecDeque};
+
+use super::follower::{Follower, Laggard, Missed};
+use super::window::Window;
+use crate::broadcast::message::MessageId;
+use crate::config::Config;
+use crate::identity::NodeId;
+use crate::time::{Instant, earliest};
+use crate::unread::Arrears;
+
+/// Percentage of the window that urgent and internal messages may fill, so that a flood does not block them.
+const RESERVE_PERCENT: u64 = 125;
+/// Percentage of the window that is left while a reader lags by the windows of several senders.
+const CROWDED_PERCENT: u64 = 6;
+/// Time after which a refused sender should try again.
+const RETRY_AFTER: Duration = Duration::from_millis(10);
+/// Minimum time between two reviews of all followers.
+pub(super) const REVIEW_INTERVAL: Duration = Duration::from_millis(2);
+
+#[derive(Debug, Default)]
+pub(crate) struct Flow {
+    /// The generation of this node whose messages are in the window.
+    pub(super) generation: u64,
+    pub(super) window: Window,
+    pub(super) followers: BTreeMap<NodeId, Follower>,
+    /// Whether an awaited follower is crowded.
+    pub(super) is_crowded: bool,
+    pub(in crate::broadcast) review_at: Option<Instant>,
+    pub(super) repairs: Vec<Repair>,
+    pub(in crate::broadcast) readers: Readers,
+    /// Whether the present packet had a section of flow control.
+    pub(super) is_in_packet: bool,
+}
+
+impl Flow {
+    /// Returns when to try again, if the window is full.
+    pub(in crate::broadcast) fn retry_after(&self, config: &Config, may_use_reserve: bool) -> Option<Duration> {
+        let usual = if self.is_crowded { CROWDED_PERCENT } else { 100 };
+        let percent = if may_use_reserve { RESERVE_PERCENT } else { usual };
+        self.window.after(0).fills(config, percent).then_some(RETRY_AFTER)
+    }
+
+    /// Whether a message of this node is still in the window.
+    pub(in crate::broadcast) fn holds(&self, id: MessageId) -> bool {
+        id.sequence > self.window.released
+    }
+
+    pub(in crate::broadcast) fn laggards(&self, now: Instant) -> impl Iterator<Item = Laggard> {
+        self.followers.iter().filter_map(move |(id, follower)| follower.as_laggard(now, *id))
+    }
+
+    pub(super) fn review_soon(&mut self, now: Instant) {
+        self.review_at = earliest([self.review_at, Some(now + REVIEW_INTERVAL)]);
+    }
+}
+
+/// The answer to a report that has requested messages.
+#[derive(Debug)]
+pub(super) struct Repair {
+    pub(super) member: NodeId,
+    /// The number up to which the member had all messages.
+    pub(super) received: u64,
+    pub(super) unsent: VecDeque<u64>,
+    pub(super) packets: usize,
+    pub(super) until: Instant,
+}
+
+/// The state of the readers on this node.
+#[derive(Debug, Default)]
+pub(crate) struct Readers {
+    /// Number of unread messages in the node's event queue, and in the queues of its driver.
+    pub(super) unread_in_node: usize,
+    pub(super) unread_in_driver: usize,
+    /// Number of all messages that readers have missed.
+    pub(super) dropped: u64,
+    pub(crate) missed: Missed,
+}
+
+impl Readers {
+    pub(super) fn note_node(&mut self, now: Instant, arrears: Arrears) {
+        self.unread_in_node = arrears.unread;
+        self.count_dropped(now, arrears.dropped);
+    }
+
+    pub(crate) fn note_driver(&mut self, now: Instant, arrears: Arrears) {
+        self.unread_in_driver = arrears.unread;
+        self.count_dropped(now, arrears.dropped);
+    }
+
+    pub(super) fn count_dropped(&mut self, now: Instant, count: u64) {
+        self.dropped = self.dropped.saturating_add(count);
+        self.missed.add(now, count);
+    }
+}
