@@ -51,7 +51,8 @@ fn a_sole_survivor_soon_suspects_all_and_then_declares_them_down() {
 
 #[test]
 fn members_that_return_from_a_cut_accuse_nobody() {
-    let cuts: [(u64, fn(u64, u64) -> bool); 2] = [(1, |a, b| (a <= 1) != (b <= 1)), (2, |a, b| (a <= 2) != (b <= 2))];
+    type Cut = fn(u64, u64) -> bool;
+    let cuts: [(u64, Cut); 2] = [(1, |a, b| (a <= 1) != (b <= 1)), (2, |a, b| (a <= 2) != (b <= 2))];
     for (cut_off, cut) in cuts {
         for seconds in [8, 13, 31, 45] {
             let mut cluster = settled(12);

@@ -130,7 +130,9 @@ impl<P: Peer> Node<P> {
     pub fn poll_transmit(&mut self, now: Instant, lane: Lane, buf: &mut [u8]) -> Option<Transmit<P>> {
         loop {
             self.shared.advance(now);
-            self.shared.pacing.limit(self.shared.uplink.limit(self.shared.now));
+            // The turns of a slow loop look like a queue, and a limit would hold its acks back for whole turns.
+            let is_prompt = self.shared.table.paths.turns.pace().is_zero();
+            self.shared.pacing.limit(self.shared.uplink.limit(self.shared.now).filter(|_| is_prompt));
             if !self.shared.pacing.allows(self.shared.now) {
                 return None;
             }

@@ -45,7 +45,7 @@ const PROMISE_GRACE: Duration = Duration::from_millis(20);
 /// `probe_timeout`. The minimum keeps a scheduling delay on a fast path from counting as loss.
 pub(super) fn ack_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
     let timeout = cx.table.paths.turns.fit_timeout(cx.table.response_timeout(index), cx.table.round_trip(index));
-    let lateness = cx.table.notes(index).lateness().timeout(cx.now);
+    let lateness = cx.table.lateness(index, cx.now);
     timeout.max(lateness).max(cx.config.membership.probe_timeout / 4)
 }
 

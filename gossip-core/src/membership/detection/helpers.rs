@@ -33,6 +33,12 @@ const MIN_ROUNDS_WITHOUT_PROFILES: u8 = 6;
 /// responses take two more.
 const RELAY_SEARCH_ACK_TIMEOUTS: u32 = 4;
 
+/// Whether this node's loop is so slow that a round would take several times the patience. Other responses then show
+/// that this node is not cut off, and the helpers work beside the observers.
+fn is_loop_slow<P: Peer>(cx: &Cx<'_, P>) -> bool {
+    cx.table.paths.turns.pace() > cx.config.membership.probe_interval
+}
+
 impl<P: Peer> Membership<P> {
     /// Starts a round.
     pub(super) fn ask_helpers(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
@@ -62,7 +68,7 @@ impl<P: Peer> Membership<P> {
         for helper in helpers {
             // A helper that is far from this node may be just as far from the silent member. No round waits for a
             // helper that reads late.
-            if cx.table.notes(helper).lateness().timeout(cx.now).is_zero() {
+            if cx.table.lateness(helper, cx.now).is_zero() {
                 longest_timeout = longest_timeout.max(ack_timeout(cx, helper));
             }
             let to = Target::member(cx.table, helper);
@@ -74,18 +80,16 @@ impl<P: Peer> Membership<P> {
         let mut timeout = longest_timeout + half_probe_timeout + longest_timeout.max(half_probe_timeout);
         if cx.table.row(index).status == Status::Suspect {
             timeout = timeout.max(config.probe_interval);
-        } else if self.cannot_wait_for_helpers(cx) {
+        } else if is_loop_slow(cx) {
             timeout = ack_timeout(cx, index).saturating_sub(age);
         }
         self.set_check_timer(cx, index, timeout);
     }
 
-    /// Whether this node's loop is so slow that a round of helpers would take several times the patience. Recent
-    /// responses then show that this node is not cut off, and the helpers work beside the observers.
-    fn cannot_wait_for_helpers(&self, cx: &Cx<'_, P>) -> bool {
-        let pace = cx.table.paths.turns.pace();
-        let lately = cx.now.saturating_sub(pace * 2);
-        pace > cx.config.membership.probe_interval && self.responders.since(lately).next().is_some()
+    /// Whether a member has responded in the last turns of a slow loop.
+    fn has_recent_response(&self, cx: &Cx<'_, P>) -> bool {
+        let lately = cx.now.saturating_sub(cx.table.paths.turns.pace() * 2);
+        self.responders.since(lately).next().is_some()
     }
 
     /// Chooses the helpers of the next round. Random members find the most paths. Where those have not replied, or are
@@ -134,7 +138,7 @@ impl<P: Peer> Membership<P> {
         let rounds = check.helpers.rounds;
         let possible_helpers = cx.config.membership.indirect_probes.min(cx.table.live().len().saturating_sub(2));
         let is_connected = usize::from(check.helpers.replies) >= MIN_REPLIES.min(possible_helpers)
-            || self.cannot_wait_for_helpers(cx)
+            || is_loop_slow(cx) && self.has_recent_response(cx)
             || !cx.config.keeps(Safeguard::Abstention);
         if is_connected && self.is_slow_but_alive(cx, index) {
             return self.confirm_alive(cx, index, Evidence::Fresh);
@@ -148,7 +152,7 @@ impl<P: Peer> Membership<P> {
 
         if is_connected && !awaits_relay {
             self.suspect(cx, index);
-        } else if awaits_relay || rounds < ROUNDS_BEFORE_ABSTENTION {
+        } else if awaits_relay || rounds < ROUNDS_BEFORE_ABSTENTION && !is_loop_slow(cx) {
             self.ask_helpers(cx, index);
         } else {
             self.abstain(cx, index);

@@ -89,7 +89,7 @@ impl Lateness {
     }
 
     /// How long to wait for an ack. Zero if the member is not known to be late.
-    pub(super) fn timeout(&self, now: Instant) -> Duration {
+    pub(in crate::membership) fn timeout(&self, now: Instant) -> Duration {
         if now.since(self.measured_at) < Self::FORGET_AFTER { self.round_trip * 9 / 8 } else { Duration::ZERO }
     }
 

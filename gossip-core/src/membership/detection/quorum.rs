@@ -235,7 +235,7 @@ impl<P: Peer> Membership<P> {
 
         let member = check.member;
         let case = check.case.take();
-        if check.helpers.replies > 0 {
+        if check.helpers.replies > 0 || check.stage == Stage::Suspected {
             self.checks.await_late_acks(check);
         }
 

@@ -77,6 +77,11 @@ impl<P: Peer> Table<P> {
         self.path(index).timeout()
     }
 
+    /// How long to wait for a member that reads its packets late. Zero for any other.
+    pub(crate) fn lateness(&self, index: MemberIndex, now: Instant) -> Duration {
+        self.notes(index).trouble().map_or(Duration::ZERO, |trouble| trouble.lateness.timeout(now))
+    }
+
     /// Like [`Self::response_timeout`], for a member that others report down. If it was hardly measured, the paths to
     /// the faster members count: a wrong guess is corrected soon, and a long wait would delay true updates.
     pub(super) fn timeout_for_accused(&self, index: MemberIndex) -> Duration {

@@ -136,10 +136,6 @@ impl Notes {
         self.trouble().map_or_else(Lenience::default, |trouble| trouble.lenience)
     }
 
-    pub(in crate::membership) fn lateness(&self) -> Lateness {
-        self.trouble().map_or_else(Lateness::default, |trouble| trouble.lateness)
-    }
-
     pub(in crate::membership) fn verdict(&self) -> Option<&Verdict> {
         self.trouble()?.verdict.as_deref()
     }

@@ -2,7 +2,6 @@
 
 use super::findings::*;
 use super::*;
-use crate::report::Value;
 use crate::trace::Cause;
 use crate::weather::{draw_lasting, judge, replay};
 use crate::{Scenario, SeedReport};

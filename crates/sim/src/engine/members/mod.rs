@@ -1,4 +1,4 @@
-//! Whole members: the driver of [`Services`], with their disks, their clocks and the workloads above them.
+//! Whole members: the driver of [`gossip_member::Services`], with their disks, their clocks and the workloads above them.
 
 mod above;
 mod disk;
@@ -13,14 +13,14 @@ mod setup;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(crate) use above::Above;
 pub(crate) use disk::Disk;
 use gossip_core::wire::direct::PORTS;
 use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId};
-use gossip_member::{File, Member, Output, Services};
+use gossip_member::{File, Member, Output};
 use lifecycle::StopPlan;
 pub(super) use lifecycle::{Phase, Presence};
 use operator::Operator;

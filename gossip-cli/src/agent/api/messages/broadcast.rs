@@ -85,7 +85,7 @@ async fn publish_one(
             Err(BroadcastError::Busy { .. })
                 if Instant::now() < end && (was_held_up || state.mesh.awaits_receivers(&topic)) =>
             {
-                tokio::time::sleep(RETRY_PAUSE).await
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
             result => return result,
         }
