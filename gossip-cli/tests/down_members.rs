@@ -74,3 +74,24 @@ fn a_member_that_is_down_is_made_to_leave_everywhere_and_a_live_one_is_not() {
     let id = answer["id"].as_str().unwrap();
     assert_eq!(agents[1].run(&["force-leave", id]).ok().stdout, "c is marked as left\n");
 }
+
+#[test]
+fn members_that_a_restarted_agent_misses_are_down_and_can_be_removed_together() {
+    let site = Site::new();
+    let data = site.arg("data");
+    let mut first = site.start("a", &["--data-dir", &data]);
+    let others = ["b", "c", "d"].map(|name| site.start(name, &["--join", first.addr()]));
+    first.wait_for_alive(&["a", "b", "c", "d"]);
+    first.run(&["leave"]).ok();
+    first.ended();
+    others.into_iter().for_each(Agent::kill);
+
+    let again = site.start("a", &["--data-dir", &data]);
+    again.poll("d down", |agent| (agent.status_of("d").as_deref() == Some("down")).then_some(()));
+    assert!(again.run(&["status"]).stdout.contains("in a minority, with 1 of 4"));
+
+    let several = again.run(&["force-leave", "nobody", "b"]);
+    assert_eq!((several.stdout.as_str(), several.stderr.contains("nobody")), ("b is marked as left\n", true));
+    assert_eq!(again.run(&["force-leave", "--all-down"]).ok().stdout, "c is marked as left\nd is marked as left\n");
+    assert!(!again.run(&["status"]).stdout.contains("minority"));
+}

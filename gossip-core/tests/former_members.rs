@@ -99,3 +99,16 @@ fn a_snapshot_alone_tells_a_node_that_it_is_in_a_minority() {
     assert!(cluster.nodes[&1].is_in_minority());
     cluster.until(5, "it has met the others", |cluster| !cluster.nodes[&1].is_in_minority());
 }
+
+#[test]
+fn a_node_that_was_off_learns_that_a_former_member_was_removed() {
+    let mut cluster = five_members();
+    let disks: Vec<Disk> = (1..=5).map(|at| crash_with_disk(&mut cluster, at)).collect();
+    restart(&mut cluster, 1, &disks[0], 0);
+    let now = cluster.now;
+    cluster.node(1).force_leave(now, id(5)).unwrap();
+
+    restart(&mut cluster, 2, &disks[1], 0);
+    cluster.run(12);
+    assert_eq!([4, 5].map(|of| cluster.status(of, 2)), [Some(Status::Down), Some(Status::Left)]);
+}

@@ -99,6 +99,19 @@ fn a_minority_ends_when_the_dead_are_removed() {
 }
 
 #[test]
+fn members_that_were_removed_by_mistake_return_when_the_cut_heals() {
+    let mut cluster = settled(3);
+    cluster.cut = |a, b| (a == 3) != (b == 3);
+    cluster.run(20);
+    let now = cluster.now;
+    (1..=2).for_each(|other| cluster.node(3).force_leave(now, id(other)).unwrap());
+    cluster.run(8);
+
+    cluster.cut = |_, _| false;
+    cluster.until(8, "the cut has healed", lists_only_running);
+}
+
+#[test]
 fn a_majority_that_only_receives_causes_no_verdict_among_the_others() {
     let mut cluster = settled(16);
     cluster.cut = |from, _| from > 3;

@@ -65,6 +65,9 @@ Use this for a member that is down and will not come back. It is shown as left, 
 contacting it. A live member is refused with exit code 1, because it would come back at once. If the
 member is alive after all, it returns as soon as it contacts another one.
 
+Make sure that this agent is not the one that is cut off. Once it is no longer in a minority, it decides
+the tasks of the removed members, and may end them as lost.
+
 A member that is refused does not keep the others from being marked. With --json, each member is one line.";
 const PUBLISH_EXAMPLES: &str = "\
 Examples:

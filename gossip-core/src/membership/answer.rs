@@ -22,7 +22,7 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use super::updates::repair::PageIntent;
-use super::{Applied, Intent, MemberIndex, Membership, Status};
+use super::{Applied, Intent, MemberIndex, Membership};
 use crate::event::Event;
 use crate::lane::Lane;
 use crate::peer::Peer;
@@ -283,11 +283,11 @@ impl<P: Peer> Membership<P> {
     }
 }
 
-/// Returns the sender's row, if this node considers this generation of it down.
+/// Returns the sender's row, if this generation of it is down here, or was down before it was marked as left.
 fn down_sender<P: Peer>(cx: &Cx<'_, P>, from: &Source<'_, P>) -> Option<MemberIndex> {
     from.row.filter(|index| {
         let row = cx.table.row(*index);
-        row.member == from.sender && row.status == Status::Down
+        row.member == from.sender && cx.table.notes(*index).verdict().is_some()
     })
 }
 

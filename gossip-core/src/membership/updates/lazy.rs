@@ -116,6 +116,7 @@ impl<P: Peer> Membership<P> {
         if !from.is_known() {
             return;
         }
+        self.tell_former_left(cx, from, |name| names.iter().take(MAX_ASKED).any(|asked| asked == name));
         let members: SmallVec<[MemberIndex; 4]> =
             names.iter().take(MAX_ASKED).filter_map(|name| cx.table.find_short(name, from.addr)).collect();
         if !members.is_empty() {

@@ -56,6 +56,19 @@ impl<P: Peer> Membership<P> {
         self.intents.push(cx.stats, Target::member(cx.table, peer), Intent::RecordRequest(names));
     }
 
+    /// Answers such a request for the former members that have left. `is_requested` takes a short name.
+    pub(in crate::membership) fn tell_former_left(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        to: &Source<'_, P>,
+        is_requested: impl Fn(u32) -> bool,
+    ) {
+        let left = self.former.iter().filter(|former| former.status == Some(Status::Left)).take(self.former.left);
+        for former in left.filter(|former| is_requested(cx.table.key.short(former.member))) {
+            self.intents.push(cx.stats, Target::answer(to), Intent::FormerLeft(former.member.id));
+        }
+    }
+
     /// Marks a former member as left, as the application asks.
     pub(super) fn force_former_to_leave(&mut self, cx: &mut Cx<'_, P>, id: NodeId) -> Result<(), CommandError> {
         self.former.get(id).ok_or(CommandError::UnknownMember)?;
