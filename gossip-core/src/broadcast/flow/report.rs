@@ -1,5 +1,7 @@
 //! A follower's side: it tells an origin which of its messages are here, and how far the readers lag.
 
+use core::time::Duration;
+
 use crate::broadcast::log::Keeping;
 use crate::broadcast::log::gaps::CHECK_INTERVAL;
 use crate::broadcast::log::origin::Origin;
@@ -12,6 +14,10 @@ use crate::wire::{Writer, tag};
 
 /// Approximate maximum size of the messages that one report requests.
 const MAX_REQUESTED_BYTES: usize = 64 << 10;
+/// An origin whose repair has stood still for this time is asked for this much, even if other repairs use up the rate
+/// limit. Otherwise it would take this node for stuck.
+const STARVED_AFTER: Duration = Duration::from_secs(2);
+const MIN_REQUESTED_BYTES: usize = 4 << 10;
 
 impl<P: Peer> Broadcast<P> {
     /// Writes the answer to an origin's question. A node that takes no part in broadcast or repair needs nothing.
@@ -33,7 +39,13 @@ impl<P: Peer> Broadcast<P> {
         if let Some(origin) = takes_part.then(|| self.log.origin(cx.now, &Keeping::new(cx), true, of)).flatten() {
             let (received, repair_through) = note_question(cx, origin, question);
             let last = repair_through.min(received.saturating_add(8 * MAX_WANTED_BYTES as u64));
-            let most = if self.pull_rate_limit.allows(cx.now) { MAX_REQUESTED_BYTES.div_ceil(usual_bytes) } else { 0 };
+            let stalled_since = origin.progress.as_ref().and_then(|progress| progress.stalled_since);
+            let bytes = match stalled_since {
+                _ if self.pull_rate_limit.allows(cx.now) => MAX_REQUESTED_BYTES,
+                Some(since) if cx.now >= since + STARVED_AFTER => MIN_REQUESTED_BYTES,
+                _ => 0,
+            };
+            let most = bytes.div_ceil(usual_bytes);
             let mut len = 0;
             for sequence in (received..last).map(|before| before + 1).filter(|it| !origin.contains(*it)).take(most) {
                 let bit = (sequence - received - 1) as usize;

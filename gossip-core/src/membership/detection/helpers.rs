@@ -23,7 +23,7 @@ use crate::wire::membership::{PingReply, PingRequest};
 
 /// Number of replies that this node needs before it accuses a member. One helper may give them in several rounds.
 const MIN_REPLIES: usize = 2;
-/// Number of rounds with too few replies after which this node abstains.
+/// Number of rounds with too few replies after which this node abstains. A slow loop does so after the first.
 const ROUNDS_BEFORE_ABSTENTION: u8 = 3;
 /// Minimum number of rounds in a cluster that uses relays. They leave time to find a relay.
 const MIN_ROUNDS_WITH_RELAYS: u8 = 2;
@@ -152,7 +152,7 @@ impl<P: Peer> Membership<P> {
 
         if is_connected && !awaits_relay {
             self.suspect(cx, index);
-        } else if awaits_relay || rounds < ROUNDS_BEFORE_ABSTENTION && !is_loop_slow(cx) {
+        } else if awaits_relay || rounds < ROUNDS_BEFORE_ABSTENTION && cx.table.paths.turns.pace().is_zero() {
             self.ask_helpers(cx, index);
         } else {
             self.abstain(cx, index);

@@ -164,14 +164,16 @@ impl<P: Peer> Membership<P> {
     pub(super) fn try_declare_down_alone(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(cx.table, index) else { return false };
         let witnesses = cx.table.live().len().saturating_sub(2).min(MAX_WITNESSES) as u32;
-        let per_witness =
-            cx.config.membership.suspicion.patience * PATIENCES_PER_WITNESS + self.excess_ack_timeout(cx, index);
-        let mut wait = self.patience(cx, index) + per_witness * witnesses;
+        let per_witness = cx.config.membership.suspicion.patience * PATIENCES_PER_WITNESS;
+        let time_for_helpers = self.excess_ack_timeout(cx, index) * witnesses.min(2);
+        let mut wait = self.patience(cx, index) + per_witness * witnesses + time_for_helpers;
         // If another silent member has just returned, a cut may be healing.
         if cx.now.since(self.minority.returned_at()) < cx.config.membership.suspicion.patience {
             wait += per_witness;
         }
-        if check.age(cx.now) < wait || check.pings_sent < cx.table.loss.significant_streak() {
+        // Packet loss cannot explain that nobody at all is heard.
+        let may_be_loss = check.pings_sent < cx.table.loss.significant_streak() && !self.is_deaf(cx);
+        if check.age(cx.now) < wait || may_be_loss {
             return false;
         }
         self.checks.close_unanswered(cx.table, index);
@@ -278,7 +280,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
         let to = Target::to(from.addr.clone());
-        if suspicion.suspect == *cx.me {
+        if suspicion.suspect == *cx.me || is_only_late(cx, suspicion.suspect) {
             if Self::take_suspicion_token(cx, from) {
                 self.intents.push(cx.stats, to, Intent::Veto(suspicion.suspect));
             }
@@ -357,4 +359,13 @@ impl<P: Peer> Membership<P> {
             self.confirm_alive(cx, index, Evidence::Stale);
         }
     }
+}
+
+/// Whether a member is known to read its packets late, and has just pinged this node.
+fn is_only_late<P: Peer>(cx: &Cx<'_, P>, member: Identity) -> bool {
+    let Some(index) = cx.table.find(member.id) else { return false };
+    let lately = cx.now.saturating_sub(cx.config.membership.suspicion.patience);
+    cx.table.live_row(index).is_some_and(|row| row.member == member)
+        && !cx.table.lateness(index, cx.now).is_zero()
+        && cx.table.notes(index).was_heard_after(lately)
 }
