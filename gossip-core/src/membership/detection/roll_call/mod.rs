@@ -17,7 +17,7 @@ const MIN_FAILED_DIVISOR: usize = 4;
 /// Number of steps in a probe interval, and of members that one step probes.
 const STEPS_PER_INTERVAL: u32 = 8;
 const PROBES_PER_STEP: u32 = 4;
-/// Number of answers that ends a roll call early. So many survivors cover the table with their own roll calls.
+/// Number of answers that ends a roll call early. Those survivors cover the table with their own roll calls.
 const ENOUGH_ANSWERS: u8 = 16;
 
 impl<P: Peer> Membership<P> {
