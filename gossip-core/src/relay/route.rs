@@ -238,13 +238,15 @@ impl<P: Peer> Relay<P> {
         let detour = detour.filter(|_| told.is_none() && !self.is_hidden(cx.table, row));
         let detour = detour.filter(|_| self.deaf_until <= cx.now);
         self.knows_hidden |= told.is_some();
+        // If either end reads late, its packets take that long to follow a change of path, and as long again to arrive.
+        let hold = HOLD + cx.table.lateness(row, cx.now) * 3;
         let (now, ways) = (cx.now, self.ways(cx, row));
         if let Some(told) = told {
             if ways.told.replace(told).is_some_and(|before| before != told) {
                 ways.route.via = None;
             }
         }
-        if let Some(relay) = detour.filter(|_| ways.proved.is_none_or(|at| now.since(at) >= HOLD)) {
+        if let Some(relay) = detour.filter(|_| ways.proved.is_none_or(|at| now.since(at) >= hold)) {
             ways.choose(now, relay);
             self.favour(cx, relay);
         } else if relay.is_none() {

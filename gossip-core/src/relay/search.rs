@@ -111,7 +111,8 @@ impl<P: Peer> Relay<P> {
             };
             if at <= cx.now {
                 let now = cx.now;
-                let wait = cx.table.response_timeout(*row).max(cx.config.membership.probe_timeout / 4);
+                let timeout = cx.table.response_timeout(*row).max(cx.table.lateness(*row, now));
+                let wait = timeout.max(cx.config.membership.probe_timeout / 4);
                 let search = &mut self.ways(cx, *row).search;
                 let Some(waits) = ROUNDS.get(round) else {
                     (search.next, search.ended, search.failures) = (None, Some(now), search.failures.saturating_add(1));

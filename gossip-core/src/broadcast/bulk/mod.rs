@@ -61,6 +61,8 @@ use crate::wire::{Item as _, Writer, tag};
 const MAX_INTENTS: usize = 1024;
 /// Minimum time between two rounds of periodic work. Usually they are half a typical round trip apart.
 const SHORTEST_TICK: Duration = Duration::from_millis(10);
+/// Time between two rounds while no part is likely to move.
+const SLOW_TICK: Duration = Duration::from_secs(2);
 /// Time after which a partner that brings or wants nothing is replaced, in typical waits for an answer.
 const USELESS: u32 = 32;
 /// Time without any part after which a payload has stalled, in typical waits for an answer.
@@ -348,8 +350,19 @@ impl<P: Peer> Bulk<P> {
             || self.bodies.unsettled_len() > 0
             || self.is_busy()
             || self.awaits_witnesses(cx);
-        self.next_tick =
-            if busy { Some(cx.now + Self::period(cx)) } else { (!self.bodies.is_empty()).then_some(self.forget_at) };
+        let period = if self.has_only_waits(cx) { Self::period(cx).max(SLOW_TICK) } else { Self::period(cx) };
+        self.next_tick = if busy { Some(cx.now + period) } else { (!self.bodies.is_empty()).then_some(self.forget_at) };
+    }
+
+    /// Whether no part is likely to move: partners have all news, and nobody has offered the missing payloads for long.
+    fn has_only_waits(&self, cx: &Cx<'_, P>) -> bool {
+        let is_offered = |body: &Body| self.partners.iter().any(|(slot, _)| body.is_held_by(slot));
+        let is_lost = |body: &Body| !body.is_whole() && cx.now >= body.progress + IDLE && !is_offered(body);
+        self.early.is_empty()
+            && self.backlog.is_empty()
+            && self.partners.iter().all(|(_, partner)| partner.told >= self.end_of_news())
+            && self.bodies.unsettled().all(|(_, body)| is_lost(body))
+            && !self.awaits_witnesses(cx)
     }
 
     fn add_news(&mut self, short: ShortId, part: u32) {

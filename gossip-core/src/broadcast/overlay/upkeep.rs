@@ -121,7 +121,7 @@ impl<P: Peer> Broadcast<P> {
         self.links.find(row).is_some() || self.overlay.questions.iter().any(|question| question.row == row)
     }
 
-    /// Asks for missing links, and gives up or exchanges others. Returns whether any are missing.
+    /// Asks for missing links, and gives up or exchanges others. Returns whether there is more to ask for.
     fn seek(&mut self, cx: &mut Cx<'_, P>, others: usize) -> bool {
         let wanted = |choice| {
             let held = self.links.iter().filter(|(_, link)| link.mine == Some(choice)).count();
@@ -156,7 +156,8 @@ impl<P: Peer> Broadcast<P> {
         if missing_near == 0 && near == near_goal && asked_near == 0 {
             self.exchange(cx);
         }
-        missing_random > 0 || (missing_near > 0 && !self.overlay.candidates.is_empty())
+        let is_missing = missing_random > 0 || (missing_near > 0 && !self.overlay.candidates.is_empty());
+        is_missing && asked_near + asked_random < free
     }
 
     fn nearest(&self, now: Instant, fits: impl Fn(&&Candidate) -> bool) -> Option<MemberIndex> {

@@ -382,7 +382,9 @@ impl<P: Peer> Broadcast<P> {
         if at <= now {
             link.told = None;
         }
-        self.tree.adopt_at = Some((slot, if at <= now { now + link.path.timeout() } else { at }));
+        // No advert can leave before the link's pause is over.
+        let next = link.adverts.wait(now).unwrap_or(now) + link.path.timeout();
+        self.tree.adopt_at = Some((slot, if at <= now { next } else { at }));
     }
 
     fn tell_neighbours(&mut self, cx: &mut Cx<'_, P>, route: Route) {

@@ -140,3 +140,17 @@ fn drawn_scenarios_are_valid_and_have_each_fault() {
         assert!(faults.contains(word), "{word}");
     }
 }
+
+#[test]
+fn drawn_scenarios_that_were_late_or_noisy_pass() {
+    for (seed, trouble) in [
+        (559, "the only holder of a payload goes deaf"),
+        (676, "a parent in the tree is slow to confirm its child"),
+        (774, "a sole survivor has a slow loop"),
+        (937, "a member that reads late is asked for links, and reached through relays"),
+    ] {
+        let (outcome, _) = replay(&draw_lasting(seed).scenario().unwrap(), seed, &mut |_, _| ());
+        let missed: Vec<_> = outcome.unwrap().into_iter().filter(|bound| !bound.holds()).collect();
+        assert!(missed.is_empty(), "seed {seed}, {trouble}: {missed:?}");
+    }
+}

@@ -4,9 +4,9 @@
 pub(in crate::membership) mod state;
 
 use self::state::RollCall;
-use super::checks::MAX_CHECKS;
+use super::checks::{MAX_CHECKS, Stage};
+use crate::membership::Membership;
 use crate::membership::table::row::{ME, MemberIndex};
-use crate::membership::{Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
@@ -29,8 +29,8 @@ impl<P: Peer> Membership<P> {
         let ended_at = self.roll_call.ended_at;
         let patience = cx.config.membership.suspicion.patience;
         let old_checks = self.checks.iter().filter(|check| check.opened_at > ended_at && check.age(cx.now) >= patience);
-        let is_suspect = |index| cx.table.get(index).is_some_and(|row| row.status == Status::Suspect);
-        let silent = old_checks.filter(|check| is_suspect(check.index)).count();
+        let silent =
+            old_checks.filter(|check| check.stage != Stage::Direct && !self.is_slow_but_alive(cx, check.index)).count();
         let failed = self.recent_failures.iter().rev().take_while(|at| **at > ended_at).count();
 
         let have_many_failed = failed >= MIN_SILENT && failed * MIN_FAILED_DIVISOR >= cx.table.live().len() + failed;
