@@ -7,7 +7,7 @@
 mod executor;
 mod runtime;
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::sync::Arc;
 
 #[doc(inline)]
@@ -44,6 +44,25 @@ pub async fn bind_on(
 /// Neither `async` nor generic, because such functions are compiled in the calling crate.
 fn start(addr: SocketAddr, options: Options, spawn: Arc<dyn Fn(Work) + Send + Sync>) -> Result<UdpNode, BindError> {
     gossip_udp::bind(&Reactor::new(spawn), addr, options)
+}
+
+/// As [`bind`], on sockets that the application has bound, or has got from systemd. The listener must have the port of
+/// `socket`. Without one, that port is opened for TCP if the stream lane is on.
+///
+/// ```
+/// use gossip_adapter_async_std::{Config, Options, from_sockets};
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+///
+/// let socket = std::net::UdpSocket::bind("127.0.0.1:7946")?;
+/// let node = from_sockets(socket, None, Options::named("web-1", Config::lan()))?;
+/// # Ok(()) }
+/// ```
+///
+/// # Errors
+/// See [`BindError`]. The sockets are closed then.
+pub fn from_sockets(socket: UdpSocket, listener: Option<TcpListener>, options: Options) -> Result<UdpNode, BindError> {
+    executor::start().map_err(|source| BindError::NoRuntime { source })?;
+    gossip_udp::from_sockets(&Reactor::new(Arc::new(executor::spawn)), socket, listener, options)
 }
 
 /// Opens the sockets as [`bind_on`] does, for a node that the application creates itself.

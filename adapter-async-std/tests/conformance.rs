@@ -63,6 +63,7 @@ mod under_smol {
     use super::*;
 
     gossip_conformance::behaviours!(Udp(Smol));
+    gossip_conformance::lifecycle_behaviours!(Udp(Smol), gossip_adapter_async_std::from_sockets);
     gossip_conformance::udp_behaviours!(Udp(Smol));
 }
 

@@ -6,9 +6,9 @@ fn without_imports(file: &str) -> Vec<&str> {
 }
 
 #[test]
-fn the_service_directory_differs_in_its_imports_alone_and_has_at_most_60_lines() {
-    let here = include_str!("../examples/directory.rs");
-    let on_tokio = include_str!("../../adapter-tokio-udp/examples/directory.rs");
+fn the_service_discovery_differs_in_its_imports_alone_and_has_at_most_60_lines() {
+    let here = include_str!("../examples/discovery.rs");
+    let on_tokio = include_str!("../../adapter-tokio-udp/examples/discovery.rs");
     assert_ne!(here, on_tokio);
     assert_eq!(without_imports(here), without_imports(on_tokio));
     assert!(here.lines().count() <= 60, "{}", here.lines().count());
@@ -26,4 +26,9 @@ fn both_adapters_have_the_same_features_and_a_readme_that_names_them_and_needs_n
         }
         assert!(!readme.contains("gossip_core::") && !readme.contains("gossip_handle::"));
     }
+}
+
+#[test]
+fn service_discovery_follows_a_start_in_any_order_a_rollout_and_a_mass_failure() {
+    gossip_conformance::discovery::run(&["discovery", "discovery-async-std"], |addr| addr.to_string());
 }

@@ -7,7 +7,7 @@
 mod runtime;
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 #[doc(inline)]
 pub use gossip_udp::exports::*;
@@ -26,6 +26,24 @@ pub async fn bind(addr: SocketAddr, options: Options) -> Result<UdpNode, BindErr
 /// Not `async`, because an `async fn` is compiled in the crate that awaits it.
 fn start(addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {
     gossip_udp::bind(&runtime()?, addr, options)
+}
+
+/// As [`bind`], on sockets that the application has bound, or has got from systemd. The listener must have the port of
+/// `socket`. Without one, that port is opened for TCP if the stream lane is on. Must be called inside a runtime.
+///
+/// ```
+/// use gossip_adapter_tokio_udp::{Config, Options, from_sockets};
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+///
+/// let socket = std::net::UdpSocket::bind("127.0.0.1:7946")?;
+/// let node = from_sockets(socket, None, Options::named("web-1", Config::lan()))?;
+/// # Ok(()) }
+/// ```
+///
+/// # Errors
+/// See [`BindError`]. The sockets are closed then.
+pub fn from_sockets(socket: UdpSocket, listener: Option<TcpListener>, options: Options) -> Result<UdpNode, BindError> {
+    gossip_udp::from_sockets(&runtime()?, socket, listener, options)
 }
 
 /// Opens the sockets as [`bind`] does, for a node that the application creates itself. Must be called inside a runtime.

@@ -22,3 +22,4 @@ impl Bind for Tokio {
 
 gossip_conformance::behaviours!(Udp(Tokio));
 gossip_conformance::udp_behaviours!(Udp(Tokio));
+gossip_conformance::lifecycle_behaviours!(Udp(Tokio), gossip_adapter_tokio_udp::from_sockets);

@@ -88,6 +88,8 @@ pub enum CommandError {
     },
     /// The node's id does not follow from the key pair.
     OtherId,
+    /// A name must have 1 to 64 bytes of letters, digits, `.`, `_` and `-`.
+    InvalidName,
 }
 
 impl fmt::Display for CommandError {
@@ -102,6 +104,7 @@ impl fmt::Display for CommandError {
             Self::UnknownPort { ports } => write!(f, "no such port: they are numbered from 0 to {}", ports - 1),
             Self::TooManyPending { max } => write!(f, "too many messages are in flight: at most {max}"),
             Self::TooManyContacts { max } => write!(f, "too many contacts: at most {max}"),
+            Self::InvalidName => f.write_str("a name has 1 to 64 bytes of letters, digits, `.`, `_` and `-`"),
             Self::OtherId => f.write_str("this node's id does not follow from the key pair"),
         }
     }

@@ -3,7 +3,7 @@
 //! from one seed. The same calls always give the same answers.
 //!
 //! Start with [`Node`], whose documentation shows the driving loop. [`Event`] lists what a node reports, and [`Config`]
-//! its settings. Everything else is reached from these three.
+//! its settings. [`lifecycle`] has contacts by name and readiness, and [`watch`] follows members and keys.
 //!
 //! ```text
 //!  handle_packet  --> +------ Node ------+ --> poll_transmit
@@ -26,7 +26,8 @@
 //! `kv`, `coordinates` extends membership, and `fast` speeds up large nodes at the cost of code size.
 //!
 //! Optional features: `sealed` encrypts packets with a `Keyring`, and `identities` gives each member a `KeyPair`. `serde`
-//! reads and writes [`Config`] and ids. `std` adds the `Clock`; without it the crate needs only `alloc`.
+//! reads and writes [`Config`] and ids. `std` adds the `Clock`; without it the crate needs only `alloc`. `tracing` logs
+//! why the node suspects a member, drops a packet or refuses a join.
 #![no_std]
 #![deny(missing_docs, unreachable_pub)]
 #![forbid(unsafe_code)]
@@ -44,6 +45,7 @@ pub mod config;
 pub mod direct;
 pub mod error;
 pub mod event;
+mod explain;
 #[cfg(any(feature = "broadcast", feature = "kv"))]
 mod heirs;
 pub mod identity;
@@ -52,6 +54,7 @@ pub mod kv;
 mod lane;
 #[cfg(feature = "direct")]
 mod layer;
+pub mod lifecycle;
 pub mod membership;
 #[cfg(feature = "kv")]
 pub mod monitor;
@@ -73,6 +76,7 @@ mod time;
 #[cfg(feature = "broadcast")]
 #[doc(hidden)]
 pub mod unread;
+pub mod watch;
 #[cfg(any(feature = "broadcast", feature = "direct"))]
 mod window;
 // Public for the simulator, the fuzz targets and the benchmarks. `docs/wire-format.md` specifies the format.

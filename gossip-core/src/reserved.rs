@@ -26,6 +26,12 @@ pub mod key {
     pub const CARD: &[u8] = b"card";
     /// Prefix of the own keys with a member's contributions to aggregates.
     pub const AGGREGATES: &str = "aggregate/";
+
+    /// Whether members write a key for themselves. Lists and watches leave it out.
+    #[doc(hidden)]
+    pub fn is_internal(is_shared: bool, name: &[u8]) -> bool {
+        name == if is_shared { COMMITTEE } else { OPINIONS }
+    }
 }
 
 /// Keys that the committee agrees on.

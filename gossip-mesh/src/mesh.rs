@@ -169,7 +169,10 @@ impl<P: Address> Mesh<P> {
         let profile = Profile::new(self.name(), tags).map_err(Error::of_profile)?;
         self.with(|services, node, now| {
             let metadata = services.metadata(node, &profile).map_err(Error::of_profile)?;
-            node.set_metadata(now, &metadata).map_err(|_| Error::stopped())
+            node.set_metadata(now, &metadata).map_err(|error| match error {
+                gossip_core::CommandError::Leaving => Error::stopped(),
+                error => Error::of_profile(error.into()),
+            })
         })
     }
 

@@ -41,6 +41,8 @@
 //! }
 //!
 //! gossip_conformance::behaviours!(Mine);
+//! // For adapters that resolve contacts, by `Turn::poll_lookup`:
+//! gossip_conformance::lifecycle_behaviours!(Mine);
 //! // Only for adapters over UDP that use the frames of `gossip_handle::frame` over TCP at the same port:
 //! gossip_conformance::udp_behaviours!(Mine);
 //! # fn main() {}
@@ -62,7 +64,10 @@
 
 mod adapter;
 pub mod behaviour;
+#[doc(hidden)]
+pub mod discovery;
 mod lab;
+pub mod lifecycle;
 mod mixed;
 mod ports;
 pub mod relay;
@@ -97,6 +102,31 @@ macro_rules! behaviours {
             garbage_on_connections_disturbs_nobody,
             connections_that_never_speak_nor_read_disturb_nobody,
             sixty_four_nodes_live_in_one_process,
+        }
+    };
+}
+
+/// Creates a test for each behaviour of [`lifecycle`]. An adapter over UDP also passes its function `from_sockets`.
+#[macro_export]
+macro_rules! lifecycle_behaviours {
+    ($adapter:expr) => {
+        $crate::tests_of! { $crate::lifecycle, $adapter =>
+            the_first_member_is_found_again_after_a_shutdown,
+            a_contact_that_starts_late_is_met,
+            an_invalid_contact_is_reported_and_the_own_one_is_skipped,
+            a_ready_member_has_the_keys_and_the_metadata,
+            a_watch_of_members_has_names_and_metadata,
+            a_slow_watch_of_keys_gets_the_newest_state,
+            a_saved_node_finds_its_cluster_again,
+        }
+    };
+    ($adapter:expr, $from_sockets:expr) => {
+        $crate::lifecycle_behaviours!($adapter);
+        $crate::tests_of! { $crate::lifecycle, $adapter => a_contact_is_found_by_its_host_name, }
+
+        #[test]
+        fn a_node_runs_on_the_sockets_of_its_application() {
+            $crate::lifecycle::a_node_runs_on_the_sockets_of_its_application(&$adapter, $from_sockets);
         }
     };
 }

@@ -126,6 +126,13 @@ impl<P: Peer> Turn<'_, P> {
             self.state.node.handle_timeout(self.now);
         }
         self.state.layers.handle_timeout(self.state.node.node_mut(), self.now);
+        self.state.startup.handle_timeout(self.state.node.node_mut(), self.now);
+    }
+
+    /// Takes a contact to resolve; call it after [`Turn::handle_timeout`]. Resolve it outside of the turn, and pass the
+    /// outcome to [`Handle::handle_resolved`]. The same contact is not returned again before that.
+    pub fn poll_lookup(&mut self) -> Option<String> {
+        self.state.startup.contacts.poll_lookup()
     }
 
     /// Writes the next datagram to the front of `buf`, which must hold `transport.datagram_mtu` bytes. None if there is
@@ -147,6 +154,7 @@ impl<P: Peer> Turn<'_, P> {
 
     /// As [`Turn::deadline`], in the node's time.
     pub fn next_timeout(&self) -> Option<Instant> {
-        self.state.node.poll_timeout().into_iter().chain(self.state.layers.poll_timeout()).min()
+        let State { node, layers, startup, .. } = &*self.state;
+        [node.poll_timeout(), layers.poll_timeout(), startup.poll_timeout()].into_iter().flatten().min()
     }
 }

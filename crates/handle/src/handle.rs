@@ -55,14 +55,15 @@ impl<P: Peer> Handle<P> {
     /// and this node.
     ///
     /// Several contacts can be asked at once by concurrent calls. If this future is dropped, or fails with
-    /// [`JoinFailure::NoAnswer`], the node continues to try in the background.
+    /// [`JoinFailure::NoAnswer`], the node continues to try in the background. It also asks the contact again after
+    /// that has stopped. [`Handle::set_contacts`] takes host names, and [`Handle::ready`] waits for members and keys.
     pub async fn join(&self, contact: P) -> Result<usize, JoinFailure> {
         let mut outcomes = self.run(|state, now| {
             if state.closed {
                 return Err(JoinFailure::Closed);
             }
             let outcomes = state.hub.subscribe(OUTCOMES, |event| matches!(event, Event::Join { .. } | Event::Left));
-            state.node.join(now, contact.clone()).map_err(JoinFailure::Command)?;
+            state.join(now, &contact).map_err(JoinFailure::Command)?;
             Ok(Events::new(outcomes))
         })?;
         while let Some(event) = outcomes.recv().await {
@@ -389,8 +390,18 @@ impl<P: Peer> Handle<P> {
 }
 
 impl<P: Peer> State<P> {
+    pub(crate) fn join(&mut self, now: Instant, contact: &P) -> Result<(), CommandError> {
+        self.node.join(now, contact.clone())?;
+        self.startup.handle_join(self.node.node(), now, contact);
+        Ok(())
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.left || self.closed
+    }
+
     /// Refuses writes on a closed node, since they would reach nobody.
-    fn writable<E>(&self, refusal: E) -> Result<(), E> {
+    pub(crate) fn writable<E>(&self, refusal: E) -> Result<(), E> {
         if self.closed { Err(refusal) } else { Ok(()) }
     }
 }
@@ -402,8 +413,7 @@ impl<P: Peer> State<P> {
 pub enum JoinFailure {
     /// The node refused to try.
     Command(CommandError),
-    /// The contact did not answer within `membership.join_timeout`. As long as the node is alone, it tries again every
-    /// `membership.reconnect_interval`.
+    /// The contact did not answer within `membership.join_timeout`. The node goes on asking it.
     NoAnswer,
     /// The node left or was closed first.
     Closed,

@@ -9,6 +9,7 @@
 //! * [`Handle`] is the application's interface to the node: cheap to clone, and callable from any thread.
 //! * [`Events`] is one subscription to the node's events. Each has its own bounded queue. A slow reader learns from
 //!   [`Event::Lagged`](gossip_core::Event::Lagged) how many events it missed.
+//! * [`MemberWatch`] and [`KeyWatch`] follow the live members and the keys with a prefix. They never lag.
 //! * [`Topic`] is a stream of the messages of one topic.
 //! * [`Inbox`] is the bounded queue of direct messages for one port.
 //! * [`Attached`] is a protocol above the node that runs with it: see [`Handle::try_attach`].
@@ -32,15 +33,20 @@ pub mod frame;
 mod handle;
 mod hub;
 mod inbox;
+mod keys;
+mod lifecycle;
 mod members;
 mod metrics;
 mod ports;
 mod readers;
+mod saving;
 mod sending;
 mod shared;
+mod startup;
 mod suspend;
 mod topics;
 mod transport;
+mod watchers;
 
 pub use attached::Attached;
 pub use awaited::Awaited;
@@ -48,7 +54,8 @@ pub use driver::{Driver, Turn, clock};
 pub use events::Events;
 pub use handle::{Handle, JoinFailure};
 pub use inbox::Inbox;
-pub use members::MemberInfo;
+pub use keys::KeyWatch;
+pub use members::{MemberInfo, MemberWatch};
 pub use metrics::Metrics;
 pub use ports::PortError;
 pub use sending::{SendFailure, Sending};

@@ -1,6 +1,14 @@
-//! Copies of the member table.
+//! Copies and watches of the member table, and this node's own metadata.
 
-use gossip_core::{Member, NodeId, Peer, Status};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use atomic_waker::AtomicWaker;
+use futures_core::Stream;
+use gossip_core::watch::{LiveMember, MemberUpdate, MemberView};
+use gossip_core::{CommandError, Member, NodeId, Peer, Status};
 
 use crate::handle::Handle;
 
@@ -16,10 +24,13 @@ pub struct MemberInfo<P> {
     pub status: Status,
     /// The address that the member advertises.
     pub addr: P,
-    /// Metadata from the member's application. It is empty until it has arrived.
+    /// Metadata from the member's application. It is empty until it has arrived. A member that has a name and
+    /// no metadata shows the JSON object with its name here.
     pub metadata: Vec<u8>,
     /// The member's zone. It is empty if the member has none, and until it has arrived.
     pub zone: Vec<u8>,
+    /// The member's name, if it has one and that has arrived.
+    pub name: Option<String>,
 }
 
 impl<P: Peer> Handle<P> {
@@ -29,16 +40,105 @@ impl<P: Peer> Handle<P> {
     }
 
     /// Returns a copy of the member table, this node first. It includes members that are down or have left, until they
-    /// are forgotten: see [`Status::is_live`]. [`Handle::with`] reads the table without a copy.
+    /// are forgotten. [`Handle::live_members`] leaves those out.
     pub fn members(&self) -> Vec<MemberInfo<P>> {
-        let copy = |Member { id, generation, status, addr, metadata, zone, .. }: Member<'_, P>| MemberInfo {
-            id,
-            generation,
-            status,
-            addr: addr.clone(),
-            metadata: metadata.to_vec(),
-            zone: zone.to_vec(),
+        let copy = |member: Member<'_, P>| MemberInfo {
+            id: member.id,
+            generation: member.generation,
+            status: member.status,
+            addr: member.addr.clone(),
+            metadata: match member.application_metadata() {
+                [] => member.metadata.to_vec(),
+                metadata => metadata.to_vec(),
+            },
+            zone: member.zone.to_vec(),
+            name: member.name().map(String::from),
         };
         self.shared().read(|state| state.node.node().members().iter().map(copy).collect())
+    }
+
+    /// Returns the live members whose name and metadata have arrived, this node included, ascending by id.
+    pub fn live_members(&self) -> Vec<LiveMember<P>> {
+        let mut view = MemberView::new();
+        self.inspect(|node, _| view.refresh(&node.members()));
+        view.members().cloned().collect()
+    }
+
+    /// Watches the list of [`Handle::live_members`]: first its present state, then its changes.
+    ///
+    /// ```
+    /// use gossip_core::watch::MemberUpdate;
+    /// # async fn example(cluster: gossip_handle::Handle<u64>) -> Result<(), Box<dyn std::error::Error>> {
+    ///
+    /// let mut members = cluster.watch_members();
+    /// while let Some(updates) = members.recv().await {
+    ///     for update in updates {
+    ///         match update {
+    ///             MemberUpdate::Up(member) | MemberUpdate::Changed(member) => println!("+ {:?}", member.name),
+    ///             MemberUpdate::Down(member) | MemberUpdate::Left(member) => println!("- {:?}", member.name),
+    ///         }
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn watch_members(&self) -> MemberWatch<P> {
+        let waker = self.shared().run(|state, _| state.watchers.members.add());
+        MemberWatch { handle: self.clone(), view: MemberView::new(), waker }
+    }
+
+    /// Replaces the bytes that all members see with this node, such as the port of its service. The name stays.
+    ///
+    /// ```
+    /// # async fn example(cluster: gossip_handle::Handle<u64>) -> Result<(), Box<dyn std::error::Error>> {
+    /// cluster.set_metadata(b"http://192.0.2.1:8080")?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// If name and bytes exceed `membership.max_metadata`, or the node is leaving.
+    pub fn set_metadata(&self, metadata: &[u8]) -> Result<(), CommandError> {
+        self.run(|state, now| {
+            state.writable(CommandError::Leaving)?;
+            state.node.node_mut().set_application_metadata(now, metadata)
+        })
+    }
+}
+
+/// The changes of the live members, from [`Handle::watch_members`]. Also a [`futures_core::Stream`].
+///
+/// A slow reader gets the newest state of each member, and never an error.
+#[derive(Debug)]
+pub struct MemberWatch<P: Peer> {
+    handle: Handle<P>,
+    view: MemberView<P>,
+    waker: Arc<AtomicWaker>,
+}
+
+impl<P: Peer> MemberWatch<P> {
+    /// The first call returns all live members at once. Later calls wait for changes, and return at most one for each
+    /// member. None once the node has ended. Cancel safe.
+    pub async fn recv(&mut self) -> Option<Vec<MemberUpdate<P>>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+
+    /// The list after all changes that were received, ascending by id.
+    pub fn members(&self) -> impl Iterator<Item = &LiveMember<P>> {
+        self.view.members()
+    }
+}
+
+impl<P: Peer> Unpin for MemberWatch<P> {}
+
+impl<P: Peer> Stream for MemberWatch<P> {
+    type Item = Vec<MemberUpdate<P>>;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let Self { handle, view, waker } = self.get_mut();
+        waker.register(cx.waker());
+        handle.shared().read(|state| match view.refresh(&state.node.node().members()) {
+            updates if !updates.is_empty() => Poll::Ready(Some(updates)),
+            _ if state.has_ended() => Poll::Ready(None),
+            _ => Poll::Pending,
+        })
     }
 }

@@ -15,8 +15,10 @@ use crate::hub::Hub;
 use crate::inbox::Inboxes;
 use crate::readers::Readers;
 use crate::sending::Waiters;
+use crate::startup::Startup;
 use crate::topics::Topics;
 use crate::transport::TransportCounters;
+use crate::watchers::Watchers;
 
 /// Time between updates of the node's wall clock.
 const WALL_CLOCK_INTERVAL: Duration = Duration::from_secs(1);
@@ -45,6 +47,8 @@ pub(crate) struct State<P: Peer> {
     pub(crate) inboxes: Inboxes,
     pub(crate) sending: Waiters,
     pub(crate) layers: Layers<P>,
+    pub(crate) startup: Startup<P>,
+    pub(crate) watchers: Watchers,
     /// The node has left: [`Event::Left`] was published.
     pub(crate) left: bool,
     /// The driver is gone. Nothing is sent or received any more.
@@ -56,7 +60,10 @@ pub(crate) struct State<P: Peer> {
 
 impl<P: Peer> Shared<P> {
     pub(crate) fn new(node: Node<P>, clock: Clock, read_clock: Option<ReadClock>) -> Self {
+        let now = read_clock.as_ref().map_or_else(|| clock.now(), |read| read().0);
         let state = State {
+            startup: Startup::new(&node, now),
+            watchers: Watchers::default(),
             node: Box::new(node),
             hub: Hub::default(),
             topics: Topics::new(),
@@ -103,7 +110,7 @@ impl<P: Peer> Shared<P> {
         (state, now)
     }
 
-    /// The part of [`Shared::run`] after the call. Returns whether an attached protocol may have used the node since.
+    /// The part of [`Shared::run`] after the call. Returns whether the driver needs another turn.
     fn end(mut state: MutexGuard<'_, State<P>>, now: Instant) -> bool {
         let mut woken = Vec::new();
         let used = state.fan_out(now, &mut woken);
@@ -130,6 +137,7 @@ impl<P: Peer> Shared<P> {
         state.inboxes.close(&mut woken);
         state.sending.close(&mut woken);
         state.layers.close(&mut woken);
+        state.watchers.wake_all(&mut woken);
         drop(state);
         woken.into_iter().for_each(Waker::wake);
     }
@@ -191,11 +199,14 @@ impl<P: Peer> State<P> {
         }
     }
 
-    /// Passes the node's events on. Returns whether an attached protocol saw any.
+    /// Passes the node's events on. Returns whether they may have given the driver work.
     fn fan_out(&mut self, now: Instant, woken: &mut Vec<Waker>) -> bool {
         let mut seen = false;
+        let startup_due = self.startup.poll_timeout();
         while let Some(event) = self.node.poll_event() {
             seen = !self.layers.is_empty();
+            self.startup.handle_event(self.node.node(), now, &event);
+            self.watchers.handle_event(&event, woken);
             if self.layers.handle_event(self.node.node_mut(), now, &event) {
                 continue;
             }
@@ -211,6 +222,7 @@ impl<P: Peer> State<P> {
                 Event::Left => {
                     self.left = true;
                     self.sending.close(woken);
+                    self.watchers.wake_all(woken);
                 }
                 Event::Broadcast(message) => {
                     self.readers.keep_checking(now);
@@ -228,6 +240,9 @@ impl<P: Peer> State<P> {
             self.hub.publish(event, woken);
         }
         self.layers.wake(woken);
-        seen
+        let node = self.node.node();
+        self.watchers.members.update(node.members().revision(), woken);
+        self.watchers.progress.update(self.startup.progress(node), woken);
+        seen || self.startup.poll_timeout() != startup_due
     }
 }

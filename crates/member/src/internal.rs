@@ -5,7 +5,7 @@ use gossip_core::reserved::{agreed, key};
 
 /// Whether a key of the key-value store is internal: the committee's notice, or a member's opinions on workers.
 pub fn is_internal_key(scope: Scope, name: &[u8]) -> bool {
-    name == if scope == Scope::Shared { key::COMMITTEE } else { key::OPINIONS }
+    key::is_internal(scope == Scope::Shared, name)
 }
 
 /// Whether an agreed key is internal: the wanted seats, or about the permit to start a task.

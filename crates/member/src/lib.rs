@@ -2,7 +2,6 @@
 
 #[cfg(feature = "tasks")]
 mod cancels;
-mod contacts;
 mod disk;
 mod health;
 mod inbox;
@@ -31,8 +30,8 @@ pub mod snapshot;
 
 #[cfg(feature = "tasks")]
 pub use cancels::CancelError;
-pub use contacts::{ContactFault, ContactTrouble, Contacts};
 pub use disk::{Batch, DiskStats, File, Pieces, Stored, Write};
+pub use gossip_core::lifecycle::{ContactFault, ContactTrouble, Contacts};
 pub use health::{Kind, Problem};
 pub use inbox::{Inbox, Letter};
 pub use internal::{is_internal_agreed, is_internal_key};

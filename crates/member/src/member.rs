@@ -7,6 +7,7 @@ use std::fmt;
 
 #[cfg(feature = "committee")]
 use gossip_committee::registry::Client;
+use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::reserved::topic;
 use gossip_core::wire::direct::PORTS;
 use gossip_core::{Config, ConfigError, Identity, Instant, Layer as _, Node, NodeId, Peer, SnapshotError};
@@ -16,12 +17,10 @@ use gossip_core::{KeyPair, Keyring, Roster};
 use gossip_tasks::{Tasks, TasksConfig};
 use siphasher::sip::SipHasher24;
 
-use crate::contacts::Contacts;
 #[cfg(feature = "tasks")]
 use crate::disk::TaskFiles;
 use crate::disk::{Disk, KeyFiles, Pieces, Stored};
 use crate::inbox::{Inbox, Letter};
-use crate::lifecycle::Arrival;
 use crate::output::Output;
 use crate::placement::Placement;
 use crate::profile::{Profile, ProfileError};
@@ -203,7 +202,7 @@ impl<P: Peer> Member<P> {
         if let Some((key_pair, roster)) = settings.signing {
             node.set_key_pair(now, key_pair, roster).map_err(|_| OpenError::OtherId)?;
         }
-        node.set_metadata(now, &metadata).expect("the length is checked");
+        node.set_metadata(now, &metadata).map_err(|error| OpenError::Profile(error.into()))?;
 
         // Restore and start the services.
         #[cfg(feature = "committee")]
@@ -214,10 +213,9 @@ impl<P: Peer> Member<P> {
         let reputation = load_reputation(&mut tasks, &node, now);
         let inbox = settings.inbox.map(|unread| open_inbox(&mut node, unread));
         let mut services = Services::new(
-            &node,
             now,
             placement,
-            Arrival::new(&node, settings.has_fixed_address, now),
+            Readiness::with_address(&node, settings.has_fixed_address, now),
             Contacts::new(settings.contacts, now),
             inbox,
             #[cfg(feature = "committee")]

@@ -39,6 +39,13 @@ impl fmt::Display for ProfileError {
 
 impl std::error::Error for ProfileError {}
 
+impl From<gossip_core::CommandError> for ProfileError {
+    fn from(error: gossip_core::CommandError) -> Self {
+        let message = format!("name and tags cannot be sent: {error}");
+        Self { message, hint: "use fewer tags, raise `transport.datagram_mtu`, or turn the stream lane on" }
+    }
+}
+
 /// Metadata format: compact JSON with one-letter fields, readable and small enough for a few hundred bytes of tags.
 #[derive(Default, Deserialize, Serialize)]
 pub(crate) struct Metadata {
@@ -66,7 +73,9 @@ impl Metadata {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let metadata = serde_json::from_slice::<Self>(bytes).ok()?;
+        // The bytes of an application may follow.
+        let object = bytes.split(|byte| *byte == 0).next()?;
+        let metadata = serde_json::from_slice::<Self>(object).ok()?;
         (metadata.version == VERSION && check_name(&metadata.name).is_ok()).then_some(metadata)
     }
 

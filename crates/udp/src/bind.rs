@@ -1,6 +1,6 @@
 //! Starts a node from its options.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::time::Instant;
 use std::{fmt, io};
 
@@ -12,10 +12,11 @@ use crate::create::create_node;
 use crate::error::BindError;
 use crate::node::UdpNode;
 use crate::options::Options;
+use crate::resolver::Resolver;
 use crate::running::Running;
 use crate::runtime::Runtime;
 use crate::shards::Sockets;
-use crate::socket::{Socket, listen};
+use crate::socket::{Socket, adopt_listener, listen};
 use crate::stream::{self, Streams};
 use crate::task;
 
@@ -28,8 +29,37 @@ const PORT_TRIES: usize = 16;
 /// # Errors
 /// See [`BindError`]. Nothing is started then.
 pub fn bind<R: Runtime>(runtime: &R, addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {
-    let bound = Bound::open(runtime, addr, &options)?;
-    let (skips_history, is_named) = (options.skip_history, options.name.is_some());
+    start(Bound::open(runtime, addr, &options)?, options)
+}
+
+/// As [`bind`], on sockets that the application has bound. If the stream lane is on and `listener` is `None`, a listener
+/// is opened at the address of `socket`.
+///
+/// # Errors
+/// See [`BindError`]. The sockets are closed then.
+pub fn from_sockets<R: Runtime>(
+    runtime: &R,
+    socket: UdpSocket,
+    listener: Option<TcpListener>,
+    options: Options,
+) -> Result<UdpNode, BindError> {
+    let unknown = SocketAddr::from(([0; 4], 0));
+    let addr = socket.local_addr().map_err(|source| BindError::Socket { bind: unknown, source })?;
+    let adopt = |bind, scope| {
+        let socket = Socket::adopt(socket.into(), addr, scope, options.socket_buffer, |it| runtime.datagrams(it));
+        let socket = socket.map_err(|source| BindError::Socket { bind, source })?;
+        let listener = options.config.transport.stream.map(|_| match listener {
+            Some(listener) => runtime.listener(adopt_listener(listener, addr.port())?),
+            None => runtime.listener(listen(bind, scope)?),
+        });
+        Ok((socket, listener.transpose().map_err(|source| BindError::Listener { bind, source })?))
+    };
+    start(Bound::new(runtime, addr, &options, adopt)?, options)
+}
+
+fn start(bound: Bound, options: Options) -> Result<UdpNode, BindError> {
+    let skips_history = options.skip_history;
+    let is_named = options.name.is_some();
     let node = create_node(options, bound.advertised, bound.now())?;
     let prepare = |handle: &Handle<SocketAddr>| {
         if skips_history {
@@ -57,13 +87,23 @@ impl Bound {
     /// # Errors
     /// See [`BindError`].
     pub fn open<R: Runtime>(runtime: &R, addr: SocketAddr, options: &Options) -> Result<Self, BindError> {
+        let has_stream = options.config.transport.stream.is_some();
+        Self::new(runtime, addr, options, |bind, scope| open(runtime, bind, scope, options.socket_buffer, has_stream))
+    }
+
+    fn new<R: Runtime>(
+        runtime: &R,
+        addr: SocketAddr,
+        options: &Options,
+        get_sockets: impl FnOnce(SocketAddr, Scope) -> Result<Opened<R>, BindError>,
+    ) -> Result<Self, BindError> {
         let bind = canonical(addr);
         options.config.validate().map_err(BindError::Config)?;
         check_advertise(bind, options.advertise)?;
 
         let scope = Scope::of([addr].into_iter().chain(options.advertise), options.scope_id);
         let max_frame = options.config.transport.stream;
-        let (socket, listener) = open(runtime, bind, scope, options.socket_buffer, max_frame.is_some())?;
+        let (socket, listener) = get_sockets(bind, scope)?;
         let refused = |source| BindError::Socket { bind, source };
         let local_addr = socket.local_addr().map_err(refused)?;
         let sockets = Sockets::new(socket, options.shards, |addr| {
@@ -83,7 +123,9 @@ impl Bound {
                     Streams::start(&runtime, setup, listener, handle.clone(), driver.transport())
                 })
                 .unzip();
-            let task = Running::start(&runtime, task::run(runtime.clone(), driver, sockets, streams, datagram_mtu));
+            let resolver = Resolver { handle: handle.clone(), bound: local_addr, advertised };
+            let task =
+                Running::start(&runtime, task::run(runtime.clone(), driver, sockets, streams, datagram_mtu, resolver));
             let timer = Box::new(runtime.timer(Instant::now()));
             tracing::debug!(%local_addr, %advertised, "node started");
             UdpNode::new(handle, scope.apply(local_addr), leave_timeout, timer, task, lane)

@@ -39,6 +39,9 @@ mod address;
 mod bind;
 #[cfg(test)]
 mod blocking;
+// Public for `gossip-mesh`.
+#[doc(hidden)]
+pub mod contact;
 mod create;
 mod error;
 mod inbox;
@@ -53,6 +56,7 @@ mod platform;
 #[allow(dead_code, reason = "it is only compiled, so that a change on Linux does not break it unseen")]
 mod platform_other;
 mod reply_sources;
+mod resolver;
 pub mod routing;
 mod running;
 pub mod runtime;
@@ -62,7 +66,7 @@ mod socket;
 mod stream;
 mod task;
 
-pub use bind::bind;
+pub use bind::{bind, from_sockets};
 #[doc(inline)]
 pub use exports::*;
 
@@ -73,12 +77,14 @@ pub mod exports {
     pub use gossip_core::Keyring;
     pub use gossip_core::broadcast::{Class, Message, SendOptions};
     pub use gossip_core::kv::Scope;
+    pub use gossip_core::lifecycle::{ContactFault, ContactTrouble};
+    pub use gossip_core::watch::{KeyEntry, KeyUpdate, LiveMember, MemberUpdate};
     pub use gossip_core::{Bytes, Config, Event, Identity, MemberChange, NodeId, Status};
     #[cfg(feature = "identities")]
     pub use gossip_core::{KeyPair, Roster};
     pub use gossip_handle::{
-        Attached, Awaited, Events, Handle, Inbox, JoinFailure, Lagged, MemberInfo, Metrics, PortError, SendFailure,
-        Sending, Topic, TransportStats,
+        Attached, Awaited, Events, Handle, Inbox, JoinFailure, KeyWatch, Lagged, MemberInfo, MemberWatch, Metrics,
+        PortError, SendFailure, Sending, Topic, TransportStats,
     };
 
     pub use crate::bind::Bound;

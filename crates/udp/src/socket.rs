@@ -39,6 +39,21 @@ impl<D: Datagrams> Socket<D> {
         if addr.is_ipv6() {
             socket.set_only_v6(!addr.ip().is_unspecified())?;
         }
+        if shares_port {
+            platform::share_port(&socket)?;
+        }
+        socket.bind(&scope.apply(addr).into())?;
+        Self::adopt(socket, addr, scope, buffer, take_over)
+    }
+
+    /// Takes over a socket that is bound to `addr`.
+    pub(crate) fn adopt(
+        socket: socket2::Socket,
+        addr: SocketAddr,
+        scope: Scope,
+        buffer: usize,
+        take_over: impl FnOnce(UdpSocket) -> io::Result<D>,
+    ) -> io::Result<Self> {
         // The system may cap the size silently, or refuse it.
         for refused in [socket.set_recv_buffer_size(buffer), socket.set_send_buffer_size(buffer)] {
             if let Err(error) = refused {
@@ -46,10 +61,6 @@ impl<D: Datagrams> Socket<D> {
             }
         }
         socket.set_nonblocking(true)?;
-        if shares_port {
-            platform::share_port(&socket)?;
-        }
-        socket.bind(&scope.apply(addr).into())?;
         let state = UdpSocketState::new((&socket).into())?;
         if let Err(error) = platform::enable_reports(&socket, &state) {
             tracing::debug!("cannot enable reports of undelivered datagrams: {error}");
@@ -140,13 +151,28 @@ pub(crate) fn listen(addr: SocketAddr, scope: Scope) -> io::Result<TcpListener> 
     // processes listen at the same address.
     #[cfg(unix)]
     socket.set_reuse_address(true)?;
-    // Connections inherit both limits.
-    limit_retransmission(&socket);
-    if let Err(error) = socket.set_recv_buffer_size(RECEIVE_BUFFER) {
-        tracing::debug!("cannot set the buffer size of connections: {error}");
-    }
-    socket.set_nonblocking(true)?;
+    prepare_listener(&socket)?;
     socket.bind(&scope.apply(addr).into())?;
     socket.listen(BACKLOG)?;
     Ok(socket.into())
+}
+
+/// Takes over a TCP listener, which must have the port of the UDP socket.
+pub(crate) fn adopt_listener(listener: TcpListener, port: u16) -> io::Result<TcpListener> {
+    let addr = listener.local_addr()?;
+    if addr.port() != port {
+        let problem = format!("the listener is bound to {addr}, but needs the port of the UDP socket");
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, problem));
+    }
+    prepare_listener(&SockRef::from(&listener))?;
+    Ok(listener)
+}
+
+fn prepare_listener(socket: &socket2::Socket) -> io::Result<()> {
+    // Connections inherit both limits.
+    limit_retransmission(socket);
+    if let Err(error) = socket.set_recv_buffer_size(RECEIVE_BUFFER) {
+        tracing::debug!("cannot set the buffer size of connections: {error}");
+    }
+    socket.set_nonblocking(true)
 }

@@ -12,6 +12,7 @@ use gossip_handle::{Driver, TransportCounters};
 
 use crate::inbox::Inbox;
 use crate::outbox::Outbox;
+use crate::resolver::Resolver;
 use crate::runtime::{Datagrams, Runtime, Timer};
 use crate::shards::Sockets;
 use crate::socket::Socket;
@@ -33,6 +34,7 @@ pub(crate) async fn run<R: Runtime>(
     sockets: Sockets<R::Datagrams>,
     streams: Option<Streams>,
     datagram_mtu: usize,
+    resolver: Resolver,
 ) {
     let mut worker = Worker::new(driver, streams, datagram_mtu);
     let mut timer = runtime.timer(Instant::now());
@@ -42,6 +44,7 @@ pub(crate) async fn run<R: Runtime>(
         if worker.driver.has_left() {
             return;
         }
+        worker.lookups.drain(..).for_each(|contact| resolver.start(&contact));
         if worker.busy {
             // The socket or the node has more to do. Let other tasks run first.
             runtime.yield_now().await;
@@ -64,6 +67,8 @@ struct Worker {
     turns: usize,
     /// Unreachable peers to report to the node in the next turn.
     unreachable: Vec<SocketAddr>,
+    /// Contacts to resolve after this turn.
+    lookups: Vec<String>,
     deadline: Option<Instant>,
     /// Whether a handle or the timer needs a turn, even if nothing was received.
     wanted: bool,
@@ -83,6 +88,7 @@ impl Worker {
             outbox: Outbox::new(datagram_mtu),
             turns: 0,
             unreachable: Vec::new(),
+            lookups: Vec::new(),
             deadline: None,
             wanted: true,
             busy: false,
@@ -104,7 +110,7 @@ impl Worker {
             return;
         }
 
-        let Self { driver, inbox, outbox, unreachable, streams, .. } = self;
+        let Self { driver, inbox, outbox, unreachable, streams, lookups, .. } = self;
         let (deadline, more_frames) = driver.turn(|turn| {
             inbox.drain(|from, to, packet| {
                 // The node counts the packets that it drops.
@@ -118,6 +124,7 @@ impl Worker {
                 streams.drain(turn);
             }
             turn.handle_timeout();
+            lookups.extend(std::iter::from_fn(|| turn.poll_lookup()));
             if outbox.is_empty() {
                 outbox.fill(turn);
             }

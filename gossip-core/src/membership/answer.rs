@@ -24,6 +24,7 @@ use gossip_collections::SmallVec;
 use super::updates::repair::PageIntent;
 use super::{Applied, Intent, MemberIndex, Membership};
 use crate::event::Event;
+use crate::explain::explain;
 use crate::lane::Lane;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
@@ -138,6 +139,12 @@ impl<P: Peer> Membership<P> {
     /// member table at a third party.
     pub(super) fn handle_join(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, join: &Join<P>) {
         if !self.is_running() || join.record.member != from.sender || join.record.claim != Claim::Alive {
+            explain!(
+                DEBUG,
+                addr = ?from.addr,
+                "join refused: {}",
+                if self.is_running() { "its record does not match its sender" } else { "this node is leaving" }
+            );
             return;
         }
 
@@ -156,7 +163,16 @@ impl<P: Peer> Membership<P> {
             self.check_duplicate_id(cx, index, &join.record);
         }
         let applied = self.apply(cx, &join.record, true);
-        let Some(index) = cx.table.find(from.sender.id) else { return };
+        let Some(index) = cx.table.find(from.sender.id) else {
+            explain!(
+                WARN,
+                member = %from.sender.id,
+                addr = ?from.addr,
+                "join refused: {}",
+                if applied == Applied::NoRoom { "the table has `membership.max_members`" } else { "its signature is not accepted" }
+            );
+            return;
+        };
         self.ensure_cluster_id(cx);
 
         let to = Target::to(from.addr.clone());
@@ -217,6 +233,7 @@ impl<P: Peer> Membership<P> {
         self.joined_cluster(from);
         self.profiles.contact = cx.table.find(from.sender.id);
         self.absent.remove(from.addr);
+        self.note_contact(cx, from.addr, None);
         let live = usize::try_from(welcome.live).unwrap_or(usize::MAX);
         self.repair.catch_up(cx.now, &cx.config.membership, live.min(cx.config.membership.max_members));
         if self.joining.welcomed(from.addr) {

@@ -3,7 +3,9 @@
 use core::time::Duration;
 
 use super::lifecycle::former::list::{FormerMember, FormerMembers};
+use super::name;
 use super::table::Table;
+use super::table::notes::Notes;
 use super::table::row::{ME, MemberIndex, Status, Verdict};
 use crate::identity::NodeId;
 use crate::peer::Peer;
@@ -41,6 +43,16 @@ pub struct Member<'a, P> {
 }
 
 impl<'a, P: Peer> Member<'a, P> {
+    /// The name from [`Node::set_name`](crate::Node::set_name), or that of an agent. It is a part of the metadata.
+    pub fn name(&self) -> Option<&'a str> {
+        name::read(self.metadata)
+    }
+
+    /// The metadata without the name, and without the tags of an agent.
+    pub fn application_metadata(&self) -> &'a [u8] {
+        name::split(self.metadata).1
+    }
+
     fn of(table: &'a Table<P>, former: Option<&'a FormerMembers<P>>, index: MemberIndex) -> Self {
         let row = table.row(index);
         let profile = table.notes(index).profile();
@@ -162,6 +174,12 @@ impl<'a, P: Peer> Members<'a, P> {
     /// Whether a member has newer metadata than this node has received.
     pub fn awaits_metadata(&self, id: NodeId) -> bool {
         let notes = self.table.find(id).map(|index| self.table.notes(index));
-        notes.is_some_and(|notes| notes.profile_version() > notes.held_version())
+        notes.is_some_and(Notes::awaits_profile)
+    }
+
+    /// Whether a member has metadata, and this node has received none from its present generation.
+    pub(crate) fn awaits_first_metadata(&self, id: NodeId) -> bool {
+        let notes = self.table.find(id).map(|index| self.table.notes(index));
+        notes.is_some_and(|notes| notes.awaits_profile() && notes.held_version() == 0)
     }
 }

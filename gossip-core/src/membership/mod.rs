@@ -13,6 +13,7 @@ mod detection;
 mod facade;
 mod intent;
 mod lifecycle;
+pub(crate) mod name;
 mod paths;
 mod table;
 mod timers;
@@ -22,6 +23,7 @@ pub use facade::{Hearing, Member, Members};
 pub(crate) use intent::Intent;
 #[cfg(feature = "kv")]
 pub(crate) use lifecycle::former::list::FormerMember;
+pub(crate) use lifecycle::retries::{Absence, RESTART_TIME, Retries};
 pub(crate) use table::Table;
 pub(crate) use table::row::{ME, MemberIndex};
 pub use table::row::{Status, Verdict};
@@ -41,6 +43,7 @@ use self::lifecycle::absent::Absent;
 use self::lifecycle::cluster::Cluster;
 use self::lifecycle::former::list::FormerMembers;
 use self::lifecycle::join::{Cookies, Joining};
+use self::lifecycle::kept::KeptContacts;
 use self::lifecycle::leave::Phase;
 use self::lifecycle::namesake::Namesakes;
 use self::paths::coordinates::Coordinates;
@@ -100,6 +103,7 @@ pub(crate) struct Membership<P> {
     /// Detects two running nodes that use the same id.
     namesakes: Namesakes<P>,
     joining: Joining<P>,
+    kept_contacts: KeptContacts<P>,
     /// The addresses of former members that are missing from the table. They are contacted now and then.
     absent: Absent<P>,
     former: FormerMembers<P>,
@@ -144,6 +148,7 @@ impl<P: Peer> Membership<P> {
             partition: Partition::default(),
             namesakes: Namesakes::new(),
             joining: Joining::new(),
+            kept_contacts: KeptContacts::new(),
             absent: Absent::new(),
             former: FormerMembers::new(),
             cluster: Cluster::default(),
@@ -169,13 +174,6 @@ impl<P: Peer> Membership<P> {
     /// Whether an intent of the highest urgency is queued.
     pub(crate) fn has_urgent(&self) -> bool {
         self.intents.has_urgent()
-    }
-
-    pub(crate) fn join(&mut self, cx: &Cx<'_, P>, contact: P) -> Result<(), CommandError> {
-        if !self.accepts_commands() {
-            return Err(CommandError::Leaving);
-        }
-        self.joining.add(cx.now, &cx.config.membership, contact)
     }
 
     #[cfg(any(feature = "broadcast", feature = "kv"))]
@@ -214,6 +212,12 @@ impl<P: Peer> Membership<P> {
             }
         }
         let version = cx.table.row(ME).incarnation + 1;
+        if let Some(metadata) = metadata {
+            let max = self.room_for_metadata(cx, ME, version, cx.config.longest(Lane::Stream));
+            if metadata.len() > max {
+                return Err(CommandError::TooLarge { max });
+            }
+        }
         Profiles::set_own(cx.table, version, metadata, hints, &cx.config.membership.zone);
         self.restate(cx, |record| record.profile = version);
         Ok(())

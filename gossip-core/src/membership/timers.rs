@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use super::{Intent, MemberIndex, Membership, Phase, Status};
 use crate::event::{Event, JoinError};
+use crate::explain::explain;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::time::{Instant, earliest};
@@ -36,6 +37,7 @@ impl<P: Peer> Membership<P> {
             self.promises.poll_timeout(),
             self.indirect.poll_timeout(),
             self.joining.poll_timeout(),
+            self.kept_contacts.poll_timeout(),
             self.size_prober.poll_timeout(),
             self.repair.poll_timeout(),
             self.partition.poll_timeout(),
@@ -55,6 +57,7 @@ impl<P: Peer> Membership<P> {
             self.run_checks(cx);
             self.handle_indirect_timeouts(cx);
             self.reconnect(cx);
+            self.retry_missing_contact(cx);
             self.ask_contacts(cx);
             self.probe_path(cx);
             self.repair(cx);
@@ -101,6 +104,11 @@ impl<P: Peer> Membership<P> {
     fn ask_contacts(&mut self, cx: &mut Cx<'_, P>) {
         self.joining.meet(cx.now, &cx.config.membership, cx.table);
         while let Some(contact) = self.joining.expired(cx.now) {
+            explain!(
+                WARN,
+                ?contact,
+                "join failed: no answer within `membership.join_timeout`; the contact is asked again"
+            );
             cx.events.push(Event::Join { contact, result: Err(JoinError::NoAnswer) });
         }
         if let Some(contact) = self.joining.due(cx.now, &cx.config.membership) {

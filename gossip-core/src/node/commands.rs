@@ -19,7 +19,7 @@ use crate::error::CommandError;
 use crate::identity::{Identity, NodeId};
 #[cfg(feature = "kv")]
 use crate::kv::{CatchUp, Kv, KvMut};
-use crate::membership::Members;
+use crate::membership::{Members, name};
 #[cfg(feature = "kv")]
 use crate::monitor::Monitor;
 #[cfg(feature = "direct")]
@@ -30,22 +30,35 @@ use crate::time::Instant;
 
 impl<P: Peer> Node<P> {
     /// Joins the cluster through a contact, which is known only by its address. More contacts may be added. The outcome
-    /// is reported by [`crate::Event::Join`].
+    /// is reported by [`crate::Event::Join`]. A join through this node's own address succeeds at once.
+    ///
+    /// The address stays a contact: it is asked again whenever no member is there, until [`Node::force_leave`] removes
+    /// its member. [`Contacts`](crate::lifecycle::Contacts) adds host names, and lists that change.
     ///
     /// # Errors
     /// While leaving, or with more than 64 contacts.
     pub fn join(&mut self, now: Instant, contact: P) -> Result<(), CommandError> {
-        self.membership.join(&self.shared.cx(now), contact)
+        self.membership.join(&mut self.shared.cx(now), contact)
+    }
+
+    pub(crate) fn join_once(&mut self, now: Instant, contact: P) -> Result<(), CommandError> {
+        self.membership.join_once(&self.shared.cx(now), contact)
+    }
+
+    pub(crate) fn forget_contact(&mut self, contact: &P) {
+        self.membership.forget_contact(contact);
     }
 
     /// Asks a contact of an earlier [`Node::join`] once more. A failure is not reported. The question merges two clusters
     /// only if this node has never seen a member at that address.
+    #[doc(hidden)]
     pub fn retry_join(&mut self, now: Instant, contact: &P) {
         self.membership.retry_join(&self.shared.cx(now), contact);
     }
 
     /// As [`Node::retry_join`], for a contact that may have restarted without its memory. The question also merges two
     /// clusters if the answer comes from a member that this node remembers, or is encrypted by this node's keyring.
+    #[doc(hidden)]
     pub fn rejoin(&mut self, now: Instant, contact: &P) {
         #[cfg(feature = "sealed")]
         let is_encrypted = self.keyring().is_some();
@@ -56,6 +69,7 @@ impl<P: Peer> Node<P> {
 
     /// Tells others whether this node is still joining. Their [`Node::catch_up`] with it ends in [`CatchUp::Joining`] then.
     #[cfg(feature = "kv")]
+    #[doc(hidden)]
     pub fn set_joining(&mut self, is_joining: bool) {
         self.kv.is_joining = is_joining;
     }
@@ -64,6 +78,7 @@ impl<P: Peer> Node<P> {
     /// until it returns [`CatchUp::Done`] or [`CatchUp::Joining`], about once in a round trip or less often.
     /// Another `source` begins anew.
     #[cfg(feature = "kv")]
+    #[doc(hidden)]
     pub fn catch_up(&mut self, now: Instant, source: NodeId) -> CatchUp {
         let cx = &mut self.shared.cx(now);
         let Some(row) = cx.table.find(source).filter(|_| source != cx.me.id) else { return CatchUp::Silent };
@@ -125,16 +140,46 @@ impl<P: Peer> Node<P> {
 
     /// The number of members of a restored snapshot that this node has not met again, and still asks. It keeps 128 of
     /// them at most, for `membership.forget_after`.
+    #[doc(hidden)]
     pub fn absent_members(&self) -> usize {
         self.membership.absent_members()
     }
 
-    /// Replaces this node's metadata: bytes of the application that every member can read.
+    /// Replaces all of this node's metadata, its name included. Every member can read these bytes.
     ///
     /// # Errors
-    /// Longer than `membership.max_metadata`, or while leaving.
+    /// Longer than `membership.max_metadata`, too long for any packet of this node, or while leaving.
     pub fn set_metadata(&mut self, now: Instant, bytes: &[u8]) -> Result<(), CommandError> {
         self.membership.set_profile(&mut self.shared.cx(now), Some(bytes), None)
+    }
+
+    /// Sets the name that others read by [`Member::name`](crate::Member::name), and that agents show. It takes its
+    /// length and 15 bytes of the metadata.
+    ///
+    /// # Errors
+    /// If the name is invalid, and as [`Node::set_metadata`].
+    pub fn set_name(&mut self, now: Instant, name: &str) -> Result<(), CommandError> {
+        let object = name::object(name).ok_or(CommandError::InvalidName)?;
+        self.set_metadata(now, &name::join(&object, name::split(self.own_metadata()).1))
+    }
+
+    /// As [`Node::set_metadata`], but the name stays. Others read the bytes by
+    /// [`Member::application_metadata`](crate::Member::application_metadata).
+    ///
+    /// # Errors
+    /// As [`Node::set_metadata`]. The limit in the error is the room beside the name.
+    pub fn set_application_metadata(&mut self, now: Instant, bytes: &[u8]) -> Result<(), CommandError> {
+        let metadata = name::join(name::split(self.own_metadata()).0, bytes);
+        self.set_metadata(now, &metadata).map_err(|error| match error {
+            CommandError::TooLarge { max } => {
+                CommandError::TooLarge { max: max.saturating_sub(metadata.len() - bytes.len()) }
+            }
+            other => other,
+        })
+    }
+
+    fn own_metadata(&self) -> &[u8] {
+        self.members().get(self.shared.me.id).map_or(&[], |me| me.metadata)
     }
 
     /// Replaces this node's hints: bytes of the transport, for example further addresses.
@@ -195,6 +240,7 @@ impl<P: Peer> Node<P> {
 
     /// Refuses all further direct messages at a port, whatever its room. Senders are told that the inbox is full.
     #[cfg(feature = "direct")]
+    #[doc(hidden)]
     pub fn close_port(&mut self, port: u8) {
         self.direct.close_port(port);
     }
@@ -298,6 +344,7 @@ impl<P: Peer> Node<P> {
 
     /// Whether the direct messages to a member that need a frame arrive. A layer that can also send datagrams chooses by it.
     #[cfg(feature = "direct")]
+    #[doc(hidden)]
     pub fn stream_health(&self, now: Instant, to: NodeId) -> crate::StreamHealth {
         let table = &self.shared.table;
         let has_lane = |row: &_| table.live_row(*row).is_some_and(|row| !row.has_no_stream_lane());

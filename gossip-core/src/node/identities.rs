@@ -49,6 +49,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Whether members without a key pair are accepted, too; `None` if this node has no key pair itself.
+    #[doc(hidden)]
     pub fn takes_unsigned(&self) -> Option<bool> {
         self.membership.takes_unsigned()
     }

@@ -82,6 +82,7 @@ impl<P: Peer> Node<P> {
     ///
     /// Append it behind a record of [`Self::take_changes`], whenever it has changed. No snapshot holds it, so append it
     /// again before the journal drops it.
+    #[doc(hidden)]
     pub fn member_record(&mut self, now: Instant) -> Vec<u8> {
         let mut out = [MAGIC, &[0; MEMBER_RECORD_ZEROS][..], MEMBER_RECORD_TAG].concat();
         self.membership.put_known_members(&self.shared.cx(now), &mut out);
@@ -90,6 +91,7 @@ impl<P: Peer> Node<P> {
 
     /// Bounds the memory for changes while a disk takes no records. Returns true if the changes were too many and are
     /// forgotten. Only a new snapshot has them then.
+    #[doc(hidden)]
     pub fn shed_changes(&mut self) -> bool {
         self.kv.shed_changes(self.shared.config.kv.max_entries)
     }

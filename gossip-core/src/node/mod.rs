@@ -379,6 +379,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// The sum of the times that [`Self::handle_sleep`] has reported. Layers compare it, for their own expiries.
+    #[doc(hidden)]
     pub fn slept(&self) -> core::time::Duration {
         self.shared.slept
     }

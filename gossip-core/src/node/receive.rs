@@ -14,6 +14,7 @@
 use super::Node;
 use super::relayed::{Disposition, Origin, Received, RelayedBy};
 use crate::error::PacketError;
+use crate::explain::explain;
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
 use crate::peer::Peer;
@@ -56,30 +57,32 @@ impl<P: Peer> Node<P> {
         stats.bytes_received += packet.len() as u64;
 
         let result = self.process_packet(now, lane, from, packet, None);
-        self.count_dropped(result);
+        self.count_dropped(from, result);
         if let (Some(_), Some(hooks)) = (self.relay.delivery, self.relay_hooks) {
             // The packet contained a relayed packet. An error in the inner packet is counted but not returned, because
             // the outer packet was valid.
             let carried = (hooks.deliver)(self, now);
-            self.count_dropped(carried);
+            self.count_dropped(from, carried);
         }
         result
     }
 
     #[inline]
-    fn count_dropped(&mut self, result: Result<(), PacketError>) {
+    #[cfg_attr(not(feature = "tracing"), allow(unused_variables, reason = "only the log names the sender"))]
+    fn count_dropped(&mut self, from: &P, result: Result<(), PacketError>) {
+        let Err(error) = result else { return };
+        explain!(DEBUG, ?from, "packet dropped: {error}");
         let stats = &mut self.shared.stats;
-        match result {
-            Ok(()) => (),
-            Err(PacketError::Checksum) => stats.dropped_checksum += 1,
-            Err(PacketError::Version(_) | PacketError::Sealed) => stats.dropped_version += 1,
-            Err(PacketError::Unopened) => stats.dropped_unopened += 1,
-            Err(PacketError::Unsealed) => stats.dropped_unsealed += 1,
-            Err(PacketError::Replayed) => stats.dropped_replayed += 1,
-            Err(PacketError::Denied) => stats.dropped_denied += 1,
-            Err(PacketError::Malformed(_)) => stats.dropped_malformed += 1,
-            Err(PacketError::UnknownSender) => stats.dropped_unknown_sender += 1,
-            Err(PacketError::OwnPacket | PacketError::NotRunning) => stats.dropped_not_for_us += 1,
+        match error {
+            PacketError::Checksum => stats.dropped_checksum += 1,
+            PacketError::Version(_) | PacketError::Sealed => stats.dropped_version += 1,
+            PacketError::Unopened => stats.dropped_unopened += 1,
+            PacketError::Unsealed => stats.dropped_unsealed += 1,
+            PacketError::Replayed => stats.dropped_replayed += 1,
+            PacketError::Denied => stats.dropped_denied += 1,
+            PacketError::Malformed(_) => stats.dropped_malformed += 1,
+            PacketError::UnknownSender => stats.dropped_unknown_sender += 1,
+            PacketError::OwnPacket | PacketError::NotRunning => stats.dropped_not_for_us += 1,
         }
     }
 

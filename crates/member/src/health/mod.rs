@@ -8,9 +8,9 @@ mod partition;
 mod routes;
 mod symptoms;
 
+use gossip_core::lifecycle::{ContactFault, ContactTrouble};
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use crate::contacts::{ContactFault, ContactTrouble};
 use crate::disk::{Disk, Refusal};
 use crate::lifecycle::Awaited;
 use crate::profile::Profile;
@@ -127,7 +127,7 @@ pub(crate) fn stopped() -> Problem {
 
 /// `is_failure` says that the member has had its time to join, and has met nobody.
 pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool) -> Problem {
-    let ContactTrouble { name, since, reason, alone } = trouble;
+    let ContactTrouble { name, since, reason, alone, .. } = trouble;
     let is_keyring = matches!(reason, ContactFault::ForeignKey | ContactFault::Unreadable);
     let kind = if is_keyring { Kind::Keyring } else { Kind::Contact };
     let effect = match reason {

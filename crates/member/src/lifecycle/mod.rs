@@ -1,7 +1,5 @@
 //! A member's life: it joins, is ready, drains, and stops. `services/lifecycle.rs` moves it from phase to phase.
 
-mod arrival;
-mod contact_check;
 mod parts;
 mod unsaved;
 
@@ -10,8 +8,6 @@ use std::fmt;
 use gossip_core::{Instant, Node, Peer};
 
 use crate::health::{Problem, count};
-pub(crate) use arrival::Arrival;
-pub(crate) use contact_check::{ContactCheck, Heard};
 pub(crate) use parts::{InboxPart, NodePart};
 pub(crate) use unsaved::UnsavedWrites;
 

@@ -1,9 +1,9 @@
 //! The answers of the parts that every member has. Those of the tasks and the committee are in `services`.
 
+use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::{Instant, Node, Peer};
 
-use super::{Arrival, Awaited, ContactCheck, Owed, Part, UnsavedWrites};
-use crate::contacts::Contacts;
+use super::{Awaited, Owed, Part, UnsavedWrites};
 use crate::disk::Disk;
 use crate::health::{self, Problem, Symptoms};
 use crate::inbox::Inbox;
@@ -11,8 +11,7 @@ use crate::query::Queries;
 
 /// Membership, keys and published messages.
 pub(crate) struct NodePart<'a, P> {
-    pub(crate) arrival: &'a Arrival,
-    pub(crate) contact_check: &'a ContactCheck<P>,
+    pub(crate) readiness: &'a Readiness<P>,
     pub(crate) contacts: &'a Contacts<P>,
     pub(crate) symptoms: &'a Symptoms<P>,
     pub(crate) unsaved: &'a UnsavedWrites,
@@ -21,7 +20,8 @@ pub(crate) struct NodePart<'a, P> {
 
 impl<P: Peer> Part<P> for NodePart<'_, P> {
     fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
-        self.arrival.awaited().or(self.contact_check.is_stranded().then_some(Awaited::Contact))
+        let awaited = if self.readiness.is_copying() { Awaited::Keys } else { Awaited::Contact };
+        (!self.readiness.is_ready()).then_some(awaited)
     }
 
     fn is_busy(&self, node: &Node<P>) -> bool {
@@ -41,14 +41,14 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
     }
 
     fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
-        let has_failed = self.arrival.has_failed(node, now);
+        let has_failed = self.readiness.has_failed(node, now);
         let mut problems = health::node::problems(node, now);
-        if self.arrival.awaited().is_none() {
+        if self.readiness.knows_cluster() {
             problems.extend(health::node::alone_after_restart(node));
         }
         problems.extend(self.symptoms.problems(node, now));
         for mut trouble in self.contacts.troubles(node, now) {
-            trouble.alone |= self.contact_check.is_stranded();
+            trouble.alone |= self.readiness.is_stranded();
             problems.push(health::contact(&trouble, has_failed));
         }
         problems.extend(self.disk.into_iter().flat_map(health::disk));

@@ -18,9 +18,10 @@ use std::time::Duration;
 
 use gossip_committee::registry::Reply;
 use gossip_committee::{Answer, Faults, MAX_SEATS, Ticket};
+use gossip_core::lifecycle::Heard;
 use gossip_core::{Instant, NodeId, Peer};
 
-use crate::lifecycle::{Awaited, Heard};
+use crate::lifecycle::Awaited;
 use arrival::Arrival;
 pub use choice::has_tags;
 pub(crate) use context::Cx;

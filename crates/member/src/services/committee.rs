@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use gossip_committee::registry::ClientNews;
 use gossip_committee::{Faults, Refused};
+use gossip_core::lifecycle::Heard;
 use gossip_core::{Instant, Node, Peer};
 
 use super::Services;
@@ -62,14 +63,14 @@ impl<P: Peer> Services<P> {
         self.announce_awaited_contact(node, now);
         // A founding needs more contacts than being ready does.
         if knows_cluster && self.awaits_contact() {
-            self.contact_check.resume(now);
+            self.readiness.resume(now);
         }
     }
 
     /// Keeps members that have joined through this one from founding a committee.
     fn announce_awaited_contact(&mut self, node: &mut Node<P>, now: Instant) {
         let known_since = self.seats.known_since();
-        if !self.contact_check.has_begun() || known_since.is_some_and(|since| now < since + SPREAD_TIME) {
+        if !self.readiness.has_heard(Heard::Nobody) || known_since.is_some_and(|since| now < since + SPREAD_TIME) {
             return;
         }
         let has_late_contact = self.placement.awaits_contact || self.contacts.silent().next().is_some();
@@ -84,7 +85,7 @@ impl<P: Peer> Services<P> {
     }
 
     fn awaits_contact(&self) -> bool {
-        !self.contact_check.has_heard(self.wanted_contacts())
+        !self.readiness.has_heard(self.wanted_contacts())
     }
 
     pub(super) fn handle_committee_news(&mut self, node: &mut Node<P>, now: Instant, news: ClientNews) {

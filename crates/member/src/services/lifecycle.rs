@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use gossip_core::lifecycle::Heard;
 use gossip_core::reserved::port;
 use gossip_core::{Instant, Node, Peer, Unconfirmed};
 
 use super::Services;
 use crate::health::{self, Kind, Problem};
-use crate::lifecycle::{Awaited, Heard, InboxPart, NodePart, Owed, Part, Phase};
+use crate::lifecycle::{Awaited, InboxPart, NodePart, Owed, Part, Phase};
 use crate::output::Output;
 use crate::profile::{Metadata, Profile, ProfileError};
 
@@ -55,7 +56,7 @@ impl<P: Peer> Services<P> {
 
     /// Whether the member has met another one, or has no contact but itself, and has the cluster's keys.
     pub fn knows_cluster(&self) -> bool {
-        self.arrival.awaited().is_none()
+        self.readiness.knows_cluster()
     }
 
     /// The things that a joining member still needs.
@@ -76,11 +77,11 @@ impl<P: Peer> Services<P> {
         let mut problems = self.ask_parts(|part| part.problems(node, now));
         let blames_contact = problems.iter().any(|problem| matches!(problem.kind, Kind::Contact | Kind::Keyring));
         match self.awaited(node).first() {
-            Some(Awaited::Contact) if blames_contact && !self.contact_check.is_stranded() => {}
+            Some(Awaited::Contact) if blames_contact && !self.readiness.is_stranded() => {}
             // A member without contacts only waits to be found.
             Some(Awaited::Contact) if self.contacts.names().next().is_none() => {}
             // The last contact was removed a moment ago.
-            Some(Awaited::Contact) if self.arrival.has_failed(node, now) && !self.contacts.has_missing() => {}
+            Some(Awaited::Contact) if self.readiness.has_failed(node, now) && !self.contacts.has_missing() => {}
             Some(awaited) => problems.push(health::joining(*awaited, self.started)),
             None if self.phase() == Phase::Draining => problems.push(health::draining()),
             None => {}
@@ -114,11 +115,11 @@ impl<P: Peer> Services<P> {
     /// Takes all steps that the parts allow, and plans the next look at them.
     pub(crate) fn advance(&mut self, node: &mut Node<P>, now: Instant) {
         self.check_at = None;
-        if self.is_arriving() {
+        if self.readiness.is_arriving() {
             self.arrive(node, now);
         }
         match self.step {
-            Step::Joining if !self.knows_cluster() || self.contact_check.is_stranded() => {}
+            Step::Joining if !self.readiness.is_ready() => {}
             Step::Joining if !self.awaited(node).is_empty() => self.check_later(self.started, now),
             Step::Joining => {
                 self.step = Step::Ready;
@@ -131,30 +132,18 @@ impl<P: Peer> Services<P> {
     }
 
     pub(super) fn lifecycle_timeout(&self) -> Option<Instant> {
-        [self.check_at, self.arrival.poll_timeout(), self.contact_check.poll_timeout()].into_iter().flatten().min()
-    }
-
-    /// Whether the member still waits for contacts, or for their keys.
-    pub(super) fn is_arriving(&self) -> bool {
-        !self.knows_cluster() || self.contact_check.poll_timeout().is_some()
+        [self.check_at, self.readiness.poll_timeout()].into_iter().flatten().min()
     }
 
     fn arrive(&mut self, node: &mut Node<P>, now: Instant) {
-        self.arrival.advance(node, &self.contacts, now);
-        if self.arrival.awaited() != Some(Awaited::Contact) {
-            self.contact_check.begin(node, &self.contacts, now);
-        }
-        #[cfg(feature = "committee")]
-        let was_stranded = self.contact_check.is_stranded();
-        if self.knows_cluster() {
-            self.contact_check.advance(node, &self.contacts, self.wanted_contacts(), now);
-        }
+        #[allow(unused_variables, reason = "only the committee needs it")]
+        let has_found_cluster = self.readiness.advance_until(self.wanted_contacts(), node, &self.contacts, now);
 
         #[cfg(feature = "tasks")]
         self.advance_tasks(node, now);
         #[cfg(feature = "committee")]
         {
-            if was_stranded && !self.contact_check.is_stranded() {
+            if has_found_cluster {
                 self.await_committee(now);
             }
             self.advance_seats(node, now);
@@ -185,7 +174,7 @@ impl<P: Peer> Services<P> {
     }
 
     fn deliver(&mut self, node: &mut Node<P>, since: Instant, work_until: Instant, now: Instant) {
-        let is_early = now < since + CONTACT_TIMEOUT && !self.arrival.has_failed(node, now);
+        let is_early = now < since + CONTACT_TIMEOUT && !self.readiness.has_failed(node, now);
         let awaits_cluster = is_early && !self.knows_cluster() && node.unconfirmed() != Unconfirmed::default();
         if awaits_cluster && !node.is_handing_over() {
             node.hand_over(now);
@@ -229,8 +218,7 @@ impl<P: Peer> Services<P> {
         let disk = self.disk.as_ref();
         let parts: &[&dyn Part<P>] = &[
             &NodePart {
-                arrival: &self.arrival,
-                contact_check: &self.contact_check,
+                readiness: &self.readiness,
                 contacts: &self.contacts,
                 symptoms: &self.symptoms,
                 unsaved: &self.unsaved,

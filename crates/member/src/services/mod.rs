@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 
 #[cfg(feature = "committee")]
 use gossip_committee::registry::Client;
+use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::reserved::port;
 use gossip_core::{Event, Instant, Layer, Node, Peer};
 #[cfg(feature = "tasks")]
@@ -20,7 +21,6 @@ use gossip_tasks::Tasks;
 
 #[cfg(feature = "tasks")]
 use crate::cancels::Cancels;
-use crate::contacts::Contacts;
 #[cfg(feature = "committee")]
 use crate::disk::Write;
 use crate::disk::{Disk, DiskStats, File};
@@ -28,7 +28,7 @@ use crate::health::Symptoms;
 use crate::inbox::Inbox;
 #[cfg(feature = "tasks")]
 use crate::leaving::Leaving;
-use crate::lifecycle::{Arrival, ContactCheck, UnsavedWrites};
+use crate::lifecycle::UnsavedWrites;
 use crate::output::Output;
 #[cfg(all(feature = "tasks", feature = "committee"))]
 use crate::permits::{Cx, Permits};
@@ -52,8 +52,7 @@ pub struct Services<P: Peer> {
     /// When the parts are asked again whether the member may take the next step.
     check_at: Option<Instant>,
     placement: Placement,
-    arrival: Arrival,
-    contact_check: ContactCheck<P>,
+    readiness: Readiness<P>,
     contacts: Contacts<P>,
     inbox: Option<Inbox>,
     queries: Queries,
@@ -84,10 +83,9 @@ pub struct Services<P: Peer> {
 impl<P: Peer> Services<P> {
     #[allow(clippy::too_many_arguments, reason = "one for each part")]
     pub(crate) fn new(
-        node: &Node<P>,
         now: Instant,
         placement: Placement,
-        arrival: Arrival,
+        readiness: Readiness<P>,
         contacts: Contacts<P>,
         inbox: Option<Inbox>,
         #[cfg(feature = "committee")] committee: Client,
@@ -103,8 +101,7 @@ impl<P: Peer> Services<P> {
             step: Step::Joining,
             check_at: None,
             placement,
-            arrival,
-            contact_check: ContactCheck::new(node),
+            readiness,
             contacts,
             inbox,
             queries: Queries::new(seed),
@@ -323,8 +320,7 @@ impl<P: Peer> Layer<P> for Services<P> {
             return true;
         }
         self.contacts.handle_event(node, now, event);
-        self.arrival.handle_event(event);
-        self.contact_check.handle_event(event);
+        self.readiness.handle_event(node, now, event);
         self.unsaved.handle_event(node, event);
         self.symptoms.handle_event(node, now, event);
         #[cfg(feature = "tasks")]
@@ -338,13 +334,8 @@ impl<P: Peer> Layer<P> for Services<P> {
         if let Event::Members(_) = event {
             self.advance_seats(node, now);
         }
-        match event {
-            // The events that follow belong to the same packet, and may tell of more members.
-            Event::Members(_) | Event::Join { .. } | Event::SeenAt { .. } if self.is_arriving() => {
-                self.check_at = Some(now);
-            }
-            Event::Left => self.step = Step::Stopped,
-            _ => {}
+        if let Event::Left = event {
+            self.step = Step::Stopped;
         }
         is_taken
     }

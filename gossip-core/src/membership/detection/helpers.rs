@@ -12,6 +12,7 @@ use super::detect::ack_timeout;
 use super::indirect::{IndirectStep, Requester};
 use super::quorum::Evidence;
 use crate::config::Safeguard;
+use crate::explain::explain;
 use crate::lane::Lane;
 use crate::membership::table::draw::Sample;
 use crate::membership::table::row::MemberIndex;
@@ -169,6 +170,14 @@ impl<P: Peer> Membership<P> {
             return self.show_as_alive(cx, index);
         }
 
+        if cx.table.row(index).status == Status::Alive {
+            explain!(
+                INFO,
+                member = %cx.table.row(index).member.id,
+                addr = ?cx.table.row(index).addr,
+                "member suspected only here: other members are silent too, so this node may be cut off"
+            );
+        }
         self.show_as_suspect(cx, index);
         if let Some(check) = self.checks.get_mut(cx.table, index) {
             // The silence so far may be this node's fault, so it does not count towards a verdict of the observers.

@@ -2,6 +2,7 @@
 
 use gossip_collections::SmallVec;
 
+use crate::explain::explain;
 use crate::membership::Membership;
 use crate::membership::table::row::MemberIndex;
 use crate::peer::Peer;
@@ -17,6 +18,7 @@ impl<P: Peer> Membership<P> {
         if !cx.table.paths.turns.record(cx.now, due, grace) {
             return;
         }
+        explain!(INFO, late_by = ?cx.now.since(due), "verdicts postponed: `handle_timeout` was called late");
         let until = cx.now + grace;
         self.promises.postpone(until);
         self.checks.forget_unanswered();

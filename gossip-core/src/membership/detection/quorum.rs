@@ -19,6 +19,7 @@ use super::detect::ack_timeout;
 use super::observers::{self, MAX_RANKED};
 use crate::config::Safeguard;
 use crate::event::MemberChange;
+use crate::explain::explain;
 use crate::identity::Identity;
 use crate::membership::table::row::{ME, MemberIndex};
 use crate::membership::{Intent, Membership, Status};
@@ -65,6 +66,15 @@ impl<P: Peer> Membership<P> {
         check.stage = Stage::Suspected;
         cx.stats.probes_failed += 1;
         cx.stats.suspicions += 1;
+        explain!(
+            INFO,
+            member = %check.member.id,
+            addr = ?cx.table.row(index).addr,
+            pings = check.pings_sent,
+            helper_replies = check.helpers.replies,
+            silent_for = ?cx.now.since(check.silent_since),
+            "member suspected: no ping was answered, directly or through other members"
+        );
         self.show_as_suspect(cx, index);
         self.advance_suspicion(cx, index);
     }
@@ -80,6 +90,7 @@ impl<P: Peer> Membership<P> {
     /// Marks a suspect as alive again.
     pub(super) fn show_as_alive(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         if cx.table.row(index).status == Status::Suspect {
+            explain!(INFO, member = %cx.table.row(index).member.id, "suspicion withdrawn: the member has answered");
             cx.table.set_doubt(index, false);
             self.tell(cx, index, MemberChange::Up);
         }

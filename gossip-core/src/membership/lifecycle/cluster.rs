@@ -6,6 +6,7 @@
 //! this check.
 
 use crate::event::Event;
+use crate::explain::explain;
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
 use crate::membership::Membership;
@@ -125,6 +126,12 @@ impl<P: Peer> Membership<P> {
             return true;
         }
         if self.cluster.refused.replace(from.sender.id) != Some(from.sender.id) {
+            explain!(
+                WARN,
+                member = %from.sender.id,
+                addr = ?from.addr,
+                "join refused: the member belongs to another cluster, and neither side has named the other as a contact"
+            );
             cx.events.push(Event::Stranger { id: from.sender.id, addr: from.addr.clone() });
         }
         false

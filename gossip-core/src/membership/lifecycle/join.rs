@@ -16,7 +16,7 @@ use crate::random::Rng;
 use crate::time::Instant;
 
 /// Maximum number of contacts remembered.
-const MAX_CONTACTS: usize = 64;
+pub(super) const MAX_CONTACTS: usize = 64;
 /// Number of questions to each contact after which the time between two of them doubles, and how often it does. Many
 /// members may join through one contact behind a slow link.
 const BRISK: u32 = 3;
@@ -145,6 +145,10 @@ impl<P: Peer> Joining<P> {
         }
         self.again(now);
         Ok(())
+    }
+
+    pub(super) fn remove(&mut self, addr: &P) {
+        self.contacts.retain(|contact| contact.addr != *addr);
     }
 
     /// Asks a contact for the time `asked_for`, if there is room for it. The application does not hear of the outcome.

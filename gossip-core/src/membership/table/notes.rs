@@ -21,6 +21,8 @@ pub(crate) struct Profile {
     pub(in crate::membership) newest: u64,
     /// Version of the data held here; 0 if none has arrived.
     pub(crate) version: u64,
+    /// Whether the newest version has arrived, and exceeds this node's limits.
+    pub(in crate::membership) is_refused: bool,
     pub(crate) metadata: Box<[u8]>,
     pub(crate) hints: Box<[u8]>,
     /// Name of the zone; empty if there is none.
@@ -92,8 +94,22 @@ impl Notes {
     /// Notes that a version was announced.
     pub(super) fn expect_profile(&mut self, version: u64) {
         if version > 0 || self.profile.is_some() {
-            self.profile.get_or_insert_default().newest = version;
+            let profile = self.profile.get_or_insert_default();
+            profile.is_refused &= profile.newest == version;
+            profile.newest = version;
         }
+    }
+
+    /// Stops waiting for the newest version of the profile.
+    pub(in crate::membership) fn refuse_profile(&mut self) {
+        if let Some(profile) = &mut self.profile {
+            profile.is_refused = true;
+        }
+    }
+
+    /// Whether a newer profile was announced than this node has received.
+    pub(in crate::membership) fn awaits_profile(&self) -> bool {
+        self.profile.as_ref().is_some_and(|profile| profile.newest > profile.version && !profile.is_refused)
     }
 
     /// Returns the profile, once it has arrived.

@@ -9,6 +9,7 @@ use gossip_collections::SmallVec;
 
 use crate::config::Safeguard;
 use crate::event::{MemberChange, MemberEvent};
+use crate::explain::explain;
 use crate::identity::{Identity, NodeId};
 use crate::membership::detection::allowance::Allowance;
 use crate::membership::detection::checks::Claimed;
@@ -70,6 +71,7 @@ impl<P: Peer> Membership<P> {
     /// Adds a member that was not in the table. Dead members are added too, so that stale updates cannot revive them.
     pub(in crate::membership) fn admit(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> Applied {
         if cx.table.len() >= cx.config.membership.max_members && !self.forget_one(cx) {
+            explain!(DEBUG, member = %record.member.id, "member ignored: the table has `membership.max_members`");
             cx.stats.dropped_members += 1;
             return Applied::NoRoom;
         }
@@ -187,6 +189,7 @@ impl<P: Peer> Membership<P> {
         let status = cx.table.row(index).status;
         self.absent.remove(&record.addr);
         self.joining.met(&record.addr);
+        self.follow_contact(cx, index);
         if !status.is_live() {
             let tombstone = Tombstone { member: record.member, incarnation: record.incarnation, at: cx.now };
             self.tombstones.push_back((cx.now + cx.config.membership.forget_after, tombstone));
@@ -226,6 +229,7 @@ impl<P: Peer> Membership<P> {
         self.checks.close(cx.table, index);
         cx.stats.verdicts += 1;
         let row = cx.table.row(index);
+        explain!(INFO, member = %row.member.id, observers = confirmed.len(), "verdict reached: the member stayed silent");
         let claim = Claim::Down { by: cx.me.id };
         self.enter(cx, index, Claimed { claim, member: row.member, incarnation: row.incarnation });
         if let Some(verdict) = cx.table.notes_mut(index).verdict_mut() {
@@ -252,6 +256,7 @@ impl<P: Peer> Membership<P> {
 
     fn note_verdict(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claim: Claim) {
         if let Claim::Down { by } = claim {
+            explain!(INFO, member = %cx.table.row(index).member.id, addr = ?cx.table.row(index).addr, %by, "member declared down");
             let verdict = Verdict { by, accused: None, confirmed: alloc::vec::Vec::new(), at: cx.now };
             cx.table.notes_mut(index).trouble_mut().verdict = Some(Box::new(verdict));
             self.reset_recheck(cx, index);
@@ -326,6 +331,7 @@ impl<P: Peer> Membership<P> {
 
     /// Publishes a statement that outranks everything said about this node under `incarnation`.
     pub(in crate::membership) fn refute(&mut self, cx: &mut Cx<'_, P>, incarnation: u64) {
+        explain!(WARN, incarnation, "record refuted: other members have this node as down, or in another state");
         cx.stats.refutations += 1;
         cx.table.signals.raise(crate::relay::Signal::Refuted);
         // Then this node's record spreads like that of any member that had seemed to fail.

@@ -3,10 +3,12 @@
 use alloc::boxed::Box;
 use core::ops::Bound;
 
-use gossip_collections::{BTreeSet, SmallVec};
+use gossip_collections::{BTreeSet, SmallVec, varint};
 
 use crate::event::MemberChange;
+use crate::explain::explain;
 use crate::identity::NodeId;
+use crate::lane::Lane;
 use crate::membership::table::Table;
 use crate::membership::table::notes::Profile;
 use crate::membership::table::row::{ME, MemberIndex};
@@ -24,6 +26,12 @@ const MISSING_PER_REQUEST: usize = 64;
 const MAX_REQUESTS: usize = 16;
 /// Number of rounds without a new profile after which the contact is asked.
 const SILENT_ROUNDS: u8 = 5;
+
+/// Bytes of a packet with one profile: the header, the section's tag and length, the member's id, and the lengths of
+/// metadata and zone.
+const PROFILE_OVERHEAD: usize = 9 + 3 + 16 + 3;
+/// Bytes that the signature of a profile adds.
+const SIGNATURE_OVERHEAD: usize = 64 + 4;
 
 /// Members whose profile is older than their record says.
 #[derive(Debug, Default)]
@@ -53,6 +61,7 @@ impl Profiles {
         notes.set_profile(Profile {
             newest: version,
             version,
+            is_refused: false,
             metadata: metadata.map_or(old_metadata, Box::from),
             hints: hints.map_or(old_hints, Box::from),
             zone: Box::from(zone.as_bytes()),
@@ -61,7 +70,7 @@ impl Profiles {
 
     pub(super) fn is_stale<P: Peer>(&self, table: &Table<P>, index: MemberIndex) -> bool {
         let notes = table.notes(index);
-        table.get(index).is_some_and(|row| row.status.is_live()) && notes.profile_version() > notes.held_version()
+        table.get(index).is_some_and(|row| row.status.is_live()) && notes.awaits_profile()
     }
 
     pub(super) fn want(&mut self, index: MemberIndex) {
@@ -169,9 +178,31 @@ impl<P: Peer> Membership<P> {
         let known = ids.iter().take(MAX_ASKED).filter_map(|id| cx.table.find(id));
         let members: SmallVec<[MemberIndex; 4]> =
             known.filter(|index| cx.table.notes(*index).profile().is_some()).collect();
+        let needs_frame = |index: &MemberIndex| {
+            let room = |version| self.room_for_metadata(cx, *index, version, cx.config.transport.datagram_mtu);
+            cx.table.profile(*index).is_some_and(|profile| profile.metadata.len() > room(profile.version))
+        };
+        let uses_stream = cx.config.transport.stream.is_some() && members.iter().any(needs_frame);
+        let lane = if uses_stream { Lane::Stream } else { Lane::Datagram };
         if !members.is_empty() {
-            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Profiles(members));
+            self.intents.push(cx.stats, Target { lane, ..Target::to(from.addr.clone()) }, Intent::Profiles(members));
         }
+    }
+
+    /// Returns how much metadata fits into a packet of `len` bytes, beside the rest of a member's profile.
+    pub(in crate::membership) fn room_for_metadata(
+        &self,
+        cx: &Cx<'_, P>,
+        index: MemberIndex,
+        version: u64,
+        len: usize,
+    ) -> usize {
+        let hints = cx.table.hints(index).1.len();
+        let numbers = [cx.table.row(index).member.generation, version, hints as u64];
+        let numbers = numbers.into_iter().flat_map(varint::encode).count();
+        let zone = cx.table.notes(index).zone().len();
+        let signature = if self.signing.is_on() { SIGNATURE_OVERHEAD } else { 0 };
+        len.saturating_sub(PROFILE_OVERHEAD + numbers + hints + zone + signature)
     }
 
     pub(in crate::membership) fn handle_profile(
@@ -187,7 +218,7 @@ impl<P: Peer> Membership<P> {
         let known = cx.table.row(index).member == profile.member;
         let notes = cx.table.notes(index);
         let newest = notes.profile_version();
-        if !known || too_large || !(notes.held_version() + 1..=newest).contains(&profile.version) {
+        if !known || !(notes.held_version() + 1..=newest).contains(&profile.version) {
             return;
         }
         #[cfg(feature = "identities")]
@@ -195,9 +226,20 @@ impl<P: Peer> Membership<P> {
             return;
         }
         let notes = cx.table.notes_mut(index);
+        if too_large {
+            if profile.version == newest {
+                explain!(WARN, member = %profile.member.id, "metadata refused: it exceeds `membership.max_metadata`");
+                cx.stats.ignored_sections += 1;
+                notes.refuse_profile();
+                self.profiles.unwanted(index);
+                cx.table.touch();
+            }
+            return;
+        }
         notes.set_profile(Profile {
             newest,
             version: profile.version,
+            is_refused: false,
             metadata: Box::from(profile.metadata),
             hints: Box::from(profile.hints),
             zone: Box::from(profile.zone),

@@ -77,6 +77,7 @@ impl<P: Peer> Node<P> {
 
     /// Tests the direct path to a live member now. If it works, it replaces a relay. The member notes the test even if
     /// its answer is lost: see [`Node::tested_by`].
+    #[doc(hidden)]
     pub fn test_direct_path(&mut self, now: Instant, id: NodeId) {
         if self.relay_hooks.is_none() {
             return;
@@ -88,6 +89,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// When a test of a member last arrived without a relay. It is remembered for at least half a minute.
+    #[doc(hidden)]
     pub fn tested_by(&self, id: NodeId) -> Option<Instant> {
         self.relay.tested(&self.shared.table, self.shared.table.find(id)?)
     }

@@ -1,13 +1,13 @@
 //! Addresses as users write them: where to listen, and where others reach this member.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
-use gossip_udp::routing::is_local;
+pub(super) use gossip_udp::contact::{is_own, numeric};
 
 use crate::error::{Error, Result};
 
 /// The port of an address that is written without one.
-pub const DEFAULT_PORT: u16 = 7946;
+pub const DEFAULT_PORT: u16 = gossip_udp::contact::DEFAULT_PORT;
 
 /// Parses `IP` or `IP:PORT`.
 ///
@@ -18,20 +18,6 @@ pub fn parse_address(text: &str, default_port: u16) -> Result<SocketAddr> {
         Error::invalid(format!("{text}: not an address"))
             .hint("write IP or IP:PORT, such as 127.0.0.1:7946 or [::1]:7946")
     })
-}
-
-/// Whether packets to `addr` come back to the socket that is bound to `bound` and advertised as `advertised`.
-pub(crate) fn is_own(addr: SocketAddr, bound: SocketAddr, advertised: SocketAddr) -> bool {
-    if addr == bound || addr == advertised {
-        return true;
-    }
-    bound.ip().is_unspecified() && addr.port() == bound.port() && is_local(addr).unwrap_or(false)
-}
-
-/// Parses an address with or without a port. An IPv6 address without a port needs no brackets.
-pub(super) fn numeric(text: &str, default_port: u16) -> Option<SocketAddr> {
-    let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
-    text.parse().ok().or_else(|| bare.parse().ok().map(|ip: IpAddr| SocketAddr::new(ip, default_port)))
 }
 
 #[cfg(test)]

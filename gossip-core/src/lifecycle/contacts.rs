@@ -1,33 +1,34 @@
-//! Finds the cluster through contacts. Names may appear late, move, and stand for several addresses. A contact is asked
-//! for as long as it is no member. That includes one that has left, because most stops are restarts.
+//! Finds the cluster through contacts. Names may appear late, move, and stand for several addresses.
 
-use std::fmt;
-use std::net::SocketAddr;
-use std::time::Duration;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
 
-use gossip_core::{Event, Instant, MemberChange, Node, Peer, Status};
+use super::trouble::{ContactFault, ContactTrouble};
+use crate::event::{Event, MemberChange};
+use crate::membership::{Absence, RESTART_TIME, Retries, Status};
+use crate::node::Node;
+use crate::peer::Peer;
+use crate::time::{Instant, earliest};
 
 /// First and longest pause before names are resolved again.
 const FIRST_LOOKUP_PAUSE: Duration = Duration::from_millis(500);
 const MAX_LOOKUP_PAUSE: Duration = Duration::from_secs(30);
-/// The pause between two questions to an address is this part of the time for which it has been missing.
-const RETRY_SHARE: u32 = 16;
-const MAX_RETRY_PAUSE: Duration = Duration::from_secs(60);
-/// Time after the goodbye of a contact in which it is asked more often than each `membership.reconnect_interval`. It
-/// may come back without its memory, and is a cluster of its own until it is asked.
-const RESTART_TIME: Duration = Duration::from_secs(30);
-/// In that time, it is asked three times in each `membership.join_retry` by about this many members.
-const EAGER_MEMBERS: usize = 8;
 /// Maximum number of addresses of one name.
 const MAX_ADDRESSES: usize = 256;
 
-/// The contacts of a member. The driver resolves the names of [`Self::poll_lookup`], and passes in all events of the node.
+/// The contacts (seed nodes) of a member. Each is asked for as long as it is configured and no member.
+///
+/// The driver resolves the names of [`Self::poll_lookup`], and passes in all events of the node.
 #[derive(Debug)]
 pub struct Contacts<P = SocketAddr> {
     contacts: Vec<Contact<P>>,
     lookup_at: Option<Instant>,
     lookup_pause: Duration,
-    retry_at: Option<Instant>,
+    retries: Retries,
+    /// Addresses of removed contacts, which the node may still ask.
+    removed: Vec<P>,
     /// Whether the member votes in the committee.
     has_seat: bool,
 }
@@ -62,70 +63,7 @@ struct Address<P> {
     /// Whether it was passed to [`Node::join`].
     given: bool,
     /// `None` while it needs no question: it is a member, or has answered for a member at another address.
-    missing_since: Option<Instant>,
-    /// Whether it is missing because its member has said goodbye.
-    has_left: bool,
-    asked: Instant,
-}
-
-/// A contact that cannot be resolved, or that has never answered.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ContactTrouble {
-    /// The contact, as it was configured.
-    pub name: String,
-    /// When the trouble began.
-    pub since: Instant,
-    /// The most likely cause.
-    pub reason: ContactFault,
-    /// Whether this member has found nobody. Otherwise the cluster works without this contact.
-    pub alone: bool,
-}
-
-/// The cause of a [`ContactTrouble`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ContactFault {
-    /// The look-up failed with this message.
-    Unresolved(String),
-    /// No answer came.
-    Silent,
-    /// No answer came, and this member seals its packets. A contact with another keyring drops them in silence.
-    SilentSealed,
-    /// The contact seals its packets by a key that this member lacks.
-    ForeignKey,
-    /// This member is alone, and packets came that it could not read.
-    Unreadable,
-    /// It was a member, and now neither it nor any other contact is one.
-    Gone,
-}
-
-impl ContactFault {
-    /// The next step for the user.
-    pub fn hint(&self) -> &'static str {
-        match self {
-            Self::Unresolved(_) => "check the spelling and the name server, or write its address as IP:PORT",
-            Self::Silent => {
-                "check that a member with the same cluster label runs there, and that no firewall blocks UDP"
-            }
-            Self::SilentSealed => "check that a member with the same keyring and cluster label runs there",
-            Self::ForeignKey | Self::Unreadable => "give all members the same keyring and cluster label",
-            Self::Gone => "start it again, or give this agent a contact that is still in use",
-        }
-    }
-}
-
-impl fmt::Display for ContactFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Unresolved(error) => error,
-            Self::Silent => "it has never answered",
-            Self::SilentSealed => "it has never answered, and may have another keyring",
-            Self::ForeignKey => "it seals its packets by a key that is not in this keyring",
-            Self::Unreadable => "it has never answered, and packets of another keyring or cluster label came",
-            Self::Gone => "it is no member any more",
-        })
-    }
+    absence: Option<Absence>,
 }
 
 impl<P: Peer> Contacts<P> {
@@ -135,7 +73,8 @@ impl<P: Peer> Contacts<P> {
             contacts: Vec::new(),
             lookup_at: None,
             lookup_pause: Duration::ZERO,
-            retry_at: None,
+            retries: Retries::default(),
+            removed: Vec::new(),
             has_seat: false,
         };
         contacts.set(now, names);
@@ -144,6 +83,11 @@ impl<P: Peer> Contacts<P> {
 
     /// Replaces the names and resolves them. Names that stay keep their state.
     pub fn set(&mut self, now: Instant, names: Vec<String>) {
+        let removed = self.contacts.iter().filter(|contact| !names.contains(&contact.name));
+        self.removed.extend(removed.flat_map(Contact::addresses).map(|address| address.addr.clone()));
+        if !self.removed.is_empty() {
+            self.retries.due_at = Some(now);
+        }
         self.contacts.retain(|contact| names.contains(&contact.name));
         for name in names {
             if self.contacts.iter().all(|contact| contact.name != name) {
@@ -155,17 +99,18 @@ impl<P: Peer> Contacts<P> {
         self.lookup_at = (!self.contacts.is_empty()).then(|| now + FIRST_LOOKUP_PAUSE);
     }
 
-    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+    /// The contacts, as they were configured.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
         self.contacts.iter().map(|contact| contact.name.as_str())
     }
 
     /// Whether a name is unresolved, or has an address that is no member.
-    pub(crate) fn has_missing(&self) -> bool {
+    pub fn has_missing(&self) -> bool {
         self.contacts.iter().any(Contact::has_missing)
     }
 
-    #[cfg(feature = "committee")]
-    pub(crate) fn set_has_seat(&mut self, has_seat: bool) {
+    #[doc(hidden)]
+    pub fn set_has_seat(&mut self, has_seat: bool) {
         self.has_seat = has_seat;
     }
 
@@ -176,16 +121,18 @@ impl<P: Peer> Contacts<P> {
     }
 
     /// Whether any contact has ever answered.
-    pub(crate) fn has_met(&self) -> bool {
+    #[cfg(feature = "kv")]
+    pub(super) fn has_met(&self) -> bool {
         self.contacts.iter().any(|contact| contact.met)
     }
 
     /// The contacts that have never answered, other than this member itself.
-    pub(crate) fn silent(&self) -> impl Iterator<Item = &str> {
+    #[doc(hidden)]
+    pub fn silent(&self) -> impl Iterator<Item = &str> {
         self.contacts.iter().filter(|contact| !contact.met && contact.is_missing()).map(|contact| contact.name.as_str())
     }
 
-    pub(crate) fn addresses(&self) -> impl Iterator<Item = &P> {
+    pub(super) fn addresses(&self) -> impl Iterator<Item = &P> {
         self.contacts.iter().flat_map(Contact::addresses).map(|address| &address.addr)
     }
 
@@ -219,8 +166,9 @@ impl<P: Peer> Contacts<P> {
     /// Follows the members at the contacts' addresses. Call it with every event of the node.
     pub fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
         match event {
-            Event::Members(_) | Event::Join { .. } | Event::SeenAt { .. } => {}
-            #[cfg(feature = "identities")]
+            _ if self.contacts.is_empty() => return,
+            Event::Members(_) | Event::Join { .. } | Event::SeenAt { .. } | Event::Lagged(_) => {}
+            #[cfg(feature = "sealed")]
             Event::ForeignKey { .. } => {}
             _ => return,
         }
@@ -231,14 +179,15 @@ impl<P: Peer> Contacts<P> {
                         let has_left = member.change == MemberChange::Left;
                         let is_gone = has_left || member.change == MemberChange::Down;
                         let is_missing = is_gone && node.members().at(&member.addr).is_none();
-                        contact.saw(&member.addr, is_missing.then_some(now), has_left);
+                        contact.saw(&member.addr, is_missing.then(|| Absence::new(now, has_left)));
                     }
                 }
+                Event::Lagged(_) => contact.review(node, now),
                 // Behind NAT, a contact may be the outer address of this member.
                 Event::Join { contact: addr, result: Ok(_) } | Event::SeenAt { observed: addr, .. } => {
-                    contact.saw(addr, None, false);
+                    contact.saw(addr, None);
                 }
-                #[cfg(feature = "identities")]
+                #[cfg(feature = "sealed")]
                 Event::ForeignKey { peer, .. } if contact.addresses().any(|at| at.addr == *peer) => {
                     contact.foreign_key = true;
                 }
@@ -255,7 +204,12 @@ impl<P: Peer> Contacts<P> {
             self.contacts.iter_mut().filter(|contact| alone || contact.has_missing()).for_each(Contact::look_up);
             self.lookup_pause = gossip_collections::doubled(self.lookup_pause, MAX_LOOKUP_PAUSE);
         }
-        if self.retry_at.take_if(|at| *at <= now).is_some() {
+        for addr in core::mem::take(&mut self.removed) {
+            if self.addresses().all(|kept| *kept != addr) {
+                node.forget_contact(&addr);
+            }
+        }
+        if self.retries.take_due(now) {
             self.contacts.iter_mut().for_each(|contact| contact.join(node, now));
             self.retry(node, now);
         }
@@ -264,17 +218,19 @@ impl<P: Peer> Contacts<P> {
 
     /// The next time to call [`Self::handle_timeout`]. `None` while all contacts are members.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.lookup_at.into_iter().chain(self.retry_at).min()
+        earliest([self.lookup_at, self.retries.due_at])
     }
 
     /// The contacts that cannot be resolved, or have not answered within `membership.join_timeout` and since.
     pub fn troubles(&self, node: &Node<P>, now: Instant) -> Vec<ContactTrouble> {
-        let (alone, stats) = (is_alone(node), node.stats());
+        let alone = is_alone(node);
+        let stats = node.stats();
         let unread = [stats.dropped_checksum, stats.dropped_version, stats.dropped_unopened, stats.dropped_unsealed];
         let are_all_missing = self.contacts.iter().all(Contact::is_missing);
         let trouble = |contact: &Contact<P>| {
             let is_overdue = !contact.met && now >= contact.since + node.config().membership.join_timeout;
-            let gone_since = contact.addresses().filter_map(|address| address.missing_since).max().unwrap_or(now);
+            let gone_since =
+                contact.addresses().filter_map(|address| Some(address.absence?.since)).max().unwrap_or(now);
             let (since, reason) = match &contact.error {
                 _ if !contact.is_missing() => return None,
                 Some((since, error)) => (*since, ContactFault::Unresolved(error.clone())),
@@ -287,7 +243,7 @@ impl<P: Peer> Contacts<P> {
                 }
                 None if contact.foreign_key => (contact.since, ContactFault::ForeignKey),
                 None if alone && unread != [0; 4] => (contact.since, ContactFault::Unreadable),
-                #[cfg(feature = "identities")]
+                #[cfg(feature = "sealed")]
                 None if alone && node.keyring().is_some() => (contact.since, ContactFault::SilentSealed),
                 None => (contact.since, ContactFault::Silent),
             };
@@ -298,17 +254,11 @@ impl<P: Peer> Contacts<P> {
 
     /// Asks the missing address whose pause has been over for longest.
     fn retry(&mut self, node: &mut Node<P>, now: Instant) {
-        let alone = is_alone(node);
-        let is_urgent = self.is_urgent();
-        let is_due = |address: &&mut Address<P>| {
-            let pause = address.missing_since.map(|since| (now.since(since) / RETRY_SHARE).min(MAX_RETRY_PAUSE));
-            // A node that is alone asks its contacts by itself.
-            is_urgent || address.may_restart(now) || !alone && pause.is_some_and(|pause| now >= address.asked + pause)
-        };
+        self.retries.is_urgent = self.is_urgent();
         let addresses = self.contacts.iter_mut().flat_map(|contact| contact.addresses.iter_mut().flatten());
-        if let Some(address) = addresses.filter(is_due).min_by_key(|address| address.asked) {
-            address.asked = now;
-            node.rejoin(now, &address.addr);
+        let missing = addresses.filter_map(|address| Some((&address.addr, address.absence.as_mut()?)));
+        if let Some(addr) = self.retries.choose(now, node.members().live(), missing) {
+            node.rejoin(now, addr);
         }
     }
 
@@ -321,21 +271,11 @@ impl<P: Peer> Contacts<P> {
             (self.lookup_at, self.lookup_pause) = (None, FIRST_LOOKUP_PAUSE);
         }
 
-        let config = &node.config().membership;
-        let addresses = || self.contacts.iter().flat_map(Contact::addresses);
-        let mut pause = if self.is_urgent() { config.join_retry } else { config.reconnect_interval };
-        if addresses().any(|address| address.may_restart(now)) {
-            let groups = node.members().live().div_ceil(EAGER_MEMBERS).max(1) as u32;
-            pause = pause.min(config.join_retry / 3 * groups);
+        self.retries.is_urgent = self.is_urgent();
+        let missing = self.contacts.iter().flat_map(Contact::addresses).filter_map(|address| address.absence.as_ref());
+        if self.removed.is_empty() {
+            self.retries.plan(now, &node.config().membership, node.members().live(), missing);
         }
-        let lacks = addresses().any(|address| address.missing_since.is_some());
-        self.retry_at = lacks.then(|| self.retry_at.map_or(now + pause, |planned| planned.min(now + pause)));
-    }
-}
-
-impl<P> Address<P> {
-    fn may_restart(&self, now: Instant) -> bool {
-        self.has_left && self.missing_since.is_some_and(|since| now < since + RESTART_TIME)
     }
 }
 
@@ -359,12 +299,12 @@ impl<P: Peer> Contact<P> {
 
     /// Whether the name is unresolved, or all its addresses are missing. A name of this member alone is not missing.
     fn is_missing(&self) -> bool {
-        let missing = |all: &Vec<Address<P>>| !all.is_empty() && all.iter().all(|one| one.missing_since.is_some());
+        let missing = |all: &Vec<Address<P>>| !all.is_empty() && all.iter().all(|one| one.absence.is_some());
         self.addresses.as_ref().is_none_or(missing)
     }
 
     fn has_missing(&self) -> bool {
-        self.addresses.is_none() || self.addresses().any(|address| address.missing_since.is_some())
+        self.addresses.is_none() || self.addresses().any(|address| address.absence.is_some())
     }
 
     fn look_up(&mut self) {
@@ -385,18 +325,13 @@ impl<P: Peer> Contact<P> {
         addresses.retain(|address| found.contains(&address.addr));
         found.retain(|addr| addresses.iter().all(|address| address.addr != *addr));
         for addr in found {
-            let status = members
-                .at(&addr)
-                .or_else(|| members.since_start().iter().find(|row| *row.addr == addr))
-                .map(|row| row.status);
+            let status = status_at(node, &addr);
             self.met |= status.is_some();
-            let missing_since = status.is_none_or(|status| !status.is_live()).then_some(now);
+            let absence = Absence::new(now, status == Some(Status::Left));
             addresses.push(Address {
                 addr,
                 given: false,
-                missing_since,
-                has_left: status == Some(Status::Left),
-                asked: now,
+                absence: (!status.is_some_and(Status::is_live)).then_some(absence),
             });
         }
         (self.addresses, self.error) = (Some(addresses), None);
@@ -408,19 +343,34 @@ impl<P: Peer> Contact<P> {
     fn join(&mut self, node: &mut Node<P>, now: Instant) {
         let may_merge = !(self.met && self.given) || is_alone(node);
         for address in self.addresses.iter_mut().flatten().filter(|address| may_merge && !address.given) {
-            address.given = node.join(now, address.addr.clone()).is_ok();
+            address.given = node.join_once(now, address.addr.clone()).is_ok();
             self.given |= address.given;
         }
     }
 
-    /// Notes a member at an address, and since when it is missing, if it is.
-    fn saw(&mut self, addr: &P, missing_since: Option<Instant>, has_left: bool) {
+    /// Notes that a member is at an address, or was there.
+    fn saw(&mut self, addr: &P, absence: Option<Absence>) {
         if let Some(address) = self.addresses.iter_mut().flatten().find(|address| address.addr == *addr) {
-            address.missing_since = missing_since;
-            address.has_left = has_left;
+            address.absence = absence;
             self.met = true;
         }
     }
+
+    /// Reads the member table, because events were lost.
+    fn review(&mut self, node: &Node<P>, now: Instant) {
+        for address in self.addresses.iter_mut().flatten() {
+            let Some(status) = status_at(node, &address.addr) else { continue };
+            let absence = address.absence.unwrap_or(Absence::new(now, status == Status::Left));
+            address.absence = (!status.is_live()).then_some(absence);
+            self.met = true;
+        }
+    }
+}
+
+/// Returns the status of the live member at an address, or else that of one that was there.
+fn status_at<P: Peer>(node: &Node<P>, addr: &P) -> Option<Status> {
+    let members = node.members().since_start();
+    members.at(addr).or_else(|| members.iter().find(|row| row.addr == addr)).map(|row| row.status)
 }
 
 fn is_alone<P: Peer>(node: &Node<P>) -> bool {

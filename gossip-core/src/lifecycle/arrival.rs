@@ -3,14 +3,17 @@
 //! Two members that have just started agree with each other at once, and know nothing. So the keys are compared with a
 //! member that has finished joining. Older members are asked first, but their clocks may be wrong.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
+use alloc::collections::BTreeSet;
+use core::time::Duration;
 
-use gossip_core::kv::CatchUp;
-use gossip_core::{Event, Instant, Node, NodeId, Peer, Status};
-
-use super::Awaited;
-use crate::contacts::Contacts;
+use super::contacts::Contacts;
+use crate::event::Event;
+use crate::identity::NodeId;
+use crate::kv::CatchUp;
+use crate::membership::Status;
+use crate::node::Node;
+use crate::peer::Peer;
+use crate::time::Instant;
 
 /// Minimum time between two questions for the keys.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
@@ -26,11 +29,13 @@ const SILENCE_WAITS: u32 = 3;
 const MEMBER_LIST_WAITS: u32 = 8;
 
 #[derive(Debug)]
-pub(crate) struct Arrival {
+pub(super) struct Arrival {
     started: Instant,
     /// Whether the disk remembers other members.
     had_company: bool,
     has_fixed_address: bool,
+    /// Whether the application has joined through an address that is not among the contacts.
+    pub(super) awaits_join: bool,
     /// Number of live members that a contact has reported.
     expected_members: usize,
     step: Step,
@@ -63,36 +68,44 @@ struct Source {
 }
 
 impl Arrival {
-    pub(crate) fn new<P: Peer>(node: &Node<P>, has_fixed_address: bool, now: Instant) -> Self {
+    pub(super) fn new<P: Peer>(node: &Node<P>, has_fixed_address: bool, now: Instant) -> Self {
         let had_company = node.cluster_id().is_some();
-        Self { started: now, had_company, has_fixed_address, expected_members: 0, step: Step::Meeting, check_at: None }
-    }
-
-    pub(crate) fn awaited(&self) -> Option<Awaited> {
-        match self.step {
-            Step::Meeting => Some(Awaited::Contact),
-            Step::Copying(_) => Some(Awaited::Keys),
-            Step::Done => None,
+        Self {
+            started: now,
+            had_company,
+            has_fixed_address,
+            awaits_join: false,
+            expected_members: 0,
+            step: Step::Meeting,
+            check_at: None,
         }
     }
 
-    /// Whether the member has met nobody within `membership.join_timeout`.
-    pub(crate) fn has_failed<P: Peer>(&self, node: &Node<P>, now: Instant) -> bool {
-        matches!(self.step, Step::Meeting) && now >= self.started + node.config().membership.join_timeout
+    pub(super) fn is_meeting(&self) -> bool {
+        matches!(self.step, Step::Meeting)
     }
 
-    pub(crate) fn handle_event<P>(&mut self, event: &Event<P>) {
+    pub(super) fn is_done(&self) -> bool {
+        matches!(self.step, Step::Done)
+    }
+
+    /// Whether the member has met nobody within `membership.join_timeout`.
+    pub(super) fn has_failed<P: Peer>(&self, node: &Node<P>, now: Instant) -> bool {
+        self.is_meeting() && now >= self.started + node.config().membership.join_timeout
+    }
+
+    pub(super) fn handle_event<P>(&mut self, event: &Event<P>) {
         if let Event::Join { result: Ok(live), .. } = event {
             self.expected_members = self.expected_members.max(*live);
         }
     }
 
-    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
         self.check_at
     }
 
     /// Takes the next step, if there is one.
-    pub(crate) fn advance<P: Peer>(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, now: Instant) {
+    pub(super) fn advance<P: Peer>(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, now: Instant) {
         match self.step {
             Step::Done => {}
             _ if node.members().live() <= 1 => self.wait_alone(node, contacts, now),
@@ -108,7 +121,7 @@ impl Arrival {
             Step::Copying(_) if self.check_at <= Some(now) => self.copy(node, contacts, now),
             Step::Copying(_) => {}
         }
-        node.set_joining(self.awaited().is_some());
+        node.set_joining(!self.is_done());
     }
 
     /// A member without another contact is a cluster of one, unless its former members turn up at once.
@@ -122,7 +135,8 @@ impl Arrival {
             Duration::ZERO
         };
         self.check_at = Some(self.started + wait).filter(|end| *end > now);
-        self.step = if self.check_at.is_some() || contacts.has_missing() { Step::Meeting } else { Step::Done };
+        let expects_company = self.check_at.is_some() || self.awaits_join || contacts.has_missing();
+        self.step = if expects_company { Step::Meeting } else { Step::Done };
     }
 
     fn copy<P: Peer>(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, now: Instant) {

@@ -2,14 +2,19 @@
 //!
 //! A member is ready once it has heard one contact. A committee that is declared by size needs all of them.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
-use gossip_core::kv::CatchUp;
-use gossip_core::{Event, Instant, Node, NodeId, Peer, Status};
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::arrival::{is_full, lead, pause_after};
-use crate::contacts::Contacts;
+use super::contacts::Contacts;
+use crate::event::Event;
+use crate::identity::NodeId;
+use crate::kv::CatchUp;
+use crate::membership::Status;
+use crate::node::Node;
+use crate::peer::Peer;
+use crate::time::Instant;
 
 /// Lead in generations, which count milliseconds, from which any member counts as a contact.
 const SENIOR_MS: u64 = 10_000;
@@ -24,7 +29,9 @@ const MAX_SOURCES: usize = 16;
 
 /// The members that this one has heard. Each step includes the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Heard {
+#[doc(hidden)]
+#[non_exhaustive]
+pub enum Heard {
     Nobody,
     /// At least one contact.
     Some,
@@ -35,7 +42,7 @@ pub(crate) enum Heard {
 }
 
 #[derive(Debug)]
-pub(crate) struct ContactCheck<P> {
+pub(super) struct ContactCheck<P> {
     /// Whether the disk remembers other members. The contacts may be gone for good then.
     had_company: bool,
     /// The address of the last join that has succeeded. The application may name others than the contacts.
@@ -54,36 +61,36 @@ struct Copying {
 }
 
 impl<P: Peer> ContactCheck<P> {
-    pub(crate) fn new(node: &Node<P>) -> Self {
+    pub(super) fn new(node: &Node<P>) -> Self {
         let had_company = node.cluster_id().is_some();
         Self { had_company, joined_through: None, company_since: None, heard: None, copying: None, check_at: None }
     }
 
     /// Whether the member has company, but none that is known to be the cluster.
-    pub(crate) fn is_stranded(&self) -> bool {
+    pub(super) fn is_stranded(&self) -> bool {
         self.heard == Some(Heard::Nobody)
     }
 
-    pub(crate) fn has_begun(&self) -> bool {
+    pub(super) fn has_begun(&self) -> bool {
         self.heard.is_some()
     }
 
-    pub(crate) fn has_heard(&self, wanted: Heard) -> bool {
+    pub(super) fn has_heard(&self, wanted: Heard) -> bool {
         self.heard >= Some(wanted)
     }
 
-    pub(crate) fn handle_event(&mut self, event: &Event<P>) {
+    pub(super) fn handle_event(&mut self, event: &Event<P>) {
         if let Event::Join { contact, result: Ok(_) } = event {
             self.joined_through = Some(contact.clone());
         }
     }
 
-    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
         self.check_at
     }
 
     /// Notes the contacts that have answered when the member first has company. Its arrival copies their keys.
-    pub(crate) fn begin(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
+    pub(super) fn begin(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
         if !self.has_begun() {
             self.company_since = Some(now);
             self.heard = Some(self.count_answers(node, contacts, now).min(Heard::Some));
@@ -91,13 +98,12 @@ impl<P: Peer> ContactCheck<P> {
     }
 
     /// Plans a check, because more contacts are wanted than before.
-    #[cfg(feature = "committee")]
-    pub(crate) fn resume(&mut self, now: Instant) {
+    pub(super) fn resume(&mut self, now: Instant) {
         self.check_at.get_or_insert(now);
     }
 
     /// Copies the keys of contacts that have answered later. The arrival must be over: a node has one source at a time.
-    pub(crate) fn advance(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, wanted: Heard, now: Instant) {
+    pub(super) fn advance(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, wanted: Heard, now: Instant) {
         if self.has_heard(wanted) {
             self.check_at = None;
             return;

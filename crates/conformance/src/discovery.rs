@@ -1,0 +1,98 @@
+//! Takes the adapters' example `discovery` through the life of a cluster, as real processes.
+
+use std::collections::BTreeMap;
+use std::env;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::SocketAddr;
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, Receiver};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::ports::unused_addr;
+
+const MEMBERS: usize = 4;
+/// The first members are the contacts of all.
+const CONTACTS: usize = 2;
+const LIMIT: Duration = Duration::from_secs(90);
+
+/// Starts the members with their contacts last, replaces each of them, and kills all but one. The members run the
+/// `examples` in turn, which `cargo test` has built. `place` writes an address as they read it.
+pub fn run(examples: &[&str], place: impl Fn(SocketAddr) -> String) {
+    let places: Vec<String> = (0..MEMBERS).map(|_| place(unused_addr())).collect();
+    let start =
+        |at: usize, version: usize| Process::start(examples[(at + version) % examples.len()], at, version, &places);
+
+    let mut running: BTreeMap<usize, Process> = (0..MEMBERS).rev().map(|at| (at, start(at, 1))).collect();
+    await_lists(&mut running, "the start");
+
+    for at in 0..MEMBERS {
+        running.remove(&at).expect("all members run").quit();
+        await_lists(&mut running, "a stop");
+        running.insert(at, start(at, 2));
+        await_lists(&mut running, "a restart");
+    }
+
+    running.retain(|at, _| *at == MEMBERS - 1);
+    await_lists(&mut running, "a kill of all but one");
+    running.insert(0, start(0, 3));
+    await_lists(&mut running, "the return of a contact");
+}
+
+/// Waits until each process lists just the endpoints of those that run.
+fn await_lists(running: &mut BTreeMap<usize, Process>, after: &str) {
+    let entries: Vec<&str> = running.values().map(|process| process.entry.as_str()).collect();
+    let expected = format!("endpoints: {}", entries.join(" "));
+    let deadline = Instant::now() + LIMIT;
+    for Process { entry, lines, last_line, .. } in running.values_mut() {
+        while *last_line != expected {
+            match lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+                Ok(line) => *last_line = line,
+                Err(error) => panic!("after {after}, {entry} shows `{last_line}` and not `{expected}`: {error}"),
+            }
+        }
+    }
+}
+
+/// A running example. Dropping it kills it.
+struct Process {
+    child: Child,
+    /// Its name and endpoint, as the example prints them.
+    entry: String,
+    lines: Receiver<String>,
+    last_line: String,
+}
+
+impl Process {
+    fn start(example: &str, at: usize, version: usize, places: &[String]) -> Self {
+        let test = env::current_exe().expect("the path of the test");
+        let program = test.with_file_name("../examples").join(example).with_extension(env::consts::EXE_EXTENSION);
+        let name = format!("web-{at}");
+        let endpoint = format!("v{version}");
+
+        let mut command = Command::new(&program);
+        command.args([&name, &endpoint, &places[at]]).args(&places[..CONTACTS]);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap_or_else(|error| {
+            panic!("cannot start {}: {error}; `cargo test --workspace --no-run` builds it", program.display())
+        });
+
+        let output = BufReader::new(child.stdout.take().expect("it is piped"));
+        let (sender, lines) = mpsc::channel();
+        thread::spawn(move || output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+        Self { child, entry: format!("{name}={endpoint}"), lines, last_line: String::new() }
+    }
+
+    fn quit(mut self) {
+        self.child.stdin.as_mut().expect("it is piped").write_all(b"quit\n").expect("the process runs");
+        let end = std::iter::repeat_with(|| self.lines.recv_timeout(LIMIT)).find_map(Result::err);
+        assert_eq!(end, Some(mpsc::RecvTimeoutError::Disconnected), "{} does not end", self.entry);
+        assert!(self.child.wait().is_ok_and(|status| status.success()), "{} has failed", self.entry);
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        _ = self.child.kill();
+        _ = self.child.wait();
+    }
+}

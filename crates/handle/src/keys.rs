@@ -1,0 +1,88 @@
+//! Lists and watches of keys.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures_core::Stream;
+use gossip_core::Peer;
+use gossip_core::kv::Scope;
+use gossip_core::watch::{KeyEntry, KeyUpdate, KeyView};
+
+use crate::handle::Handle;
+use crate::watchers::KeyWatcher;
+
+impl<P: Peer> Handle<P> {
+    /// Returns the keys that start with `prefix`, ascending, with their values. The scope `None` stands for the shared
+    /// keys and the own keys of all members, also of those that are down.
+    ///
+    /// ```
+    /// use gossip_core::kv::Scope;
+    /// # async fn example(cluster: gossip_handle::Handle<u64>) -> Result<(), Box<dyn std::error::Error>> {
+    ///
+    /// for entry in cluster.keys(Scope::Shared, b"route/") {
+    ///     println!("{:?} = {:?}", entry.key, entry.value);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn keys(&self, scope: impl Into<Option<Scope>>, prefix: &[u8]) -> Vec<KeyEntry> {
+        let scope = scope.into();
+        self.inspect(|node, _| KeyEntry::list(&node.kv(), scope, prefix))
+    }
+
+    /// Watches the keys that [`Handle::keys`] lists: first their present state, then their changes.
+    ///
+    /// ```
+    /// use gossip_core::watch::KeyUpdate;
+    /// # async fn example(cluster: gossip_handle::Handle<u64>) -> Result<(), Box<dyn std::error::Error>> {
+    ///
+    /// let mut routes = cluster.watch_keys(None, b"route/");
+    /// while let Some(updates) = routes.recv().await {
+    ///     for update in updates {
+    ///         match update {
+    ///             KeyUpdate::Set(entry) => println!("{:?} = {:?}", entry.key, entry.value),
+    ///             KeyUpdate::Deleted { key, .. } => println!("{key:?} is gone"),
+    ///         }
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn watch_keys(&self, scope: impl Into<Option<Scope>>, prefix: &[u8]) -> KeyWatch<P> {
+        let view = KeyView::new(scope.into(), prefix);
+        let watcher = self.shared().run(|state, _| state.watchers.add_keys(view));
+        KeyWatch { handle: self.clone(), watcher, is_first: true }
+    }
+}
+
+/// The changes of some keys, from [`Handle::watch_keys`]. Also a [`futures_core::Stream`].
+///
+/// A slow reader gets the newest value of each key, and never an error.
+#[derive(Debug)]
+pub struct KeyWatch<P: Peer> {
+    handle: Handle<P>,
+    watcher: Arc<KeyWatcher>,
+    is_first: bool,
+}
+
+impl<P: Peer> KeyWatch<P> {
+    /// The first call returns all present keys at once, even if there are none. Later calls wait for changes, and return
+    /// at most one for each key. None once the node has ended. Cancel safe.
+    pub async fn recv(&mut self) -> Option<Vec<KeyUpdate>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+}
+
+impl<P: Peer> Stream for KeyWatch<P> {
+    type Item = Vec<KeyUpdate>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.watcher.waker.register(cx.waker());
+        let is_first = std::mem::take(&mut self.is_first);
+        self.handle.shared().read(|state| match self.watcher.view().refresh(&state.node.node().kv()) {
+            updates if is_first || !updates.is_empty() => Poll::Ready(Some(updates)),
+            _ if state.has_ended() => Poll::Ready(None),
+            _ => Poll::Pending,
+        })
+    }
+}

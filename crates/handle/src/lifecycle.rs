@@ -1,0 +1,105 @@
+//! Contacts, and the waits for the cluster.
+
+use std::future::poll_fn;
+use std::task::Poll;
+
+use gossip_core::lifecycle::ContactTrouble;
+use gossip_core::{CommandError, Peer};
+
+use crate::handle::{Handle, JoinFailure};
+use crate::startup::Progress;
+
+impl<P: Peer> Handle<P> {
+    /// Replaces the contacts (seed nodes). Each is asked for as long as it is listed and no member, so members may start
+    /// in any order and restart at any time. All members can have the same list: the own address is skipped.
+    ///
+    /// Over UDP a contact is `HOST:PORT`, and a host name may have several addresses. Over libp2p it is a multiaddr.
+    /// [`Handle::contact_troubles`] reports one that is invalid or silent.
+    ///
+    /// ```
+    /// # async fn example(cluster: gossip_handle::Handle<u64>) -> Result<(), Box<dyn std::error::Error>> {
+    /// cluster.set_contacts(["seed.example.net:7946", "192.0.2.7:7946"]);
+    /// # Ok(()) }
+    /// ```
+    pub fn set_contacts(&self, contacts: impl IntoIterator<Item: ToString>) {
+        let names = contacts.into_iter().map(|contact| contact.to_string()).collect();
+        self.run(|state, now| state.startup.set_contacts(state.node.node_mut(), now, names));
+    }
+
+    /// Returns the contacts, as they were set.
+    pub fn contacts(&self) -> Vec<String> {
+        self.shared().read(|state| state.startup.contacts.names().map(String::from).collect())
+    }
+
+    /// Returns the contacts that cannot be resolved, or have not answered within `membership.join_timeout`.
+    pub fn contact_troubles(&self) -> Vec<ContactTrouble> {
+        self.shared().read(|state| state.startup.contacts.troubles(state.node.node(), self.shared().now()))
+    }
+
+    /// Waits until this node has met another member, or has no contact but itself. Cancel safe.
+    ///
+    /// ```
+    /// # async fn example(cluster: gossip_handle::Handle<u64>) -> Result<(), Box<dyn std::error::Error>> {
+    /// if cluster.joined().await.is_err() {
+    ///     for trouble in cluster.contact_troubles() {
+    ///         eprintln!("{trouble}");
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// If the node is still alone `membership.join_timeout` after it got its contacts. It goes on asking them.
+    /// Also if the node ends first.
+    pub async fn joined(&self) -> Result<(), JoinFailure> {
+        let progress = self.wait_for(|progress| progress.has_joined || progress.is_overdue).await?;
+        if progress.has_joined { Ok(()) } else { Err(JoinFailure::NoAnswer) }
+    }
+
+    /// Waits until this node has the members, their metadata and the keys that its cluster had when they met. Set the
+    /// contacts or join first: a node without any is a cluster of one. Cancel safe.
+    ///
+    /// The wait has no time limit, and lasts while all contacts are silent. A later partition does not end readiness.
+    ///
+    /// ```
+    /// use gossip_core::kv::Scope;
+    /// # async fn example(cluster: gossip_handle::Handle<u64>) -> Result<(), Box<dyn std::error::Error>> {
+    ///
+    /// cluster.set_contacts(["seed.example.net:7946"]);
+    /// cluster.ready().await?;
+    /// let color = cluster.get(Scope::Shared, b"color");
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// If the node ends first.
+    pub async fn ready(&self) -> Result<(), JoinFailure> {
+        self.run(|state, now| state.startup.activate(state.node.node_mut(), now));
+        self.wait_for(|progress| progress.is_ready).await.map(drop)
+    }
+
+    /// For adapters: passes on the outcome of a look-up from [`Turn::poll_lookup`](crate::Turn::poll_lookup). Leave out
+    /// the addresses that lead to this node.
+    pub fn handle_resolved(&self, contact: &str, found: Result<Vec<P>, String>) {
+        self.run(|state, now| state.startup.handle_resolved(state.node.node_mut(), now, contact, found));
+    }
+
+    /// [`Handle::join`] without the wait.
+    #[doc(hidden)]
+    pub fn start_join(&self, contact: &P) -> Result<(), CommandError> {
+        self.run(|state, now| state.join(now, contact))
+    }
+
+    async fn wait_for(&self, is_reached: impl Fn(Progress) -> bool) -> Result<Progress, JoinFailure> {
+        let waker = self.shared().run(|state, _| state.watchers.progress.add());
+        poll_fn(|cx| {
+            waker.register(cx.waker());
+            self.shared().read(|state| match state.startup.progress(state.node.node()) {
+                _ if state.has_ended() => Poll::Ready(Err(JoinFailure::Closed)),
+                progress if is_reached(progress) => Poll::Ready(Ok(progress)),
+                _ => Poll::Pending,
+            })
+        })
+        .await
+    }
+}

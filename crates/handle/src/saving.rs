@@ -1,0 +1,53 @@
+//! Saves a node as one value: [`MAGIC`], the cluster's id or 0, that id inverted as a check, and a snapshot. Both numbers
+//! have eight bytes, big-endian.
+
+use gossip_core::{Peer, SnapshotError};
+
+use crate::handle::Handle;
+
+const MAGIC: &[u8] = b"gossip-node\x01";
+
+impl<P: Peer> Handle<P> {
+    /// Returns all that the node needs after a restart: its keys, the addresses of its members, and the cluster's id.
+    /// Name, metadata and contacts are not included. The node stands still while its keys are copied.
+    ///
+    /// ```
+    /// # async fn example(cluster: gossip_handle::Handle<u64>) -> Result<(), Box<dyn std::error::Error>> {
+    /// std::fs::write("node.saved", cluster.save())?;
+    /// // After the next start:
+    /// cluster.restore(&std::fs::read("node.saved")?)?;
+    /// cluster.ready().await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn save(&self) -> Vec<u8> {
+        let (cluster, snapshot) = self.inspect(|node, _| (node.cluster_id().unwrap_or(0), node.snapshot().to_vec()));
+        [MAGIC, &cluster.to_be_bytes(), &(!cluster).to_be_bytes(), &snapshot].concat()
+    }
+
+    /// Restores the bytes of [`Handle::save`], or a snapshot. The node merges the keys with its own, and asks its former
+    /// members to let it in. Call it before the first write, which would otherwise be concurrent with the saved ones.
+    ///
+    /// # Errors
+    /// If the bytes are damaged or of another format. Nothing has changed then.
+    pub fn restore(&self, saved: &[u8]) -> Result<(), SnapshotError> {
+        let (cluster, snapshot) = split(saved).ok_or(SnapshotError::Damaged)?;
+        self.run(|state, now| {
+            let node = state.node.node_mut();
+            node.restore(now, snapshot)?;
+            if cluster != 0 {
+                node.resume_cluster(cluster);
+            }
+            state.startup.expect_cluster(node, now);
+            Ok(())
+        })
+    }
+}
+
+/// Returns the cluster's id and the snapshot.
+fn split(saved: &[u8]) -> Option<(u64, &[u8])> {
+    let Some(rest) = saved.strip_prefix(MAGIC) else { return Some((0, saved)) };
+    let (cluster, rest) = rest.split_first_chunk()?;
+    let (check, snapshot) = rest.split_first_chunk()?;
+    let cluster = u64::from_be_bytes(*cluster);
+    (cluster == !u64::from_be_bytes(*check)).then_some((cluster, snapshot))
+}

@@ -1,0 +1,80 @@
+//! The tasks that wait for a state of the node. They read that state themselves, so nothing is queued for them.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::Waker;
+
+use atomic_waker::AtomicWaker;
+use gossip_core::Event;
+use gossip_core::watch::KeyView;
+
+use crate::startup::Progress;
+
+/// The tasks that wait for a change of one value. A task ends its wait by dropping its waker.
+#[derive(Default)]
+pub(crate) struct Waiting<T> {
+    value: T,
+    wakers: Vec<Weak<AtomicWaker>>,
+}
+
+impl<T: PartialEq> Waiting<T> {
+    pub(crate) fn add(&mut self) -> Arc<AtomicWaker> {
+        self.wakers.retain(|waker| waker.strong_count() > 0);
+        let waker = Arc::default();
+        self.wakers.push(Arc::downgrade(&waker));
+        waker
+    }
+
+    pub(crate) fn update(&mut self, value: T, woken: &mut Vec<Waker>) {
+        if self.value != value {
+            self.value = value;
+            self.wake(woken);
+        }
+    }
+
+    fn wake(&self, woken: &mut Vec<Waker>) {
+        woken.extend(self.wakers.iter().filter_map(|waker| waker.upgrade()?.take()));
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct KeyWatcher {
+    /// Locked only while the node is.
+    view: Mutex<KeyView>,
+    pub(crate) waker: AtomicWaker,
+}
+
+impl KeyWatcher {
+    pub(crate) fn view(&self) -> MutexGuard<'_, KeyView> {
+        self.view.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Watchers {
+    pub(crate) progress: Waiting<Progress>,
+    /// The value is the revision of the member table.
+    pub(crate) members: Waiting<u64>,
+    keys: Vec<Weak<KeyWatcher>>,
+}
+
+impl Watchers {
+    pub(crate) fn add_keys(&mut self, view: KeyView) -> Arc<KeyWatcher> {
+        self.keys.retain(|watcher| watcher.strong_count() > 0);
+        let watcher = Arc::new(KeyWatcher { view: Mutex::new(view), waker: AtomicWaker::new() });
+        self.keys.push(Arc::downgrade(&watcher));
+        watcher
+    }
+
+    pub(crate) fn handle_event<P>(&self, event: &Event<P>, woken: &mut Vec<Waker>) {
+        if matches!(event, Event::Kv(_) | Event::Lagged(_)) {
+            let concerned = self.keys.iter().filter_map(Weak::upgrade).filter(|it| it.view().handle_event(event));
+            woken.extend(concerned.filter_map(|watcher| watcher.waker.take()));
+        }
+    }
+
+    pub(crate) fn wake_all(&self, woken: &mut Vec<Waker>) {
+        self.progress.wake(woken);
+        self.members.wake(woken);
+        woken.extend(self.keys.iter().filter_map(|watcher| watcher.upgrade()?.waker.take()));
+    }
+}

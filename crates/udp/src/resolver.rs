@@ -1,0 +1,53 @@
+//! Resolves the contacts of a node. The system's resolver blocks, so each look-up of a name has a thread of its own.
+
+use std::net::SocketAddr;
+use std::thread;
+
+use gossip_handle::Handle;
+
+use crate::contact::{Contact, ContactError, Host, is_own};
+
+#[derive(Clone)]
+pub(crate) struct Resolver {
+    pub(crate) handle: Handle<SocketAddr>,
+    pub(crate) bound: SocketAddr,
+    pub(crate) advertised: SocketAddr,
+}
+
+impl Resolver {
+    /// Begins a look-up. Its outcome goes to the handle, so the node must not be locked.
+    pub(crate) fn start(&self, text: &str) {
+        match Contact::parse(text) {
+            Err(error) => self.fail(text, &error),
+            Ok(contact @ Contact { host: Host::Address(_), .. }) => self.resolve(&contact),
+            Ok(contact) => {
+                let resolver = self.clone();
+                let thread = thread::Builder::new().name("gossip-lookup".into());
+                if let Err(error) = thread.spawn(move || resolver.resolve(&contact)) {
+                    self.handle.handle_resolved(text, Err(format!("cannot start a thread for the look-up: {error}")));
+                }
+            }
+        }
+    }
+
+    fn resolve(&self, contact: &Contact) {
+        let mut found = match contact.resolve(self.bound) {
+            Ok(found) => found,
+            Err(error) => return self.fail(&contact.text, &error),
+        };
+        // In the other family the contact would see this node at another address, as if it were behind NAT.
+        let is_of_own_family = |addr: &SocketAddr| addr.is_ipv4() == self.advertised.is_ipv4();
+        if found.iter().any(is_of_own_family) {
+            found.retain(is_of_own_family);
+        }
+        found.retain(|addr| !is_own(*addr, self.bound, self.advertised));
+        self.handle.handle_resolved(&contact.text, Ok(found));
+    }
+
+    fn fail(&self, contact: &str, error: &ContactError) {
+        let message = error.message.strip_prefix(&format!("{contact}: ")).unwrap_or(&error.message);
+        let reason = format!("{message}; {}", error.hint);
+        tracing::warn!(contact, "cannot use a contact: {reason}");
+        self.handle.handle_resolved(contact, Err(reason));
+    }
+}

@@ -1,0 +1,46 @@
+//! The start of a member: [`Contacts`] finds the cluster, and `Readiness` tells when its members and keys are here.
+//!
+//! Both are state machines beside the node. The adapters run them. A driver of your own does so in each turn:
+//!
+//! ```
+//! # #[cfg(feature = "kv")] {
+//! use gossip_core::lifecycle::{Contacts, Readiness};
+//! # use gossip_core::{Config, Identity, Instant, Node, NodeId};
+//! # let mut now = Instant::ZERO;
+//! # let mut node = Node::new(Identity::new(NodeId::from_name("a"), 1), 1_u64, Config::lan(), [1; 32], now).unwrap();
+//! # let resolve = |_: &str| Ok(vec![1]);
+//!
+//! let mut contacts = Contacts::new(vec!["seed".into()], now);
+//! let mut readiness = Readiness::new(&node, now);
+//! while !readiness.is_ready() {
+//!     while let Some(event) = node.poll_event() {
+//!         contacts.handle_event(&node, now, &event);
+//!         readiness.handle_event(&node, now, &event);
+//!     }
+//!     contacts.handle_timeout(&mut node, now);
+//!     while let Some(name) = contacts.poll_lookup() {
+//!         contacts.handle_resolved(&mut node, now, &name, resolve(&name));
+//!     }
+//!     readiness.advance(&mut node, &contacts, now);
+//!     // Drive the node as usual. Then wait for a packet, or for the first `poll_timeout` of the three.
+//! #   now = now + core::time::Duration::from_millis(100);
+//! }
+//! # }
+//! ```
+
+#[cfg(feature = "kv")]
+mod arrival;
+#[cfg(feature = "kv")]
+mod contact_check;
+mod contacts;
+#[cfg(feature = "kv")]
+mod readiness;
+mod trouble;
+
+#[cfg(feature = "kv")]
+#[doc(hidden)]
+pub use contact_check::Heard;
+pub use contacts::Contacts;
+#[cfg(feature = "kv")]
+pub use readiness::Readiness;
+pub use trouble::{ContactFault, ContactTrouble};

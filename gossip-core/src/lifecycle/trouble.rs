@@ -1,0 +1,72 @@
+//! The reasons why a contact does not lead to the cluster.
+
+use alloc::string::String;
+use core::fmt;
+
+use crate::time::Instant;
+
+/// A contact that cannot be resolved, or that has never answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ContactTrouble {
+    /// The contact, as it was configured.
+    pub name: String,
+    /// When the trouble began.
+    pub since: Instant,
+    /// The most likely cause.
+    pub reason: ContactFault,
+    /// Whether this member has found nobody. Otherwise the cluster works without this contact.
+    pub alone: bool,
+}
+
+/// The cause of a [`ContactTrouble`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ContactFault {
+    /// The look-up failed with this message.
+    Unresolved(String),
+    /// No answer came.
+    Silent,
+    /// No answer came, and this member seals its packets. A contact with another keyring drops them in silence.
+    SilentSealed,
+    /// The contact seals its packets by a key that this member lacks.
+    ForeignKey,
+    /// This member is alone, and packets came that it could not read.
+    Unreadable,
+    /// It was a member, and now neither it nor any other contact is one.
+    Gone,
+}
+
+impl ContactFault {
+    /// The next step for the user.
+    pub fn hint(&self) -> &'static str {
+        match self {
+            Self::Unresolved(_) => "check the spelling and the name server, or write its address as IP:PORT",
+            Self::Silent => {
+                "check that a member with the same cluster label runs there, and that no firewall blocks UDP"
+            }
+            Self::SilentSealed => "check that a member with the same keyring and cluster label runs there",
+            Self::ForeignKey | Self::Unreadable => "give all members the same keyring and cluster label",
+            Self::Gone => "start it again, or give this agent a contact that is still in use",
+        }
+    }
+}
+
+impl fmt::Display for ContactFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unresolved(error) => error,
+            Self::Silent => "it has never answered",
+            Self::SilentSealed => "it has never answered, and may have another keyring",
+            Self::ForeignKey => "it seals its packets by a key that is not in this keyring",
+            Self::Unreadable => "it has never answered, and packets of another keyring or cluster label came",
+            Self::Gone => "it is no member any more",
+        })
+    }
+}
+
+impl fmt::Display for ContactTrouble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "contact {}: {}", self.name, self.reason)
+    }
+}

@@ -1,0 +1,63 @@
+//! A member's name travels in its metadata, as the JSON object that agents read: `{"v":1,"n":"NAME"}`. The object of an
+//! agent has further fields. A zero byte and the application's own bytes may follow it.
+
+use alloc::vec::Vec;
+
+const PREFIX: &[u8] = br#"{"v":1,"n":""#;
+const SUFFIX: &[u8] = br#""}"#;
+/// Maximum length of a name, in bytes.
+const MAX_LEN: usize = 64;
+
+/// A valid name needs no escapes in JSON.
+fn is_valid(name: &str) -> bool {
+    (1..=MAX_LEN).contains(&name.len()) && name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c))
+}
+
+pub(crate) fn read(metadata: &[u8]) -> Option<&str> {
+    let rest = metadata.strip_prefix(PREFIX)?;
+    let len = rest.iter().position(|byte| *byte == b'"')?;
+    core::str::from_utf8(&rest[..len]).ok().filter(|name| is_valid(name))
+}
+
+/// Divides metadata into the object with the name, and the application's bytes. Either may be empty.
+pub(crate) fn split(metadata: &[u8]) -> (&[u8], &[u8]) {
+    if read(metadata).is_none() {
+        return (&[], metadata);
+    }
+    match metadata.iter().position(|byte| *byte == 0) {
+        Some(end) => (&metadata[..end], &metadata[end + 1..]),
+        None => (metadata, &[]),
+    }
+}
+
+/// Undoes [`split`].
+pub(crate) fn join(object: &[u8], application: &[u8]) -> Vec<u8> {
+    let separator: &[u8] = if object.is_empty() || application.is_empty() { &[] } else { &[0] };
+    [object, separator, application].concat()
+}
+
+/// Returns the object for a valid name.
+pub(crate) fn object(name: &str) -> Option<Vec<u8>> {
+    is_valid(name).then(|| [PREFIX, name.as_bytes(), SUFFIX].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_bytes_follow_a_name() {
+        let metadata = join(&object("web-1").unwrap(), b"\0\"\xff");
+        assert_eq!(metadata, b"{\"v\":1,\"n\":\"web-1\"}\0\0\"\xff");
+        assert_eq!(read(&metadata), Some("web-1"));
+        assert_eq!(split(&metadata).1, b"\0\"\xff");
+    }
+
+    #[test]
+    fn metadata_without_a_valid_name_belongs_to_the_application() {
+        for metadata in [&b"a\0b"[..], br#"{"v":1,"n":"a b"}"#, br#"{"v":1,"n":"a"#] {
+            assert_eq!(read(metadata), None);
+            assert_eq!(split(metadata), (&[][..], metadata));
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! A view of the keys that have a prefix.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::hash::{Hash as _, Hasher as _};
+
+use bytes::Bytes;
+use siphasher::sip::SipHasher13;
+
+use crate::event::Event;
+use crate::kv::{Content, Holding, Kv, Scope};
+use crate::reserved;
+
+/// A key with its value.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct KeyEntry {
+    /// The scope of the key.
+    pub scope: Scope,
+    /// The whole key, with the prefix.
+    pub key: Vec<u8>,
+    /// The value. It is empty if the key has only [`Self::typed`] content.
+    pub value: Bytes,
+    /// The content of a key that holds a counter, a set or another type in place of a value.
+    pub typed: Option<Box<Content>>,
+}
+
+impl KeyEntry {
+    /// Copies the keys that start with `prefix`, ascending by scope and key. Without a scope it searches all of them.
+    pub fn list(kv: &Kv<'_>, scope: Option<Scope>, prefix: &[u8]) -> Vec<Self> {
+        let filter = Filter { scope, prefix: prefix.to_vec() };
+        filter.select(kv).map(|held| Self::of(&held)).collect()
+    }
+
+    fn of(held: &Holding<'_>) -> Self {
+        let value = held.value_bytes();
+        let typed = value.is_none().then(|| Box::new(held.content()));
+        Self { scope: held.scope(), key: held.key().to_vec(), value: value.unwrap_or_default(), typed }
+    }
+}
+
+/// A change of one key.
+// Exhaustive: a key holds something, or nothing.
+#[derive(Clone, Debug, PartialEq)]
+pub enum KeyUpdate {
+    /// The key is new, or was written again.
+    Set(KeyEntry),
+    /// The key was deleted, or has expired.
+    Deleted {
+        /// The scope of the key.
+        scope: Scope,
+        /// The whole key.
+        key: Vec<u8>,
+    },
+}
+
+#[derive(Debug)]
+struct Filter {
+    scope: Option<Scope>,
+    prefix: Vec<u8>,
+}
+
+impl Filter {
+    fn accepts(&self, scope: Scope, key: &[u8]) -> bool {
+        self.scope.is_none_or(|wanted| wanted == scope)
+            && key.starts_with(&self.prefix)
+            && !reserved::key::is_internal(scope == Scope::Shared, key)
+    }
+
+    fn select<'a>(&self, kv: &Kv<'a>) -> impl Iterator<Item = Holding<'a>> {
+        kv.keys(self.scope, &self.prefix).filter(|held| self.accepts(held.scope(), held.key()))
+    }
+}
+
+type Name = (Scope, Arc<[u8]>);
+
+/// The keys with a prefix that one reader has seen. It keeps their names, and no values.
+#[derive(Debug)]
+pub struct KeyView {
+    filter: Filter,
+    /// Each key has a hash of the writes that the reader has seen.
+    seen: BTreeMap<Name, u64>,
+    /// Each of these keys is in the store or in `seen`, which bounds their number.
+    changed: BTreeSet<Name>,
+    /// Whether any key may have changed.
+    needs_scan: bool,
+}
+
+impl KeyView {
+    /// A view of one scope, or with `None` of the shared keys and those of all members.
+    pub fn new(scope: Option<Scope>, prefix: &[u8]) -> Self {
+        let filter = Filter { scope, prefix: prefix.to_vec() };
+        Self { filter, seen: BTreeMap::new(), changed: BTreeSet::new(), needs_scan: true }
+    }
+
+    /// Call it with every event of the node. Returns whether the event concerns this view.
+    pub fn handle_event<P>(&mut self, event: &Event<P>) -> bool {
+        match event {
+            Event::Kv(change) if !self.needs_scan && self.filter.accepts(change.scope, &change.key) => {
+                let name = (change.scope, Arc::clone(&change.key));
+                if change.deleted && !self.seen.contains_key(&name) {
+                    self.changed.remove(&name);
+                } else {
+                    self.changed.insert(name);
+                }
+            }
+            Event::Lagged(_) => self.needs_scan = true,
+            _ => return false,
+        }
+        true
+    }
+
+    /// Returns the changes since the last call, at most one for each key, ascending by scope and key.
+    pub fn refresh(&mut self, kv: &Kv<'_>) -> Vec<KeyUpdate> {
+        if core::mem::take(&mut self.needs_scan) {
+            self.scan(kv);
+        }
+        let mut updates = Vec::new();
+        for name in core::mem::take(&mut self.changed) {
+            if let Some(held) = kv.key(name.0, &name.1) {
+                self.seen.insert(name, hash_of_writes(&held));
+                updates.push(KeyUpdate::Set(KeyEntry::of(&held)));
+            } else if self.seen.remove(&name).is_some() {
+                updates.push(KeyUpdate::Deleted { scope: name.0, key: name.1.to_vec() });
+            }
+        }
+        updates
+    }
+
+    /// Finds the changed keys by a comparison with the store.
+    fn scan(&mut self, kv: &Kv<'_>) {
+        self.changed.extend(self.seen.keys().filter(|(scope, key)| kv.key(*scope, key).is_none()).cloned());
+        for held in self.filter.select(kv) {
+            let name = (held.scope(), held.key().into());
+            if self.seen.get(&name) != Some(&hash_of_writes(&held)) {
+                self.changed.insert(name);
+            }
+        }
+    }
+}
+
+fn hash_of_writes(held: &Holding<'_>) -> u64 {
+    let mut hasher = SipHasher13::new();
+    held.versions().hash(&mut hasher);
+    hasher.finish()
+}

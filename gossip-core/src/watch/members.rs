@@ -1,0 +1,138 @@
+//! A view of the live members.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use gossip_collections::BTreeMap;
+
+use crate::identity::NodeId;
+use crate::membership::{Member, Members, Status};
+use crate::peer::Peer;
+
+/// A member that is alive or suspect, and whose name and metadata have arrived.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LiveMember<P> {
+    /// The member's id.
+    pub id: NodeId,
+    /// Its name, if it has one.
+    pub name: Option<String>,
+    /// Its generation, which is higher after each restart.
+    pub generation: u64,
+    /// The address that it advertises.
+    pub addr: P,
+    /// The metadata of its application. It is empty if it exceeds this node's `membership.max_metadata`.
+    pub metadata: Vec<u8>,
+    /// Its zone, or nothing.
+    pub zone: Vec<u8>,
+    /// Whether it has stopped answering this node. It may yet answer.
+    pub is_suspect: bool,
+}
+
+impl<P: Peer> LiveMember<P> {
+    fn of(member: &Member<'_, P>) -> Self {
+        Self {
+            id: member.id,
+            name: member.name().map(String::from),
+            generation: member.generation,
+            addr: member.addr.clone(),
+            metadata: member.application_metadata().to_vec(),
+            zone: member.zone.to_vec(),
+            is_suspect: member.status == Status::Suspect,
+        }
+    }
+
+    fn is_same(&self, member: &Member<'_, P>) -> bool {
+        self.generation == member.generation
+            && self.is_suspect == (member.status == Status::Suspect)
+            && self.addr == *member.addr
+            && self.zone == member.zone
+            && self.name.as_deref() == member.name()
+            && self.metadata == member.application_metadata()
+    }
+}
+
+/// A change of the list of live members.
+// Exhaustive: a member enters a list, changes in it, or goes; and it goes with or without a goodbye.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberUpdate<P> {
+    /// The member is new in the list.
+    Up(LiveMember<P>),
+    /// One of its fields has changed.
+    Changed(LiveMember<P>),
+    /// It was declared down. The fields are those that were reported last.
+    Down(LiveMember<P>),
+    /// It has left the cluster.
+    Left(LiveMember<P>),
+}
+
+/// The live members that one reader has seen, this node included.
+///
+/// ```
+/// use gossip_core::watch::{MemberUpdate, MemberView};
+/// # use gossip_core::{Config, Identity, Instant, Node, NodeId};
+/// # let node = Node::new(Identity::new(NodeId::from_name("a"), 1), 1_u64, Config::lan(), [1; 32], Instant::ZERO)?;
+///
+/// let mut view = MemberView::new();
+/// // In each turn of the loop:
+/// for update in view.refresh(&node.members()) {
+///     if let MemberUpdate::Up(member) = update {
+///         println!("{:?} is up, with {:?}", member.name, member.metadata);
+///     }
+/// }
+/// assert_eq!(view.members().count(), 1);
+/// # Ok::<(), gossip_core::ConfigError>(())
+/// ```
+#[derive(Debug)]
+pub struct MemberView<P> {
+    seen: BTreeMap<NodeId, LiveMember<P>>,
+    /// The revision of the member table at the last refresh.
+    revision: Option<u64>,
+}
+
+impl<P: Peer> Default for MemberView<P> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<P: Peer> MemberView<P> {
+    /// A view that has seen nobody.
+    pub fn new() -> Self {
+        Self { seen: BTreeMap::new(), revision: None }
+    }
+
+    /// Returns the changes since the last call, at most one for each member. Those that have gone come first. The call
+    /// takes constant time if the table has not changed, and reads all of it otherwise.
+    pub fn refresh(&mut self, members: &Members<'_, P>) -> Vec<MemberUpdate<P>> {
+        let mut updates = Vec::new();
+        if self.revision.replace(members.revision()) == Some(members.revision()) {
+            return updates;
+        }
+
+        self.seen.retain(|id, seen| {
+            match members.get(*id).map(|member| member.status) {
+                Some(Status::Alive | Status::Suspect) => return true,
+                Some(Status::Left) => updates.push(MemberUpdate::Left(seen.clone())),
+                Some(Status::Down) | None => updates.push(MemberUpdate::Down(seen.clone())),
+            }
+            false
+        });
+
+        for member in members.iter().filter(|member| member.status.is_live()) {
+            let is_same = self.seen.get(&member.id).is_some_and(|seen| seen.is_same(&member));
+            if is_same || members.awaits_first_metadata(member.id) {
+                continue;
+            }
+            let live = LiveMember::of(&member);
+            let is_new = self.seen.insert(member.id, live.clone()).is_none();
+            updates.push(if is_new { MemberUpdate::Up(live) } else { MemberUpdate::Changed(live) });
+        }
+        updates
+    }
+
+    /// The live members at the last refresh, by id.
+    pub fn members(&self) -> impl Iterator<Item = &LiveMember<P>> {
+        self.seen.values()
+    }
+}

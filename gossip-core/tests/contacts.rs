@@ -1,0 +1,92 @@
+//! Contacts are asked for as long as they are wanted, and no longer.
+
+use gossip_core::lifecycle::Contacts;
+use gossip_core::{Config, Event, Status};
+
+use crate::cluster::{Cluster, id};
+
+fn is_one(cluster: &Cluster) -> bool {
+    cluster.nodes.values().all(|node| node.members().live() == cluster.nodes.len())
+}
+
+fn datagrams_to(cluster: &mut Cluster, addr: u64, seconds: u64) -> u64 {
+    cluster.sent_to.insert(addr, 0);
+    cluster.run(seconds);
+    cluster.sent_to[&addr]
+}
+
+fn without_its_contact() -> Cluster {
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    let now = cluster.now;
+    cluster.node(1).leave(now);
+    cluster.run(2);
+    cluster.crash(1);
+    cluster
+}
+
+#[test]
+fn a_contact_that_has_left_is_found_after_its_restart() {
+    for (away, limit) in [(1, 1), (100, 15)] {
+        let mut cluster = without_its_contact();
+        cluster.run(away);
+        cluster.start(1, 2, Config::lan());
+        cluster.until(limit, "the contact is back", is_one);
+    }
+}
+
+#[test]
+fn a_contact_that_stays_away_is_asked_about_once_a_minute() {
+    let mut cluster = without_its_contact();
+    cluster.run(1000);
+    let questions = datagrams_to(&mut cluster, 1, 300);
+    assert!((8..=12).contains(&questions), "two members have sent {questions}");
+}
+
+#[test]
+fn groups_that_were_apart_during_their_joins_merge() {
+    let mut cluster = Cluster::empty();
+    cluster.cut = |a, b| a % 2 != b % 2;
+    let now = cluster.now;
+    for at in 1..=4 {
+        cluster.start(at, 1, Config::lan());
+        (1..=4).for_each(|contact| cluster.node(at).join(now, contact).unwrap());
+    }
+    cluster.run(20);
+    cluster.cut = |_, _| false;
+    cluster.until(30, "the groups have merged", is_one);
+}
+
+#[test]
+fn a_contact_that_was_forced_to_leave_is_not_asked() {
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    cluster.crash(1);
+    cluster.run(15);
+    let now = cluster.now;
+    cluster.node(2).force_leave(now, id(1)).unwrap();
+    cluster.run(5);
+    assert_eq!(cluster.status(1, 3), Some(Status::Left));
+    assert_eq!(datagrams_to(&mut cluster, 1, 60), 0);
+}
+
+#[test]
+fn a_contact_that_was_removed_from_the_list_is_not_asked() {
+    let mut cluster = Cluster::joined(1, &Config::lan());
+    let now = cluster.now;
+    let mut contacts = Contacts::new(vec!["seed".into()], now);
+    contacts.handle_resolved(cluster.node(1), now, "seed", Ok(vec![9]));
+    assert_ne!(datagrams_to(&mut cluster, 9, 1), 0);
+
+    let now = cluster.now;
+    contacts.set(now, Vec::new());
+    assert_eq!(contacts.poll_timeout(), Some(now));
+    contacts.handle_timeout(cluster.node(1), now);
+    assert_eq!(datagrams_to(&mut cluster, 9, 60), 0);
+}
+
+#[test]
+fn a_join_through_the_own_address_succeeds_at_once() {
+    let mut cluster = Cluster::joined(1, &Config::lan());
+    let now = cluster.now;
+    cluster.node(1).join(now, 1).unwrap();
+    assert_eq!(cluster.node(1).poll_event(), Some(Event::Join { contact: 1, result: Ok(1) }));
+}
