@@ -29,6 +29,8 @@ pub type Result<T> = core::result::Result<T, Box<dyn Error + Send + Sync>>;
 const MTU: usize = 1200;
 /// Number of datagrams that the socket holds in each direction.
 const QUEUED: usize = 4;
+/// Time for which a datagram may wait for the hardware address of its receiver. Answers to pings wait behind it.
+const ARP_TIMEOUT: Duration = Duration::from_millis(10);
 
 /// The things that a sensor needs from its board and its owner.
 #[derive(Debug)]
@@ -52,29 +54,32 @@ pub struct Sensor {
     node: Node<SocketAddr>,
     sockets: SocketSet<'static>,
     socket: SocketHandle,
+    /// When the last datagram went into the socket.
+    queued_at: Instant,
 }
 
 impl Sensor {
     /// Creates the node, which begins to join.
     ///
     /// # Errors
-    /// If the name is too long, or the port is 0.
+    /// If the name is invalid, or the port is 0.
     pub fn new(settings: Settings<'_>, now: Instant) -> Result<Self> {
-        let buffer = || PacketBuffer::new(vec![PacketMetadata::EMPTY; QUEUED], vec![0; QUEUED * MTU]);
-        let mut socket = Socket::new(buffer(), buffer());
-        socket.bind(settings.addr.port()).map_err(|error| format!("cannot bind: {error}"))?;
         let mut sockets = SocketSet::new(vec![]);
-        let socket = sockets.add(socket);
+        let socket = sockets.add(open_socket(settings.addr.port())?);
 
         let mut config = Config::lan();
         config.transport.stream = None;
         let me = Identity::new(NodeId::from_name(settings.name), settings.generation);
         let mut node = Node::minimal(me, settings.addr.into(), config, settings.seed, now)?;
         node.set_keyring(now, settings.keyring);
-        // Agents read a member's name from its metadata.
-        node.set_metadata(now, format!(r#"{{"v":1,"n":"{}"}}"#, settings.name).as_bytes())?;
+        node.set_name(now, settings.name)?;
         node.join(now, settings.contact.into())?;
-        Ok(Self { node, sockets, socket })
+        Ok(Self { node, sockets, socket, queued_at: now })
+    }
+
+    /// The node, to read its members and keys.
+    pub fn node(&self) -> &Node<SocketAddr> {
+        &self.node
     }
 
     /// Moves packets and runs timers. Returns the time for which the board may sleep, unless a packet arrives.
@@ -94,12 +99,30 @@ impl Sensor {
             self.handle(now, &event)?;
         }
 
+        if self.drop_at().is_some_and(|at| at <= now) {
+            self.drop_queued_datagram()?;
+        }
         let has_more = self.send(now);
         interface.poll_egress(timestamp, device, &mut self.sockets);
 
         let node = self.node.poll_timeout().map(|deadline| deadline.since(now));
         let stack = interface.poll_delay(timestamp, &self.sockets).map(Duration::from);
-        Ok([node, stack, has_more.then_some(Duration::ZERO)].into_iter().flatten().min().unwrap_or(Duration::MAX))
+        let sending = self.drop_at().map(|at| at.since(now)).or(has_more.then_some(Duration::ZERO));
+        Ok([node, stack, sending].into_iter().flatten().min().unwrap_or(Duration::MAX))
+    }
+
+    /// When to give up the datagram that waits in the socket, if one does.
+    fn drop_at(&self) -> Option<Instant> {
+        (self.sockets.get::<Socket<'_>>(self.socket).send_queue() > 0).then(|| self.queued_at + ARP_TIMEOUT)
+    }
+
+    /// smoltcp keeps a datagram until its receiver answers ARP, and sends nothing else from that socket meanwhile. A node
+    /// also pings members that are switched off. Only a new socket ends that wait.
+    fn drop_queued_datagram(&mut self) -> Result<()> {
+        let port = self.sockets.get::<Socket<'_>>(self.socket).endpoint().port;
+        self.sockets.remove(self.socket);
+        self.socket = self.sockets.add(open_socket(port)?);
+        Ok(())
     }
 
     fn receive(&mut self, now: Instant) {
@@ -118,12 +141,13 @@ impl Sensor {
     fn send(&mut self, now: Instant) -> bool {
         let socket = self.sockets.get_mut::<Socket<'_>>(self.socket);
         if socket.send_queue() > 0 {
-            return false;
+            return true;
         }
         let mut buffer = [0; MTU];
         let Some(Transmit { to, len }) = self.node.poll_transmit(now, Lane::Datagram, &mut buffer) else {
             return false;
         };
+        self.queued_at = now;
         let is_queued = matches!(to, SocketAddr::V4(to) if socket.send_slice(&buffer[..len], to).is_ok());
         if !is_queued {
             self.node.handle_unreachable(now, &to);
@@ -140,4 +164,11 @@ impl Sensor {
         }
         Ok(())
     }
+}
+
+fn open_socket(port: u16) -> Result<Socket<'static>> {
+    let buffer = || PacketBuffer::new(vec![PacketMetadata::EMPTY; QUEUED], vec![0; QUEUED * MTU]);
+    let mut socket = Socket::new(buffer(), buffer());
+    socket.bind(port).map_err(|error| format!("cannot bind: {error}"))?;
+    Ok(socket)
 }
