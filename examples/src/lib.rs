@@ -16,3 +16,8 @@ pub use start::{Driven, node, run};
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/driving.md")]
 struct Driving;
+
+/// Compiles the code on the page about membership.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/membership.md")]
+struct Membership;
