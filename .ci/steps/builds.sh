@@ -32,6 +32,7 @@ features_sets() {
     done < <(feature_sets | one_line_in 4)
     # Tests the map of a node without the optional features, as a small device runs it.
     cargo test --locked -q -p gossip-core --no-default-features --features kv --test node -- kv:: membership::
+    cargo test --locked -q -p gossip-core --no-default-features --features tracing --test node explanations::
 }
 
 features_quic() {

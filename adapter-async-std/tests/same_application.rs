@@ -30,5 +30,5 @@ fn both_adapters_have_the_same_features_and_a_readme_that_names_them_and_needs_n
 
 #[test]
 fn service_discovery_follows_a_start_in_any_order_a_rollout_and_a_mass_failure() {
-    gossip_conformance::discovery::run(&["discovery", "discovery-async-std"], |addr| addr.to_string());
+    gossip_conformance::discovery::run(&["discovery-async-std"], |addr| addr.to_string());
 }

@@ -23,3 +23,8 @@ impl Bind for Tokio {
 gossip_conformance::behaviours!(Udp(Tokio));
 gossip_conformance::udp_behaviours!(Udp(Tokio));
 gossip_conformance::lifecycle_behaviours!(Udp(Tokio), gossip_adapter_tokio_udp::from_sockets);
+
+#[test]
+fn service_discovery_follows_a_start_in_any_order_a_rollout_and_a_mass_failure() {
+    gossip_conformance::discovery::run(&["discovery"], |addr| addr.to_string());
+}

@@ -35,11 +35,21 @@ fn a_contact_that_has_left_is_found_after_its_restart() {
 }
 
 #[test]
-fn a_contact_that_stays_away_is_asked_about_once_a_minute() {
+fn a_contact_that_stays_away_is_asked_ever_less_often() {
     let mut cluster = without_its_contact();
-    cluster.run(1000);
-    let questions = datagrams_to(&mut cluster, 1, 300);
-    assert!((8..=12).contains(&questions), "two members have sent {questions}");
+    cluster.run(160);
+    let questions = datagrams_to(&mut cluster, 1, 60);
+    assert!((6..=12).contains(&questions), "two members have sent {questions}");
+}
+
+#[test]
+fn a_contact_that_may_restart_does_not_hold_up_a_join_through_another() {
+    let mut cluster = without_its_contact();
+    let now = cluster.now;
+    cluster.node(2).join(now, 4).unwrap();
+    cluster.run(1);
+    cluster.start(4, 1, Config::lan());
+    cluster.until(3, "the other contact is met", is_one);
 }
 
 #[test]

@@ -90,16 +90,17 @@ fn a_contact_that_never_answered_is_joined_by_a_later_question() {
     let mut cluster = Cluster::joined(2, &Config::lan());
     let now = cluster.now;
     cluster.node(2).join(now, 3).unwrap();
-    cluster.run(12);
+    cluster.run(13);
     (3..=4).for_each(|at| cluster.start(at, 1, Config::lan()));
     let now = cluster.now;
     cluster.node(4).join(now, 3).unwrap();
-    cluster.run(5);
+    cluster.run(1);
     assert_eq!(live(&cluster), [2; 4]);
     // The answer comes later than the next question would.
     cluster.copies = |_| &[200];
     let now = cluster.now;
     cluster.node(2).retry_join(now, &3);
+    cluster.until(1, "the contact has answered", |cluster| live(cluster)[1] > 2);
     cluster.until(10, "one cluster", |cluster| live(cluster) == [4; 4]);
     assert!(cluster.events[&2].iter().any(|event| matches!(event, Event::Join { contact: 3, result: Ok(_) })));
 }

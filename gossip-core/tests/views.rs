@@ -90,7 +90,7 @@ fn a_copy_that_follows_a_view_equals_the_store_whatever_events_are_lost() {
     for step in 0..3000_u64 {
         let scope = if happens(4 * step, 500) { Scope::Shared } else { Scope::Own(id(1)) };
         let key = (step * step % 23).to_string();
-        if happens(4 * step + 1, 400) {
+        if happens(4 * step + 1, 400) && node.kv().get(scope, key.as_bytes()).is_some() {
             node.kv_mut(now).delete(scope, key.as_bytes()).unwrap();
         } else {
             node.kv_mut(now).set(scope, key.as_bytes(), &step.to_be_bytes()).unwrap();

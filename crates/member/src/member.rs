@@ -215,7 +215,7 @@ impl<P: Peer> Member<P> {
         let mut services = Services::new(
             now,
             placement,
-            Readiness::with_address(&node, settings.has_fixed_address, now),
+            Readiness::for_member(&node, settings.has_fixed_address, now),
             Contacts::new(settings.contacts, now),
             inbox,
             #[cfg(feature = "committee")]

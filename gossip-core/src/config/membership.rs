@@ -42,7 +42,7 @@ pub struct MembershipConfig {
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub join_retry: Duration,
     /// Time without an answer after which a join is reported as failed. The contact is remembered, and tried again
-    /// every `reconnect_interval` while the node is alone. Default 10 s.
+    /// for as long as it is no member. Default 10 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub join_timeout: Duration,
     /// Maximum duration of a graceful leave: half of it to make sure that another member holds this node's writes, half

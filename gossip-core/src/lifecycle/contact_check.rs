@@ -48,6 +48,8 @@ pub(super) struct ContactCheck<P> {
     /// The address of the last join that has succeeded. The application may name others than the contacts.
     joined_through: Option<P>,
     company_since: Option<Instant>,
+    /// Time after which any company counts as the cluster, because the contacts may be gone for good.
+    pub(super) patience: Duration,
     /// The contacts whose keys this member has. `None` until it has company or is a cluster of one.
     heard: Option<Heard>,
     copying: Option<Copying>,
@@ -63,7 +65,15 @@ struct Copying {
 impl<P: Peer> ContactCheck<P> {
     pub(super) fn new(node: &Node<P>) -> Self {
         let had_company = node.cluster_id().is_some();
-        Self { had_company, joined_through: None, company_since: None, heard: None, copying: None, check_at: None }
+        Self {
+            had_company,
+            joined_through: None,
+            company_since: None,
+            patience: Duration::MAX,
+            heard: None,
+            copying: None,
+            check_at: None,
+        }
     }
 
     /// Whether the member has company, but none that is known to be the cluster.
@@ -129,7 +139,7 @@ impl<P: Peer> ContactCheck<P> {
         let has_all = contacts.silent().next().is_none() && !awaits_addresses;
         let has_senior = oldest(node).is_some_and(|id| lead(node, id) >= SENIOR_MS);
         let has_some = contacts.has_met() || self.had_company || self.joined_through.is_some() || has_senior;
-        if !has_all && !has_some {
+        if !has_all && !has_some && self.time_in_company(now) < self.patience {
             Heard::Nobody
         } else if self.time_in_company(now) < node.config().membership.join_retry * CALLER_WAITS {
             Heard::Some

@@ -10,8 +10,9 @@ use crate::time::{Instant, earliest};
 
 /// Fetches the cluster's members and keys, and tells when they are here. A later partition does not end readiness.
 ///
-/// A node whose contacts are all silent is not ready. A node without another contact than itself is a cluster of one,
-/// after a moment in which former members can find it.
+/// A node without another contact than itself is a cluster of one, after a moment in which former members can find it.
+/// A node whose contacts are all silent is not ready while it is alone. If only new members have found it, it waits
+/// `membership.join_timeout` for a contact.
 #[derive(Debug)]
 pub struct Readiness<P> {
     arrival: Arrival,
@@ -23,7 +24,9 @@ pub struct Readiness<P> {
 impl<P: Peer> Readiness<P> {
     /// Begins the wait. Restore the node first.
     pub fn new(node: &Node<P>, now: Instant) -> Self {
-        Self::with_address(node, true, now)
+        let mut readiness = Self::for_member(node, true, now);
+        readiness.contact_check.patience = node.config().membership.join_timeout;
+        readiness
     }
 
     /// Whether the node has the members, their metadata and the keys that its cluster had when they met.
@@ -65,8 +68,9 @@ impl<P: Peer> Readiness<P> {
 /// The single steps, for `gossip-member`. Its committee may need more contacts than readiness does.
 #[doc(hidden)]
 impl<P: Peer> Readiness<P> {
+    /// A whole member may found a committee. So new members that have found it never replace its silent contacts.
     /// Nobody looks for a node whose address is not fixed, so it does not wait to be found.
-    pub fn with_address(node: &Node<P>, is_fixed: bool, now: Instant) -> Self {
+    pub fn for_member(node: &Node<P>, is_fixed: bool, now: Instant) -> Self {
         Self { arrival: Arrival::new(node, is_fixed, now), contact_check: ContactCheck::new(node), check_at: Some(now) }
     }
 

@@ -111,7 +111,7 @@ impl<P: Peer> Membership<P> {
             );
             cx.events.push(Event::Join { contact, result: Err(JoinError::NoAnswer) });
         }
-        if let Some(contact) = self.joining.due(cx.now, &cx.config.membership) {
+        while let Some(contact) = self.joining.due(cx.now, &cx.config.membership) {
             self.join_by_stream(cx, &contact);
             self.intents.push(cx.stats, Target::to(contact), Intent::Join { cookie: 0 });
         }

@@ -78,6 +78,9 @@ pub(in crate::membership) struct Joining<P> {
     contacts: Vec<Contact<P>>,
     turn: usize,
     next: Option<Instant>,
+    /// When the next contact has its turn. Questions to `hurried` go out in between.
+    turn_at: Instant,
+    hurried: Option<P>,
     /// Number of questions since a contact was added or answered.
     questions: u32,
     stranger: Option<Stranger<P>>,
@@ -113,6 +116,8 @@ impl<P: Peer> Joining<P> {
             contacts: Vec::new(),
             turn: 0,
             next: None,
+            turn_at: Instant::ZERO,
+            hurried: None,
             questions: 0,
             stranger: None,
             restarted: None,
@@ -206,7 +211,7 @@ impl<P: Peer> Joining<P> {
         if !contact.report || contact.failed {
             contact.asked_until = contact.asked_until.max(Some(now + config.join_retry));
         }
-        self.turn = at;
+        self.hurried = Some(addr.clone());
         self.next = Some(now);
     }
 
@@ -299,6 +304,9 @@ impl<P: Peer> Joining<P> {
     /// Returns the contact to ask now.
     pub(in crate::membership) fn due(&mut self, now: Instant, config: &MembershipConfig) -> Option<P> {
         self.next.filter(|next| *next <= now)?;
+        if let Some(addr) = self.take_hurried(now, config) {
+            return Some(addr);
+        }
         let count = self.contacts.len();
         let asked = |at: &usize| self.contacts[at % count].asked_until.is_some();
         let Some(at) = (self.turn..self.turn + count).find(asked) else {
@@ -310,10 +318,20 @@ impl<P: Peer> Joining<P> {
         let waiting = self.contacts.iter().filter(|contact| contact.asked_until.is_some()).count() as u32;
         self.questions = self.questions.saturating_add(1);
         let doublings = (self.questions / waiting).saturating_sub(BRISK).min(MAX_DOUBLINGS);
-        self.next = Some(now + config.join_retry / waiting * (1 << doublings));
+        self.turn_at = now + config.join_retry / waiting * (1 << doublings);
+        self.next = Some(self.turn_at);
         let contact = &mut self.contacts[at % count];
         contact.asked.get_or_insert(now);
         Some(contact.addr.clone())
+    }
+
+    /// Returns the contact of [`Self::await_return`]. The others keep their turns, however often it is hurried.
+    fn take_hurried(&mut self, now: Instant, config: &MembershipConfig) -> Option<P> {
+        let addr = self.hurried.take()?;
+        self.contacts.iter_mut().find(|contact| contact.addr == addr)?.asked.get_or_insert(now);
+        let do_others_wait = self.contacts.iter().any(|contact| contact.addr != addr && contact.asked_until.is_some());
+        self.next = Some(if do_others_wait { self.turn_at } else { now + config.join_retry });
+        Some(addr)
     }
 
     /// Whether an answer from this contact is expected: it is being asked, or it may still answer late.
@@ -348,7 +366,9 @@ impl<P: Peer> Joining<P> {
 
     /// Asks again, without delay, the contacts that have not answered yet.
     pub(in crate::membership) fn again(&mut self, now: Instant) {
-        (self.next, self.questions) = (Some(now), 0);
+        self.next = Some(now);
+        self.turn_at = now;
+        self.questions = 0;
     }
 
     /// Notes that a contact let this node in. Returns whether to report that to the application.
