@@ -5,8 +5,6 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 
-use gossip_collections::VecDeque;
-
 #[cfg(feature = "broadcast")]
 use crate::broadcast::{Coverage, Message, MessageId};
 #[cfg(feature = "direct")]
@@ -18,10 +16,6 @@ use crate::identity::NodeId;
 use crate::kv::KvEvent;
 #[cfg(feature = "reports")]
 use crate::kv::{Diff, Version};
-#[cfg(feature = "broadcast")]
-use crate::time::Instant;
-#[cfg(feature = "broadcast")]
-use crate::unread::{Arrears, Unread};
 
 /// An event for the application, from [`crate::Node::poll_event`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -165,8 +159,8 @@ pub enum Event<P> {
         /// The difference in milliseconds.
         ahead_ms: u64,
     },
-    /// The application polled too slowly, and this many events were dropped at this point. The member table and the
-    /// key-value store still hold the current state.
+    /// The application polled too slowly, and this many events of one kind were dropped from this point on. The member
+    /// table and the key-value store still hold the current state. [`crate::Config::max_events`] lists the kinds.
     Lagged(u64),
     /// This node has stopped waiting for a member or for a reader there, which now misses messages. Reported once, until
     /// that member has missed none for five minutes. [`crate::broadcast::Broadcasts::laggards`] has the count.
@@ -239,192 +233,4 @@ impl core::error::Error for JoinError {}
 
 /// Index of a member's change in the open batch. It may be stale, so compare the id found there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct BatchPlace(u32);
-
-/// Events queued for the application. The queue is bounded, and member changes collect in an open batch at its end.
-#[derive(Debug)]
-pub(crate) struct Events<P> {
-    queue: VecDeque<Event<P>>,
-    /// Number of queued events. Each change of a member counts as one.
-    queued: usize,
-    open: Vec<MemberEvent<P>>,
-    max: usize,
-    lost: u64,
-    #[cfg(feature = "broadcast")]
-    unread: Unread,
-}
-
-impl<P> Events<P> {
-    pub(crate) fn new(max: usize) -> Self {
-        Self {
-            queue: VecDeque::new(),
-            queued: 0,
-            open: Vec::new(),
-            max,
-            lost: 0,
-            #[cfg(feature = "broadcast")]
-            unread: Unread::default(),
-        }
-    }
-
-    pub(crate) fn push(&mut self, event: Event<P>) {
-        self.close_batch();
-        if self.has_room() {
-            self.queued += 1;
-            self.queue.push_back(event);
-        } else {
-            self.lost += 1;
-        }
-    }
-
-    /// Queues a message. For an application that keeps reading, the queue grows up to `max_bytes`.
-    #[cfg(feature = "broadcast")]
-    pub(crate) fn push_message(&mut self, now: Instant, message: Message, max_bytes: usize) {
-        self.close_batch();
-        let has_room = self.lost == 0 && self.queued < self.max;
-        let max_bytes = if self.lost == 0 { max_bytes } else { 0 };
-        if self.unread.admit(now, message.payload().len(), has_room, max_bytes) {
-            self.queued += 1;
-            self.queue.push_back(Event::Broadcast(message));
-        } else {
-            self.lost += 1;
-        }
-    }
-
-    #[cfg(feature = "broadcast")]
-    pub(crate) fn take_arrears(&mut self, now: Instant) -> Arrears {
-        self.unread.take_arrears(now, self.max)
-    }
-
-    /// Adds a member's change to the open batch. It replaces an earlier change of the same member there.
-    pub(crate) fn push_member(&mut self, event: MemberEvent<P>, place: &mut BatchPlace) {
-        let earlier = self.open.get_mut(place.0 as usize).filter(|earlier| earlier.id == event.id);
-        if let Some(earlier) = earlier {
-            // That a member came or went is still reported when more is learned about it.
-            let stays = event.change == MemberChange::Updated && earlier.change != MemberChange::Suspect;
-            let change = if stays { earlier.change } else { event.change };
-            *earlier = MemberEvent { change, ..event };
-        } else if self.has_room() {
-            *place = BatchPlace(self.open.len() as u32);
-            self.open.push(event);
-        } else {
-            self.lost += 1;
-        }
-    }
-
-    pub(crate) fn poll(&mut self, dropped: &mut u64) -> Option<Event<P>> {
-        if let Some(event) = self.queue.pop_front() {
-            self.queued -= if let Event::Members(changes) = &event { changes.len() } else { 1 };
-            #[cfg(feature = "broadcast")]
-            if let Event::Broadcast(message) = &event {
-                self.unread.on_read(message.payload().len());
-            }
-            return Some(event);
-        }
-        if !self.open.is_empty() {
-            return Some(Event::Members(core::mem::take(&mut self.open)));
-        }
-        let lost = core::mem::take(&mut self.lost);
-        *dropped += lost;
-        (lost > 0).then_some(Event::Lagged(lost))
-    }
-
-    pub(crate) fn has_room(&self) -> bool {
-        let waiting = self.queued + self.open.len();
-        #[cfg(feature = "broadcast")]
-        let waiting = waiting - self.unread.exempt();
-        // After the first loss, further events are dropped until the loss is reported, so that `Lagged` marks the gap.
-        self.lost == 0 && waiting < self.max
-    }
-
-    fn close_batch(&mut self) {
-        if !self.open.is_empty() {
-            self.queued += self.open.len();
-            self.queue.push_back(Event::Members(core::mem::take(&mut self.open)));
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use alloc::vec;
-
-    use super::*;
-
-    fn member(name: &str, change: MemberChange) -> MemberEvent<u64> {
-        MemberEvent { id: NodeId::from_name(name), generation: 1, incarnation: 0, addr: 1, change }
-    }
-
-    #[test]
-    fn a_member_stands_once_in_a_batch_with_its_last_change() {
-        let mut events = Events::new(16);
-        let mut place = BatchPlace::default();
-        events.push_member(member("a", MemberChange::Suspect), &mut place);
-        events.push_member(member("b", MemberChange::Up), &mut BatchPlace::default());
-        events.push_member(member("a", MemberChange::Down), &mut place);
-        let expected = vec![member("a", MemberChange::Down), member("b", MemberChange::Up)];
-        assert_eq!(events.poll(&mut 0), Some(Event::Members(expected)));
-        events.push_member(member("a", MemberChange::Up), &mut place);
-        assert_eq!(events.poll(&mut 0), Some(Event::Members(vec![member("a", MemberChange::Up)])));
-    }
-
-    #[test]
-    fn a_member_that_has_come_up_stays_up_when_more_is_learned_of_it() {
-        let mut events = Events::new(16);
-        let mut place = BatchPlace::default();
-        events.push_member(member("a", MemberChange::Up), &mut place);
-        events.push_member(member("a", MemberChange::Updated), &mut place);
-        assert_eq!(events.poll(&mut 0), Some(Event::Members(vec![member("a", MemberChange::Up)])));
-        events.push_member(member("a", MemberChange::Updated), &mut place);
-        assert_eq!(events.poll(&mut 0), Some(Event::Members(vec![member("a", MemberChange::Updated)])));
-    }
-
-    #[test]
-    fn a_late_profile_does_not_hide_that_a_member_came_or_went() {
-        for change in [MemberChange::Left, MemberChange::Down, MemberChange::Flapping] {
-            let mut events = Events::new(16);
-            let mut place = BatchPlace::default();
-            events.push_member(member("a", change), &mut place);
-            events.push_member(member("a", MemberChange::Updated), &mut place);
-            assert_eq!(events.poll(&mut 0), Some(Event::Members(vec![member("a", change)])));
-        }
-    }
-
-    #[test]
-    fn another_event_closes_the_batch_before_it() {
-        let mut events = Events::new(16);
-        events.push_member(member("a", MemberChange::Up), &mut BatchPlace::default());
-        events.push(Event::Left);
-        assert!(matches!(events.poll(&mut 0), Some(Event::Members(_))));
-        assert_eq!(events.poll(&mut 0), Some(Event::Left));
-    }
-
-    #[test]
-    fn each_change_of_a_member_counts_however_many_batches_there_are() {
-        let mut events = Events::new(16);
-        for _ in 0..16 {
-            for name in ["a", "b", "c"] {
-                events.push_member(member(name, MemberChange::Up), &mut BatchPlace::default());
-            }
-            events.push(Event::Left);
-        }
-        let changes = |event| if let Event::Members(changes) = event { changes.len() } else { 1 };
-        let told: Vec<usize> = core::iter::from_fn(|| events.poll(&mut 0)).map(changes).collect();
-        assert_eq!(told, [3, 1, 3, 1, 3, 1, 3, 1, 1], "16 in all, and how many were lost");
-        assert!(events.has_room());
-    }
-
-    #[test]
-    fn what_finds_no_room_is_counted_and_told_where_it_is_missing() {
-        let mut events = Events::<u64>::new(2);
-        let mut dropped = 0;
-        for _ in 0..5 {
-            events.push(Event::Left);
-        }
-        assert_eq!(events.poll(&mut dropped), Some(Event::Left));
-        events.push(Event::Left);
-        assert_eq!(events.poll(&mut dropped), Some(Event::Left));
-        assert_eq!(events.poll(&mut dropped), Some(Event::Lagged(4)));
-        assert_eq!((events.poll(&mut dropped), dropped), (None, 4));
-    }
-}
+pub(crate) struct BatchPlace(pub(crate) u32);

@@ -17,6 +17,7 @@
 //! - Network input never panics, never blocks, and never grows memory without bound. A panic is a bug of this crate.
 //! - If a call that takes network input returns an error, nothing but counters has changed.
 //! - Every table and queue has a limit. [`Config`] has those that can be set, and says what happens at each.
+//!   [`ExtraConfig::memory`] sets them all by one number of bytes.
 //! - A packet is built when it is polled, into the caller's slice. The queues hold intents. Only relayed packets wait
 //!   as bytes.
 //! - Payloads go in and out as slices or as [`Bytes`]. The methods whose names end in `bytes` share a large payload with
@@ -40,12 +41,16 @@ extern crate std;
 pub mod aggregate;
 #[cfg(feature = "broadcast")]
 pub mod broadcast;
+mod budget;
 pub mod config;
 #[cfg(feature = "direct")]
 pub mod direct;
 pub mod error;
 pub mod event;
 mod explain;
+// Public for the queues of the drivers.
+#[doc(hidden)]
+pub mod event_queue;
 #[cfg(any(feature = "broadcast", feature = "kv"))]
 mod heirs;
 pub mod identity;
@@ -89,7 +94,7 @@ pub mod wire;
 struct Readme;
 
 pub use bytes::Bytes;
-pub use config::{BroadcastMode, Config, ConfigError};
+pub use config::{BroadcastMode, Config, ConfigError, ExtraConfig};
 pub use error::{CommandError, PacketError};
 pub use event::{Claimant, Event, JoinError, MemberChange, MemberEvent};
 pub use identity::{Identity, NodeId};

@@ -15,8 +15,9 @@ use core::time::Duration;
 
 use gossip_collections::VecDeque;
 
+use crate::budget::Budget;
 use crate::config::Config;
-use crate::event::Events;
+use crate::event_queue::EventQueue;
 use crate::identity::Identity;
 use crate::lane::Lane;
 use crate::membership::{MemberIndex, Table};
@@ -36,6 +37,7 @@ pub(crate) struct Cx<'a, P> {
     pub(crate) wall: (Instant, u64),
     pub(crate) me: &'a mut Identity,
     pub(crate) config: &'a Config,
+    pub(crate) budget: &'a Budget,
     #[cfg_attr(
         not(any(feature = "kv", feature = "direct")),
         allow(dead_code, reason = "sums up what was seen of the map")
@@ -43,7 +45,7 @@ pub(crate) struct Cx<'a, P> {
     pub(crate) hashes: &'a ClusterKey,
     pub(crate) table: &'a mut Table<P>,
     pub(crate) rng: &'a mut Rng,
-    pub(crate) events: &'a mut Events<P>,
+    pub(crate) events: &'a mut EventQueue<P>,
     pub(crate) stats: &'a mut Stats,
     pub(crate) uplink: &'a mut Uplink,
 }
@@ -191,6 +193,10 @@ pub(crate) struct Intents<P, I> {
 impl<P, I: Urgency> Intents<P, I> {
     pub(crate) fn new(max: usize) -> Self {
         Self { datagrams: [const { VecDeque::new() }; RANKS], frames: VecDeque::new(), max, waiting: 0, peak: 0 }
+    }
+
+    pub(crate) fn keep_to(&mut self, budget: &Budget) {
+        self.max = budget.cap(self.max);
     }
 
     #[inline]

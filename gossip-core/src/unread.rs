@@ -5,7 +5,6 @@
 
 use core::time::Duration;
 
-use crate::config::Config;
 use crate::time::Instant;
 
 /// A reader is stuck if it neither empties its queue nor reads [`MIN_PROGRESS`] messages in this time.
@@ -13,13 +12,6 @@ const READER_TIMEOUT: Duration = Duration::from_secs(20);
 const MIN_PROGRESS: usize = 200;
 /// Approximate size of a queued message besides its payload.
 const OVERHEAD: usize = 128;
-/// Number of senders whose full windows fit into the queue of an awaited reader.
-const MAX_WINDOWS: usize = 16;
-
-/// Returns the size up to which the queue of an awaited reader grows.
-pub fn max_bytes(config: &Config) -> usize {
-    config.broadcast.history_bytes.saturating_mul(MAX_WINDOWS)
-}
 
 /// How far one reader is behind, or the slowest of several.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,7 +37,7 @@ pub struct Unread {
     messages: usize,
     bytes: usize,
     has_begun: bool,
-    is_awaited: bool,
+
     /// Since when the reader's next progress is due, and the number of messages that it has read towards it.
     waiting_since: Option<Instant>,
     read: usize,
@@ -90,13 +82,7 @@ impl Unread {
     /// Whether senders wait for this reader.
     pub fn is_awaited(&mut self, now: Instant) -> bool {
         let is_stuck = self.messages > 0 && now >= *self.waiting_since.get_or_insert(now) + READER_TIMEOUT;
-        self.is_awaited = self.has_begun && !is_stuck;
-        self.is_awaited
-    }
-
-    /// Number of queued messages that leave the room for other events as it is.
-    pub fn exempt(&self) -> usize {
-        if self.is_awaited { self.messages } else { 0 }
+        self.has_begun && !is_stuck
     }
 
     /// Number of queued messages.

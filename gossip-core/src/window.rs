@@ -14,7 +14,7 @@ pub(crate) struct Window {
     /// Every number up to this one was seen or given up.
     floor: u64,
     /// Length of the window. A number further ahead moves the window, and older gaps are given up.
-    span: u64,
+    pub(crate) span: u64,
     /// Bit i is set if `floor + 1 + i` was seen. The bitmap is only as long as necessary.
     bits: SmallVec<[u64; 2]>,
 }

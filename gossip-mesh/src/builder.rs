@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use gossip_core::Config;
 use gossip_core::config::TransportConfig;
+use gossip_core::{Config, ExtraConfig};
 #[cfg(feature = "encryption")]
 use gossip_core::{KeyPair, Keyring, Roster};
 use gossip_member::Profile;
@@ -39,6 +39,7 @@ pub(crate) struct Wishes {
     pub(crate) has_inbox: bool,
     pub(crate) has_own_thread: bool,
     pub(crate) relay_limit: u64,
+    pub(crate) extra: ExtraConfig,
     #[cfg(feature = "encryption")]
     pub(crate) secrets: Secrets,
     #[cfg(feature = "tasks")]
@@ -90,6 +91,7 @@ impl<T: Transport> Builder<T> {
             has_inbox: false,
             has_own_thread: false,
             relay_limit: gossip_core::DEFAULT_RELAY_LIMIT,
+            extra: ExtraConfig::default(),
             #[cfg(feature = "encryption")]
             secrets: Secrets::default(),
             #[cfg(feature = "tasks")]
@@ -144,6 +146,12 @@ impl<T: Transport> Builder<T> {
     /// Sets the timing and the limits of the node. Default [`Config::lan`].
     pub fn config(mut self, config: Config) -> Self {
         self.wishes.plan.config = config;
+        self
+    }
+
+    /// Sets further settings of the node, such as its memory budget.
+    pub fn extra(mut self, extra: ExtraConfig) -> Self {
+        self.wishes.extra = extra;
         self
     }
 

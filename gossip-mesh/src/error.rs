@@ -158,7 +158,10 @@ impl Error {
 
     pub(crate) fn of_key(key: &str, error: KvError) -> Self {
         let kind = match error {
-            KvError::Full { .. } | KvError::TooManyWriters { .. } | KvError::TooManyAwaited { .. } => ErrorKind::Busy,
+            KvError::Full { .. }
+            | KvError::OverBudget { .. }
+            | KvError::TooManyWriters { .. }
+            | KvError::TooManyAwaited { .. } => ErrorKind::Busy,
             KvError::NotFound => ErrorKind::NotFound,
             KvError::Changed { .. } => ErrorKind::Conflict,
             KvError::Leaving => ErrorKind::Stopped,

@@ -50,7 +50,7 @@ pub use events::Event;
 pub use futures_lite::Stream;
 /// The node's own types, for [`Config`], [`Mesh::handle`] and [`Mesh::write`].
 pub use gossip_core as node;
-pub use gossip_core::{Config, NodeId};
+pub use gossip_core::{Config, ExtraConfig, NodeId};
 pub use gossip_handle::Handle;
 #[doc(hidden)]
 pub use gossip_member::Services;

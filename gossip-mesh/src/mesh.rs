@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 
+use gossip_core::event_queue::Kind;
 use gossip_core::{Instant, Node, NodeId};
 use gossip_handle::{Attached, Handle};
 use gossip_member::{Owed, Profile, Services};
@@ -90,11 +91,12 @@ impl<P: Address> Shared<P> {
             )
         };
         let (id, history) = handle.with(|node, _| (node.identity().id, node.config().broadcast.history_bytes));
-        let topics = Arc::new(Topics::default());
+        let share = handle.inspect(|node, _| node.event_limits().bytes_of(Kind::Messages));
+        let topics = Arc::new(Topics::new(share));
         let watched = Arc::clone(&topics);
         handle.watch_arrears(move |now| watched.take_arrears(now));
         Self {
-            past: Mutex::new(Past::new(files.as_mut().and_then(Files::take_seen), history)),
+            past: Mutex::new(Past::new(files.as_mut().and_then(Files::take_seen), history, share)),
             name,
             id,
             handle,

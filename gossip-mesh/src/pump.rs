@@ -17,6 +17,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_lite::future::{self, or};
+use gossip_core::Event;
 use gossip_handle::Events;
 use gossip_member::{File, Letter, Output, Write};
 use tokio::sync::{mpsc, oneshot};
@@ -138,6 +139,10 @@ async fn forward_events<P: Address>(shared: Arc<Shared<P>>, mut events: Events<P
     let mut log = Log::new(&shared);
     let mut event_count = 0_u32;
     while let Some(event) = events.recv().await {
+        if matches!(event, Event::Lagged(_)) {
+            let loss = events.last_loss();
+            shared.topics.report_gap(|topic| loss.of_topic(topic));
+        }
         shared.on_node_event(&event);
         log.event(&event);
 

@@ -1,8 +1,9 @@
 //! Topics, also across restarts.
 
+use gossip_core::kv::Scope;
 use gossip_mesh::messages::{Message, SendOptions};
 use gossip_mesh::testing::Network;
-use gossip_mesh::{Bytes, Config, ErrorKind, Event, Result, Subscription};
+use gossip_mesh::{Bytes, Config, ErrorKind, Event, ExtraConfig, Result, Subscription};
 
 use crate::S;
 
@@ -150,6 +151,23 @@ fn a_stuck_reader_of_events_is_told_once_and_both_members_show_it() {
                 _ => (),
             }
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn lost_changes_of_keys_are_no_gap_in_a_topic() {
+    Network::run(7, async |net| {
+        let a = net.member("a").extra(ExtraConfig::default().with_memory(1_000_000)).start().await?;
+        let mut messages = a.topic("t").subscribe();
+        a.handle().with(|node, now| {
+            (0..5000).for_each(|_| _ = node.kv_mut(now).set(Scope::Shared, b"k", b"v").unwrap());
+        });
+        net.sleep(S).await;
+        assert!(a.handle().inspect(|node, _| node.stats().dropped_events) > 0);
+
+        a.topic("t").publish("x").await?;
+        assert_eq!(drain(&mut messages).await, ["a:x"]);
         Ok(())
     });
 }

@@ -7,13 +7,15 @@ use std::task::{Context, Poll};
 
 use futures_core::Stream;
 use gossip_core::Event;
+use gossip_core::event_queue::Loss;
 
 use crate::hub::Queue;
 
 /// A subscription from [`crate::Handle::events`]: all events from then on, in order. Also a [`futures_core::Stream`].
 ///
-/// The queue holds at most `Config::max_events` events. At the limit, new events are dropped and replaced by a single
-/// [`Event::Lagged`] with their number. The member table and the map hold the current state.
+/// The queue holds `Config::max_events` events of each kind, and whole bursts for a reader that keeps it empty. At the
+/// limit, new events of that kind are dropped and replaced by a single [`Event::Lagged`] with their number. The member
+/// table and the key-value store hold the current state.
 /// Broadcast messages slow their senders down instead, as those of a [`Topic`](crate::Topic) do.
 #[derive(Debug)]
 pub struct Events<P> {
@@ -35,6 +37,12 @@ impl<P> Events<P> {
     /// Returns the next event if one is waiting.
     pub fn try_recv(&mut self) -> Option<Event<P>> {
         self.queue.try_next()
+    }
+
+    /// The loss behind the last [`Event::Lagged`] that was read.
+    #[doc(hidden)]
+    pub fn last_loss(&self) -> Loss {
+        self.queue.last_loss()
     }
 }
 

@@ -1,47 +1,44 @@
 //! Distributes each event to many subscribers, each with its own bounded queue.
 
-use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use gossip_core::broadcast::Message;
-use gossip_core::unread::{Arrears, Unread};
+use gossip_core::event_queue::{EventQueue, Limits, Loss};
+use gossip_core::unread::Arrears;
 use gossip_core::{Event, Instant};
 
 /// All subscriptions to one node.
 pub(crate) struct Hub<P> {
     queues: Vec<Arc<Queue<P>>>,
+    limits: Limits,
     closed: bool,
 }
 
 /// The unread events of one subscription. It has its own lock, so that reading never waits for the node.
 pub(crate) struct Queue<P> {
     wants: fn(&Event<P>) -> bool,
-    capacity: usize,
     inner: Mutex<Inner<P>>,
 }
 
 struct Inner<P> {
-    /// At most `capacity` events, and one [`Event::Lagged`] at the end. An awaited reader may have more messages.
-    waiting: VecDeque<Event<P>>,
-    unread: Unread,
+    waiting: EventQueue<P>,
     closed: bool,
     reader: Option<Waker>,
 }
 
-impl<P> Default for Hub<P> {
-    fn default() -> Self {
-        Self { queues: Vec::new(), closed: false }
-    }
-}
-
 impl<P: Clone> Hub<P> {
+    pub(crate) fn new(limits: Limits) -> Self {
+        Self { queues: Vec::new(), limits, closed: false }
+    }
+
     /// Subscribes to future events that `wants` selects. [`Event::Lagged`] is always included.
     pub(crate) fn subscribe(&mut self, capacity: usize, wants: fn(&Event<P>) -> bool) -> Arc<Queue<P>> {
         self.forget_abandoned();
-        let inner = Inner { waiting: VecDeque::new(), unread: Unread::default(), closed: self.closed, reader: None };
-        let queue = Arc::new(Queue { wants, capacity, inner: Mutex::new(inner) });
+        let mut limits = self.limits;
+        limits.events = capacity;
+        let inner = Inner { waiting: EventQueue::new(limits), closed: self.closed, reader: None };
+        let queue = Arc::new(Queue { wants, inner: Mutex::new(inner) });
         if !self.closed {
             self.queues.push(Arc::clone(&queue));
         }
@@ -49,34 +46,27 @@ impl<P: Clone> Hub<P> {
     }
 
     /// Queues `event` for each subscriber and collects the wakers of waiting readers.
-    pub(crate) fn publish(&mut self, event: Event<P>, woken: &mut Vec<Waker>) {
+    pub(crate) fn publish(&mut self, now: Instant, event: Event<P>, woken: &mut Vec<Waker>) {
         self.forget_abandoned();
         let Some((last, others)) = self.queues.split_last() else { return };
-        for queue in others.iter().filter(|queue| queue.wants(&event)) {
-            woken.extend(queue.push(event.clone()));
+        for queue in others.iter().filter(|queue| (queue.wants)(&event)) {
+            woken.extend(queue.add(now, |waiting| waiting.push(event.clone())));
         }
-        if last.wants(&event) {
-            woken.extend(last.push(event));
+        if (last.wants)(&event) {
+            woken.extend(last.add(now, |waiting| waiting.push(event)));
         }
     }
 
-    /// The same for a message. The queue of a reader that senders wait for grows up to `max_bytes`.
-    pub(crate) fn publish_message(&mut self, now: Instant, message: Message, max_bytes: usize, woken: &mut Vec<Waker>) {
+    /// Tells each subscriber that the node has dropped events.
+    pub(crate) fn publish_loss(&mut self, now: Instant, loss: &Loss, woken: &mut Vec<Waker>) {
         self.forget_abandoned();
-        let len = message.payload().len();
-        let event = Event::Broadcast(message);
-        for queue in self.queues.iter().filter(|queue| queue.wants(&event)) {
-            let mut inner = queue.lock();
-            let has_room = inner.waiting.len() < queue.capacity;
-            let is_admitted = inner.unread.admit(now, len, has_room, max_bytes);
-            woken.extend(inner.push(if is_admitted { event.clone() } else { Event::Lagged(1) }));
-        }
+        woken.extend(self.queues.iter().filter_map(|queue| queue.add(now, |waiting| waiting.push_loss(loss))));
     }
 
     /// Returns how far the slowest reader of messages is behind.
     pub(crate) fn take_arrears(&mut self, now: Instant) -> Arrears {
         self.forget_abandoned();
-        let each = self.queues.iter().map(|queue| queue.lock().unread.take_arrears(now, queue.capacity));
+        let each = self.queues.iter().map(|queue| queue.lock().waiting.take_arrears(now));
         each.fold(Arrears::default(), Arrears::worst)
     }
 
@@ -105,7 +95,7 @@ impl<P> Queue<P> {
     /// Returns the next event, or none once the node is closed and everything was read.
     pub(crate) fn poll_next(&self, cx: &Context<'_>) -> Poll<Option<Event<P>>> {
         let mut inner = self.lock();
-        if let Some(event) = inner.pop() {
+        if let Some(event) = inner.waiting.pop() {
             return Poll::Ready(Some(event));
         }
         if inner.closed {
@@ -119,18 +109,20 @@ impl<P> Queue<P> {
     }
 
     pub(crate) fn try_next(&self) -> Option<Event<P>> {
-        self.lock().pop()
+        self.lock().waiting.pop()
     }
 
-    fn wants(&self, event: &Event<P>) -> bool {
-        matches!(event, Event::Lagged(_)) || (self.wants)(event)
+    /// The loss behind the last [`Event::Lagged`] that was read.
+    pub(crate) fn last_loss(&self) -> Loss {
+        self.lock().waiting.last_loss().clone()
     }
 
-    /// Queues an event. Like the node, a full queue drops new events, so that [`Event::Lagged`] marks the gap.
-    fn push(&self, event: Event<P>) -> Option<Waker> {
+    /// Lets `push` add to the queue. Returns the waker of a waiting reader.
+    fn add(&self, now: Instant, push: impl FnOnce(&mut EventQueue<P>)) -> Option<Waker> {
         let mut inner = self.lock();
-        let fits = matches!(event, Event::Lagged(_)) || inner.waiting.len() - inner.unread.exempt() < self.capacity;
-        inner.push(if fits { event } else { Event::Lagged(1) })
+        inner.waiting.advance(now);
+        push(&mut inner.waiting);
+        inner.reader.take()
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner<P>> {
@@ -138,29 +130,10 @@ impl<P> Queue<P> {
     }
 }
 
-impl<P> Inner<P> {
-    /// Appends an event, or adds a loss to the one at the end. Returns the waker of a waiting reader.
-    fn push(&mut self, event: Event<P>) -> Option<Waker> {
-        match (self.waiting.back_mut(), event) {
-            (Some(Event::Lagged(before)), Event::Lagged(missed)) => *before = before.saturating_add(missed),
-            (_, event) => self.waiting.push_back(event),
-        }
-        self.reader.take()
-    }
-
-    fn pop(&mut self) -> Option<Event<P>> {
-        let event = self.waiting.pop_front()?;
-        if let Event::Broadcast(message) = &event {
-            self.unread.on_read(message.payload().len());
-        }
-        Some(event)
-    }
-}
-
 impl<P> fmt::Debug for Queue<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let inner = self.lock();
-        f.debug_struct("Queue").field("waiting", &inner.waiting.len()).field("closed", &inner.closed).finish()
+        f.debug_struct("Queue").field("closed", &inner.closed).finish_non_exhaustive()
     }
 }
 
@@ -169,11 +142,23 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::task::Wake;
 
-    use gossip_core::JoinError;
+    use gossip_core::event_queue::Kind;
+    use gossip_core::{Config, JoinError};
 
     use super::*;
 
     type Peer = u64;
+
+    fn hub() -> Hub<Peer> {
+        Hub::new(Limits::new(&Config::lan()))
+    }
+
+    fn publish(hub: &mut Hub<Peer>, event: Event<Peer>, woken: &mut Vec<Waker>) {
+        match event {
+            Event::Lagged(missed) => hub.publish_loss(Instant::ZERO, &Loss::new(Kind::Other, missed), woken),
+            event => hub.publish(Instant::ZERO, event, woken),
+        }
+    }
 
     fn join_of(contact: Peer) -> Event<Peer> {
         Event::Join { contact, result: Err(JoinError::NoAnswer) }
@@ -198,9 +183,9 @@ mod tests {
 
     #[test]
     fn every_subscriber_gets_every_event_in_order() {
-        let mut hub = Hub::default();
+        let mut hub = hub();
         let queues = [hub.subscribe(8, all), hub.subscribe(8, all)];
-        (1..=3).for_each(|contact| hub.publish(join_of(contact), &mut Vec::new()));
+        (1..=3).for_each(|contact| publish(&mut hub, join_of(contact), &mut Vec::new()));
         for queue in queues {
             assert_eq!(read_all(&queue), [join_of(1), join_of(2), join_of(3)]);
         }
@@ -208,62 +193,62 @@ mod tests {
 
     #[test]
     fn a_slow_subscriber_is_told_where_and_how_much_it_missed() {
-        let mut hub = Hub::default();
+        let mut hub = hub();
         let queue = hub.subscribe(2, all);
-        (1..=5).for_each(|contact| hub.publish(join_of(contact), &mut Vec::new()));
+        (1..=5).for_each(|contact| publish(&mut hub, join_of(contact), &mut Vec::new()));
         assert_eq!(queue.try_next(), Some(join_of(1)));
         assert_eq!(queue.try_next(), Some(join_of(2)));
-        hub.publish(join_of(6), &mut Vec::new());
+        publish(&mut hub, join_of(6), &mut Vec::new());
         assert_eq!(read_all(&queue), [Event::Lagged(3), join_of(6)]);
     }
 
     #[test]
     fn what_the_node_dropped_itself_adds_to_what_the_queue_dropped() {
-        let mut hub = Hub::default();
+        let mut hub = hub();
         let queue = hub.subscribe(1, all);
         for event in [join_of(1), join_of(2), Event::Lagged(7)] {
-            hub.publish(event, &mut Vec::new());
+            publish(&mut hub, event, &mut Vec::new());
         }
         assert_eq!(read_all(&queue), [join_of(1), Event::Lagged(8)]);
     }
 
     #[test]
     fn a_queue_that_nobody_reads_stays_bounded() {
-        let mut hub = Hub::default();
+        let mut hub = hub();
         let queue = hub.subscribe(4, all);
         for round in 0..1000 {
-            hub.publish(if round % 2 == 0 { join_of(round) } else { Event::Lagged(1) }, &mut Vec::new());
+            publish(&mut hub, if round % 2 == 0 { join_of(round) } else { Event::Lagged(1) }, &mut Vec::new());
         }
-        assert!(queue.lock().waiting.len() <= 5);
+        assert!(read_all(&queue).len() <= 5);
     }
 
     #[test]
     fn a_subscriber_gets_only_what_it_wants_and_lagged() {
-        let mut hub = Hub::default();
+        let mut hub = hub();
         let queue = hub.subscribe(8, |event| matches!(event, Event::Left));
         for event in [join_of(1), Event::Left, Event::Lagged(2)] {
-            hub.publish(event, &mut Vec::new());
+            publish(&mut hub, event, &mut Vec::new());
         }
         assert_eq!(read_all(&queue), [Event::Left, Event::Lagged(2)]);
     }
 
     #[test]
     fn an_abandoned_subscription_is_forgotten() {
-        let mut hub = Hub::default();
+        let mut hub = hub();
         drop(hub.subscribe(8, all));
-        hub.publish(join_of(1), &mut Vec::new());
+        publish(&mut hub, join_of(1), &mut Vec::new());
         assert!(hub.queues.is_empty());
     }
 
     #[test]
     fn a_waiting_reader_is_woken_once_and_reads_the_event() {
-        let (mut hub, count, mut woken) = (Hub::default(), Arc::new(Count::default()), Vec::new());
+        let (mut hub, count, mut woken) = (hub(), Arc::new(Count::default()), Vec::new());
         let queue = hub.subscribe(8, all);
         let waker = Waker::from(Arc::clone(&count));
         let cx = Context::from_waker(&waker);
         assert!(queue.poll_next(&cx).is_pending());
-        hub.publish(join_of(1), &mut woken);
-        hub.publish(join_of(2), &mut woken);
+        publish(&mut hub, join_of(1), &mut woken);
+        publish(&mut hub, join_of(2), &mut woken);
         woken.into_iter().for_each(Waker::wake);
         assert_eq!(count.0.load(Ordering::Relaxed), 1);
         assert_eq!(queue.poll_next(&cx), Poll::Ready(Some(join_of(1))));
@@ -271,9 +256,9 @@ mod tests {
 
     #[test]
     fn a_closed_hub_lets_the_rest_be_read_then_ends() {
-        let mut hub = Hub::default();
+        let mut hub = hub();
         let queue = hub.subscribe(8, all);
-        hub.publish(join_of(1), &mut Vec::new());
+        publish(&mut hub, join_of(1), &mut Vec::new());
         hub.close(&mut Vec::new());
         let cx = Context::from_waker(Waker::noop());
         assert_eq!(queue.poll_next(&cx), Poll::Ready(Some(join_of(1))));

@@ -9,11 +9,13 @@ use std::task::{Context, Poll, Waker};
 
 use futures_core::Stream;
 use gossip_core::direct::{Direct, PORTS};
+use gossip_core::event_queue::Kind;
 use gossip_core::{Node, Peer};
 
 /// The direct messages of one port, from [`crate::Handle::inbox`]. Also a [`futures_core::Stream`].
 ///
-/// Accepted messages are never dropped. Senders learn that the inbox is full, also after it was dropped.
+/// Accepted messages are never dropped. Senders learn that the inbox is full, also after it was dropped. With a memory
+/// budget, it may be full before it has reached its capacity.
 #[derive(Debug)]
 pub struct Inbox {
     queue: Arc<Queue>,
@@ -29,7 +31,7 @@ impl Inbox {
 
     /// Returns the next message if one is waiting.
     pub fn try_recv(&mut self) -> Option<Direct> {
-        self.queue.lock().waiting.pop_front()
+        self.queue.lock().pop()
     }
 
     /// Polls for the next message, which goes on taking room in the inbox until [`Self::set_held`] frees it.
@@ -70,7 +72,7 @@ pub(crate) struct Inboxes {
 impl Inboxes {
     /// Opens the inbox of a port that exists and that nobody reads.
     pub(crate) fn open(&mut self, port: u8, capacity: usize) -> Inbox {
-        let inner = Inner { waiting: VecDeque::new(), held: 0, closed: self.closed, reader: None };
+        let inner = Inner { waiting: VecDeque::new(), bytes: 0, held: 0, closed: self.closed, reader: None };
         let queue = Arc::new(Queue { capacity, inner: Mutex::new(inner) });
         self.ports[usize::from(port)] = Some(Arc::clone(&queue));
         Inbox { queue }
@@ -83,10 +85,11 @@ impl Inboxes {
 
     /// Updates the free capacity of each inbox in the node. Call this before each packet that the node handles.
     pub(crate) fn update_rooms<P: Peer>(&self, node: &mut Node<P>) {
+        let max_bytes = node.event_limits().bytes_of(Kind::Direct);
         for (port, queue) in (0..).zip(&self.ports).filter(|(port, _)| !self.delegated[usize::from(*port)]) {
             let queue = queue.as_ref().filter(|queue| queue.is_read());
             let unread = if self.discarded == Some(port) { usize::MAX } else { 0 };
-            node.set_inbox_room(port, queue.map_or(unread, |queue| queue.room()));
+            node.set_inbox_room(port, queue.map_or(unread, |queue| queue.room(max_bytes)));
         }
     }
 
@@ -96,6 +99,7 @@ impl Inboxes {
             && queue.is_read()
         {
             let mut inner = queue.lock();
+            inner.bytes += bytes_of(&message);
             inner.waiting.push_back(message);
             woken.extend(inner.reader.take());
         }
@@ -121,15 +125,30 @@ struct Queue {
 struct Inner {
     /// At most `capacity` messages.
     waiting: VecDeque<Direct>,
+    /// Their memory.
+    bytes: usize,
     held: usize,
     closed: bool,
     reader: Option<Waker>,
 }
 
+impl Inner {
+    fn pop(&mut self) -> Option<Direct> {
+        let message = self.waiting.pop_front()?;
+        self.bytes -= bytes_of(&message);
+        Some(message)
+    }
+}
+
+/// Memory of a waiting message, with the queue's spare capacity.
+fn bytes_of(message: &Direct) -> usize {
+    message.data.len() + 2 * size_of::<Direct>()
+}
+
 impl Queue {
     fn poll_next(&self, cx: &Context<'_>, holds: bool) -> Poll<Option<Direct>> {
         let mut inner = self.lock();
-        if let Some(message) = inner.waiting.pop_front() {
+        if let Some(message) = inner.pop() {
             inner.held = inner.held.saturating_add(usize::from(holds));
             return Poll::Ready(Some(message));
         }
@@ -143,8 +162,11 @@ impl Queue {
         Poll::Pending
     }
 
-    fn room(&self) -> usize {
+    fn room(&self, max_bytes: usize) -> usize {
         let inner = self.lock();
+        if inner.bytes >= max_bytes {
+            return 0;
+        }
         self.capacity.saturating_sub(inner.waiting.len()).saturating_sub(inner.held)
     }
 

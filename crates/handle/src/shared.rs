@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use atomic_waker::AtomicWaker;
-use gossip_core::{Clock, Event, Instant, Node, Peer, unread};
+use gossip_core::{Clock, Event, Instant, Node, Peer};
 
 use crate::attached::Layers;
 use crate::calls::Calls;
@@ -61,11 +61,12 @@ pub(crate) struct State<P: Peer> {
 impl<P: Peer> Shared<P> {
     pub(crate) fn new(node: Node<P>, clock: Clock, read_clock: Option<ReadClock>) -> Self {
         let now = read_clock.as_ref().map_or_else(|| clock.now(), |read| read().0);
+        let limits = node.event_limits();
         let state = State {
             startup: Startup::new(&node, now),
             watchers: Watchers::default(),
             node: Box::new(node),
-            hub: Hub::default(),
+            hub: Hub::new(limits),
             topics: Topics::new(),
             readers: Readers::default(),
             inboxes: Inboxes::default(),
@@ -227,17 +228,20 @@ impl<P: Peer> State<P> {
                 Event::Broadcast(message) => {
                     self.readers.keep_checking(now);
                     if self.topics.deliver(&mut *self.node, now, &message, woken) {
-                        self.hub.publish_message(now, message, unread::max_bytes(self.node.node().config()), woken);
+                        self.hub.publish(now, Event::Broadcast(message), woken);
                     }
                     continue;
                 }
-                Event::Lagged(missed) => {
+                Event::Lagged(_) => {
                     self.sending.settle_missed(self.node.node(), woken);
-                    self.topics.lag(missed, woken);
+                    let loss = self.node.node().last_loss();
+                    self.topics.lag(now, loss, woken);
+                    self.hub.publish_loss(now, loss, woken);
+                    continue;
                 }
                 _ => {}
             }
-            self.hub.publish(event, woken);
+            self.hub.publish(now, event, woken);
         }
         self.layers.wake(woken);
         let node = self.node.node();

@@ -8,8 +8,9 @@ use std::task::{Context, Poll, Waker};
 
 use futures_core::Stream;
 use gossip_core::broadcast::{BroadcastError, Message};
+use gossip_core::event_queue::{Kind, Loss};
 use gossip_core::reserved::{port, topic};
-use gossip_core::unread::{self, Arrears};
+use gossip_core::unread::Arrears;
 use gossip_core::wire::broadcast::MAX_TOPIC;
 use gossip_core::{Event, Instant, Peer};
 
@@ -72,7 +73,7 @@ impl<P: Peer> Handle<P> {
 /// The messages of one topic from other members, from [`Handle::topic`]. Also a [`futures_core::Stream`].
 ///
 /// A reader that is `Config::max_events` messages behind slows their senders down. If it has read no message yet, or fewer
-/// than 200 in 20 seconds, new ones are replaced by one [`Lagged`] instead.
+/// than 200 in 20 seconds, new ones are replaced by one [`Lagged`] instead. Other topics and other events cause none.
 #[derive(Debug)]
 pub struct Topic<P> {
     events: Events<P>,
@@ -150,7 +151,10 @@ impl<P: Peer> Topics<P> {
         if is_extra {
             node.subscribe(now, topic)?;
         }
-        let streams = self.streams.entry(topic.into()).or_insert_with(|| Streams { hub: Hub::default(), is_extra });
+        let streams = self
+            .streams
+            .entry(topic.into())
+            .or_insert_with(|| Streams { hub: Hub::new(node.node().event_limits()), is_extra });
         streams.is_extra |= is_extra;
         if self.closed {
             streams.hub.close(&mut Vec::new());
@@ -205,7 +209,7 @@ impl<P: Peer> Topics<P> {
             // The topic may have left the filter with its last stream, after the node had queued this message.
             return is_in_filter(node, message.topic()) != Some(false);
         };
-        streams.hub.publish_message(now, message.clone(), unread::max_bytes(node.node().config()), woken);
+        streams.hub.publish(now, Event::Broadcast(message.clone()), woken);
         let is_extra = streams.is_extra;
         if !streams.hub.is_read() {
             self.forget_abandoned(node, now);
@@ -218,9 +222,14 @@ impl<P: Peer> Topics<P> {
         self.streams.values_mut().map(|streams| streams.hub.take_arrears(now)).fold(Arrears::default(), Arrears::worst)
     }
 
-    /// Tells all streams that the node has dropped events.
-    pub(crate) fn lag(&mut self, missed: u64, woken: &mut Vec<Waker>) {
-        self.streams.values_mut().for_each(|streams| streams.hub.publish(Event::Lagged(missed), woken));
+    /// Tells the streams of those topics whose messages the node has dropped.
+    pub(crate) fn lag(&mut self, now: Instant, loss: &Loss, woken: &mut Vec<Waker>) {
+        for (topic, streams) in &mut self.streams {
+            let missed = loss.of_topic(topic);
+            if missed > 0 {
+                streams.hub.publish_loss(now, &Loss::new(Kind::Messages, missed), woken);
+            }
+        }
     }
 
     pub(crate) fn close(&mut self, woken: &mut Vec<Waker>) {

@@ -10,7 +10,7 @@ use gossip_committee::registry::Client;
 use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::reserved::topic;
 use gossip_core::wire::direct::PORTS;
-use gossip_core::{Config, ConfigError, Identity, Instant, Layer as _, Node, NodeId, Peer, SnapshotError};
+use gossip_core::{Config, ConfigError, ExtraConfig, Identity, Instant, Layer as _, Node, NodeId, Peer, SnapshotError};
 #[cfg(feature = "identities")]
 use gossip_core::{KeyPair, Keyring, Roster};
 #[cfg(feature = "tasks")]
@@ -47,6 +47,8 @@ pub struct Settings<P> {
     pub has_fixed_address: bool,
     /// The node's configuration.
     pub config: Config,
+    /// Further settings of the node, such as its memory budget.
+    pub extra: ExtraConfig,
     /// The Unix time in milliseconds.
     pub unix_ms: u64,
     /// The keys that encrypt and authenticate all packets.
@@ -84,6 +86,7 @@ impl<P> Settings<P> {
             addr,
             has_fixed_address: false,
             config,
+            extra: ExtraConfig::default(),
             unix_ms,
             #[cfg(feature = "identities")]
             keyring: None,
@@ -187,6 +190,7 @@ impl<P: Peer> Member<P> {
         // Create the node, and restore its keys and member list.
         let identity = Identity::new(member_id(&settings), settings.generation);
         let mut node = new_node(identity, settings.addr, settings.config, seed, now)?;
+        node.set_extra(&settings.extra).map_err(OpenError::Config)?;
         node.handle_wall_clock(now, settings.unix_ms);
         #[cfg(feature = "identities")]
         if let Some(keyring) = settings.keyring {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use gossip_core::config::TransportConfig;
-use gossip_core::{Config, Identity, NodeId};
+use gossip_core::{Config, ExtraConfig, Identity, NodeId};
 
 use crate::stream::StreamOptions;
 
@@ -24,6 +24,8 @@ pub struct Options {
     pub skip_history: bool,
     /// The node's configuration.
     pub config: Config,
+    /// Further settings of the node, such as its memory budget.
+    pub extra: ExtraConfig,
     /// Seed of the node's random numbers. It must be unpredictable, and different for every node.
     pub seed: [u8; 32],
     /// The address at which others reach the node, if it is not the bound address. Port 0 means the bound port.
@@ -82,6 +84,7 @@ impl Options {
             name: None,
             skip_history: false,
             config,
+            extra: ExtraConfig::default(),
             seed,
             advertise: None,
             snapshot: None,
@@ -115,6 +118,7 @@ impl fmt::Debug for Options {
             .field("name", &self.name)
             .field("skip_history", &self.skip_history)
             .field("config", &self.config)
+            .field("extra", &self.extra)
             .field("advertise", &self.advertise)
             .field("snapshot_len", &self.snapshot.as_ref().map(Vec::len))
             .field("journal_batches", &self.journal.len())

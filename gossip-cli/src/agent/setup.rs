@@ -21,6 +21,7 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
         .join(&file.agent.join)
         .inbox()
         .config(file.node.clone())
+        .extra(file.extra.clone())
         .stream_lane(file.node.transport.stream.is_some())
         .relay_limit(file.agent.relay_bytes_per_second)
         .task_limits(file.tasks.with_weights(file.agent.task_weights));

@@ -9,8 +9,8 @@ mod tasks;
 use std::fmt::Display;
 use std::path::Path;
 
-use gossip_core::Config;
 use gossip_core::config::TransportConfig;
+use gossip_core::{Config, ExtraConfig};
 use gossip_member::overlay;
 use serde::Serialize;
 use toml::{Table, Value};
@@ -30,13 +30,19 @@ const MAX_FILE: u64 = 1 << 20;
 pub(crate) struct File {
     #[serde(flatten)]
     pub(crate) node: Config,
+    pub(crate) extra: ExtraConfig,
     pub(crate) tasks: TasksTable,
     pub(crate) agent: AgentTable,
 }
 
 impl Default for File {
     fn default() -> Self {
-        Self { node: with_stream(Config::default()), tasks: TasksTable::default(), agent: AgentTable::default() }
+        Self {
+            node: with_stream(Config::default()),
+            extra: ExtraConfig::default(),
+            tasks: TasksTable::default(),
+            agent: AgentTable::default(),
+        }
     }
 }
 
@@ -83,9 +89,12 @@ pub(crate) fn parse(text: &str) -> Result<File, Problem> {
         None => AgentTable::default(),
     };
     let tasks = table.remove("tasks").unwrap_or_else(|| Table::new().into());
+    let extra = table.remove("extra").unwrap_or_else(|| Table::new().into());
     let node = overlay::overlay(&base, &table).map_err(|error| problem(text, &error.key, &error.problem))?;
     let tasks = TasksTable::read(tasks).map_err(|(key, what)| problem(text, &key, what))?;
-    Ok(File { node, tasks, agent })
+    let extra: ExtraConfig = table::read("extra", extra).map_err(|(key, what)| problem(text, &key, what))?;
+    extra.validate(&node).map_err(|error| problem(text, error.field, format_args!("must {}", error.must)))?;
+    Ok(File { node, extra, tasks, agent })
 }
 
 fn preset(text: &str, name: Option<Value>) -> Result<Config, Problem> {
@@ -132,7 +141,9 @@ mod tests {
         let agent = agent.keys().map(|key| format!("agent.{key}"));
         let tasks = Table::try_from(TasksTable::default()).unwrap();
         let tasks = tasks.keys().map(|key| format!("tasks.{key}"));
-        for path in overlay::paths(&Config::default()).into_iter().chain(agent).chain(tasks) {
+        let extra = Table::try_from(ExtraConfig::default()).unwrap();
+        let extra = extra.keys().map(|key| format!("extra.{key}"));
+        for path in overlay::paths(&Config::default()).into_iter().chain(agent).chain(tasks).chain(extra) {
             assert!(spans::line_of(&template, &path).is_some(), "{path}");
         }
     }
@@ -205,6 +216,13 @@ mod tests {
             let (at, message) = refusal(&format!("[agent]\n{line}\n"));
             assert!(at == Some(2) && message.contains(word), "{at:?} {message}");
         }
+    }
+
+    #[test]
+    fn a_memory_budget_is_read_and_checked_with_its_line() {
+        assert_eq!(parse("[extra]\nmemory = 64_000_000\n").unwrap().extra.memory, Some(64_000_000));
+        let (line, message) = refusal("[extra]\nmemory = 64\n");
+        assert!(line == Some(2) && message.starts_with("extra.memory: must be larger"), "{message}");
     }
 
     #[test]

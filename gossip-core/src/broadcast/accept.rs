@@ -244,6 +244,10 @@ impl<P: Peer> Broadcast<P> {
             // The message expired, or was replaced or cancelled, before it arrived.
             None => cx.stats.broadcast_withdrawn += u64::from(kind == MessageKind::Ordinary),
         }
+        if self.manifests.len() >= cx.budget.rows / 2 {
+            // One frame may bring more manifests than a budget lets wait for its end.
+            self.follow_manifests(cx);
+        }
         if let Some(short) = self.log.history.short(place) {
             self.release_dependents(cx, short);
         }

@@ -66,6 +66,7 @@ use self::receipts::sampling::Samples;
 use self::topics::Topics;
 use self::topics::fetch::Fetches;
 use self::tree::Tree;
+use crate::budget::Budget;
 use crate::config::{BroadcastConfig, BroadcastMode, Config};
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
@@ -242,6 +243,13 @@ impl<P: Peer> Broadcast<P> {
             manifests: Vec::new(),
             pushed_manifests: Vec::new(),
         }
+    }
+
+    pub(crate) fn keep_to(&mut self, budget: &Budget) {
+        self.intents.keep_to(budget);
+        self.link_intents.keep_to(budget);
+        self.flights.keep_to(budget);
+        self.bulk.keep_to(budget);
     }
 
     /// Returns the read-only view for the application. `others` is the number of other live members.

@@ -8,6 +8,7 @@ use gossip_collections::{BTreeMap, BTreeSet, SmallVec};
 use super::log::gaps::report_gap;
 use super::message::{Held, MessagePlace};
 use super::{Broadcast, Message, MessageId};
+use crate::event::Event;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::stats::Fill;
@@ -219,9 +220,15 @@ impl<P: Peer> Broadcast<P> {
     /// one.
     pub(super) fn report(&mut self, cx: &mut Cx<'_, P>, message: Message) {
         if message.topic().first() != Some(&0) {
-            cx.events.push_message(cx.now, message, crate::unread::max_bytes(cx.config));
+            cx.events.push(Event::Broadcast(message));
         } else if cfg!(feature = "kv") {
-            self.internal.push(message);
+            // One frame may bring many messages. Anti-entropy repairs the writes of those that exceed a budget.
+            let waiting = || self.internal.iter().map(|waiting| waiting.len() + OVERHEAD).sum::<usize>();
+            if cx.budget.is_set() && waiting() > cx.budget.value {
+                cx.stats.kv_postponed += 1;
+            } else {
+                self.internal.push(message);
+            }
         }
     }
 

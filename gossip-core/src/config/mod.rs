@@ -3,6 +3,7 @@
 mod ablation;
 mod broadcast;
 mod direct;
+mod extra;
 mod kv;
 mod membership;
 #[cfg(feature = "serde")]
@@ -22,6 +23,7 @@ pub(crate) use ablation::Safeguard;
 pub use ablation::Safeguard;
 pub use broadcast::{BroadcastConfig, BroadcastMode};
 pub use direct::DirectConfig;
+pub use extra::ExtraConfig;
 pub use kv::KvConfig;
 pub use membership::{MembershipConfig, SuspicionConfig};
 #[cfg(feature = "serde")]
@@ -46,10 +48,13 @@ pub struct Config {
     /// followed by membership updates, table digests, and then the other protocols. Full queues drop the least urgent
     /// packets first. [`crate::Stats::pauses`] and [`crate::Stats::dropped_intents`] count both.
     pub max_bytes_per_second: u64,
-    /// Maximum number of events queued for [`crate::Node::poll_event`], at least 16. Each change of a member counts as
-    /// one. At the limit new events are dropped, and [`crate::Event::Lagged`] reports their number.
-    /// Broadcast messages slow their senders instead, while the application keeps reading them. Those in flight may then
-    /// exceed the limit, by at most 16 times `broadcast.history_bytes`.
+    /// Maximum number of events of each kind queued for [`crate::Node::poll_event`], at least 16. The kinds are changes of
+    /// members, changes of keys, broadcast messages, direct messages, outcomes of messages, and all others. At the limit
+    /// new events of that kind are dropped, and [`crate::Event::Lagged`] reports their number.
+    ///
+    /// An application that empties the queue at least every two seconds gets whole bursts. Broadcast messages also slow
+    /// their senders, while it keeps reading them. In both cases a kind may exceed the limit, up to 16 times
+    /// `broadcast.history_bytes`.
     pub max_events: usize,
     /// Packet sizes.
     pub transport: TransportConfig,

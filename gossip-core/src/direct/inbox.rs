@@ -6,6 +6,7 @@ use gossip_collections::BTreeMap;
 
 use super::Direct;
 use crate::event::Event;
+use crate::event_queue::Kind;
 use crate::identity::{Identity, NodeId};
 use crate::protocol::Cx;
 use crate::time::Instant;
@@ -83,7 +84,7 @@ impl Inbox {
     /// Passes a message to the application, if there is room. Returns whether there was.
     pub(super) fn take<P>(&mut self, cx: &mut Cx<'_, P>, from: Identity, port: u8, data: &[u8]) -> bool {
         let room = &mut self.rooms[usize::from(port)];
-        if *room == 0 || self.closed[usize::from(port)] || !cx.events.has_room() {
+        if *room == 0 || self.closed[usize::from(port)] || !cx.events.has_room(Kind::Direct, data.len()) {
             cx.stats.direct_refused += 1;
             return false;
         }

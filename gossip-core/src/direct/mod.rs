@@ -14,6 +14,7 @@ use gossip_collections::SmallVec;
 
 use self::inbox::Inbox;
 use self::outbox::Outbox;
+use crate::budget::Budget;
 use crate::config::Config;
 use crate::error::CommandError;
 use crate::event::Event;
@@ -68,6 +69,10 @@ impl<P: Peer> DirectState<P> {
     pub(crate) fn max_len_to(config: &Config, table: &Table<P>, to: NodeId) -> usize {
         let lacks_frames = table.find(to).is_some_and(|index| table.row(index).has_no_stream_lane());
         max_len(config, if lacks_frames { Lane::Datagram } else { Lane::Stream })
+    }
+
+    pub(crate) fn keep_to(&mut self, budget: &Budget) {
+        self.answers.keep_to(budget);
     }
 
     pub(crate) fn close_port(&mut self, port: u8) {

@@ -22,12 +22,17 @@ use crate::window::WINDOW;
 use crate::wire::direct::{Answer, Message};
 use crate::wire::{Item as _, Writer, tag};
 
+/// Memory of a message in flight besides its payload: its slot, its intent, and a part of its receiver.
+const PENDING_BYTES: usize = 384;
+
 #[derive(Debug)]
 pub(super) struct Outbox<P> {
     queue: SendQueue<P>,
     receivers: BTreeMap<NodeId, Receiver>,
     /// Number of messages in flight.
     len: usize,
+    /// Their size, with [`PENDING_BYTES`] for each.
+    bytes: usize,
     /// Highest number given to any message.
     last: u64,
     timer: Option<Instant>,
@@ -68,6 +73,7 @@ impl<P: Peer> Outbox<P> {
             queue: SendQueue::new(config.direct.max_pending),
             receivers: BTreeMap::new(),
             len: 0,
+            bytes: 0,
             last: 0,
             timer: None,
         }
@@ -104,11 +110,14 @@ impl<P: Peer> Outbox<P> {
         for (max, len) in [
             (config.max_pending, self.len),
             (config.max_pending_per_peer, waiting),
-            (config.max_pending_per_peer.max(WINDOW as usize - 1), spread),
+            (cx.budget.cap(config.max_pending_per_peer.max(WINDOW as usize - 1)), spread),
         ] {
             if len >= max {
                 return Err(CommandError::TooManyPending { max });
             }
+        }
+        if self.bytes + data.len() + PENDING_BYTES > cx.budget.direct {
+            return Err(CommandError::TooManyPending { max: self.len });
         }
         if receiver.is_some_and(|receiver| receiver.to != member || receiver.from != cx.me.generation) {
             self.give_up(cx, to, Undelivered::Restarted);
@@ -125,6 +134,7 @@ impl<P: Peer> Outbox<P> {
             message.queued = self.queue.push(cx.stats, target, DirectId { to, sequence }, &mut receiver.last_round);
         }
         self.timer = earliest([self.timer, Some(message.due())]);
+        self.bytes += message.bytes();
         receiver.messages.push_back(Some(message));
         self.last = self.last.max(sequence);
         self.len += 1;
@@ -137,11 +147,16 @@ impl<P: Peer> Outbox<P> {
         let Some(receiver) = self.receivers.get_mut(&from.id).filter(|receiver| receiver.to == from) else { return };
         let Some(slot) = receiver.slot(answer.sequence) else { return };
         if answer.taken {
+            self.bytes -= slot.as_ref().map_or(0, Pending::bytes);
             if slot.take().is_some_and(|message| message.needs_frame(cx.config)) {
                 receiver.report_frame(cx, Ok(()));
             }
             receiver.used = cx.now;
             receiver.trim();
+            if cx.budget.is_set() && receiver.messages.is_empty() {
+                // Otherwise each idle receiver would keep the memory of its last burst.
+                receiver.messages = VecDeque::new();
+            }
             self.len -= 1;
             settle(cx, id, Ok(()));
         } else if let Some(message) = slot {
@@ -177,13 +192,14 @@ impl<P: Peer> Outbox<P> {
         }
         self.timer = None;
         let (idle, wait) = (cx.config.direct.timeout, cx.config.membership.probe_interval);
-        let Self { receivers, queue, len, timer, .. } = self;
+        let Self { receivers, queue, len, bytes, timer, .. } = self;
         receivers.retain(|to, receiver| {
             let (fate, mut is_silent, mut has_lost_frame) = (receiver.fate(cx), false, false);
             for at in 0..receiver.messages.len() {
                 let sequence = receiver.first + at as u64;
                 let Some(message) = &mut receiver.messages[at] else { continue };
                 if let Some(reason) = fate.or_else(|| message.overdue(cx.now)) {
+                    *bytes -= message.bytes();
                     if receiver.messages[at].take().is_some_and(|message| message.needs_frame(cx.config)) {
                         receiver.report_frame(cx, Err(reason));
                     }
@@ -236,7 +252,8 @@ impl<P: Peer> Outbox<P> {
             cx.table.stream_mut(row).handle_idle();
         }
         for (at, message) in receiver.messages.iter().enumerate() {
-            if message.is_some() {
+            if let Some(message) = message {
+                self.bytes -= message.bytes();
                 self.len -= 1;
                 settle(cx, DirectId { to, sequence: receiver.first + at as u64 }, Err(reason));
             }
@@ -350,6 +367,10 @@ impl Pending {
             sent: false,
             refused: false,
         }
+    }
+
+    fn bytes(&self) -> usize {
+        self.data.len() + PENDING_BYTES
     }
 
     fn needs_frame(&self, config: &Config) -> bool {

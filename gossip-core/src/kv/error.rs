@@ -64,6 +64,11 @@ pub enum KvError {
     Disabled,
     /// The node is leaving or has left.
     Leaving,
+    /// The store has used up its share of the [memory budget](crate::ExtraConfig::memory).
+    OverBudget {
+        /// The share, in bytes.
+        max: usize,
+    },
 }
 
 impl fmt::Display for KvError {
@@ -75,6 +80,9 @@ impl fmt::Display for KvError {
             Self::NotOwner => f.write_str("only its owner may write that key"),
             Self::NotFound => f.write_str("no such key"),
             Self::Full { max } => write!(f, "the key-value store is full: at most {max} keys, deleted ones included"),
+            Self::OverBudget { max } => {
+                write!(f, "the key-value store is full: the memory budget gives it {max} bytes")
+            }
             Self::TooManyWriters { max } => {
                 write!(
                     f,

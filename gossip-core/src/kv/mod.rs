@@ -143,7 +143,7 @@ pub(crate) struct KvState<P> {
     /// Another member is known to have this node's writes up to this counter.
     confirmed_through: u64,
     /// The progress of catching up with the keys of one chosen member, if the application has asked for that.
-    catching_up: Option<CatchingUp>,
+    catching_up: Option<CatchingUp<P>>,
     /// Whether this node's probes announce that it is still joining, and so may lack keys.
     pub(crate) is_joining: bool,
     /// The writes that wait to be pushed to random members, if the broadcast tree is not in use.
@@ -290,16 +290,18 @@ impl<P: Peer> KvState<P> {
             }
         } else if from.is_known() {
             self.stability.has(from.sender, fingerprint);
-            if self.try_repair(cx.now, fingerprint) {
+            if self.try_repair(cx, fingerprint) {
                 self.on_fingerprint_mismatch(cx, from.addr);
             }
         }
     }
 
     /// Returns whether a request to a member with this fingerprint is worth a try now, and counts that try.
-    fn try_repair(&mut self, now: Instant, fingerprint: u64) -> bool {
-        let own = (self.context.fingerprint(), self.store.fingerprint_of_all());
-        self.stalemates.try_repair(now, own, fingerprint)
+    fn try_repair(&mut self, cx: &Cx<'_, P>, fingerprint: u64) -> bool {
+        // A store that a budget keeps full goes on learning of overwritten writes, which is no progress.
+        let is_full = cx.budget.is_set() && !self.has_room_for_remote(cx.budget, cx.budget.value / 2);
+        let own = (if is_full { 0 } else { self.context.fingerprint() }, self.store.fingerprint_of_all());
+        self.stalemates.try_repair(cx.now, own, fingerprint, cx.budget)
     }
 
     /// Whether new writes are sent as broadcast messages. Otherwise they are pushed to random members.
@@ -323,8 +325,8 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             return;
         }
         let is_known_sender = from.is_known();
-        if self.catching_up.is_some() && is_known_sender {
-            self.track_catch_up(cx, from, &section);
+        if let Some(state) = self.catching_up.as_ref().filter(|_| is_known_sender) {
+            (state.track)(self, cx, from, &section);
         }
         self.record_fingerprint();
 

@@ -27,6 +27,7 @@ use super::data::context::max_writers_for_local_write;
 use super::data::item::{Held, Item};
 use super::data::join::Visibility;
 use super::data::key::Key;
+use super::data::room::Claim;
 #[cfg(feature = "broadcast")]
 use super::sending::pending::MIN_LARGE_ITEM_SIZE;
 use super::version::generation_of;
@@ -36,6 +37,9 @@ use crate::membership::Membership;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol as _};
 use crate::wire::kv::MAX_KEY;
+
+/// The most that the store counts for setting or deleting an own key, besides the key and the value.
+const MAX_WRITE_OVERHEAD: usize = 1536;
 
 /// The precondition of a conditional write: the state in which the key must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,7 +165,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
     fn try_overwrite_in_place(&mut self, key: &Key, value: &[u8], options: &WriteOptions) -> Option<Version> {
         let state = &mut *self.state;
         let needs_signature = state.own.are_signed() && matches!(key.scope(), Scope::Own(_));
-        if *options != WriteOptions::default() || needs_signature {
+        if !cfg!(feature = "fast") || *options != WriteOptions::default() || needs_signature {
             return None;
         }
 
@@ -171,6 +175,10 @@ impl<'a, P: Peer> KvMut<'a, P> {
         // The key's position in the store, if the key holds only a plain value that `writer` has set.
         let slot = state.store.slot_if_last_set_by(key, writer)?;
 
+        // Only the general path counts bytes.
+        if self.cx.budget.is_set() && state.store.at(slot)?.value(false)?.1.len() != value.len() {
+            return None;
+        }
         let stamp = state.clock.stamp(self.cx.unix_ms());
         state.store.set_again(slot, version.counter, stamp, value);
         state.emit_key_event(&mut self.cx, key, version, Visibility { before: true, after: true });
@@ -315,6 +323,10 @@ impl<'a, P: Peer> KvMut<'a, P> {
             return Err(KvError::Full { max: max_entries });
         }
 
+        let most_bytes =
+            writes.iter().map(|(key, value)| 2 * key.len() + value.map_or(0, <[u8]>::len) + MAX_WRITE_OVERHEAD);
+        self.claim_room(Claim::LocalWrite, most_bytes.sum())?;
+
         let mut last_version = None;
         for (key, value) in writes {
             let is_visible = self.state.store.get(&Key::new(scope, key)).is_some_and(Held::is_visible);
@@ -345,7 +357,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         if matches!(scope, Scope::Shared) && key.first() == Some(&b'@') {
             return Err(KvError::ReservedKey);
         }
-        let max_value = self.cx.config.kv.max_value;
+        let max_value = self.cx.config.kv.max_value.min(self.cx.budget.value);
         if len > max_value {
             return Err(KvError::TooLarge { max: max_value });
         }
@@ -410,8 +422,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
     ) -> Result<(Version, R), KvError> {
         let key = Key::new(scope, key);
         let prepared = self.prepare_write(&key, 0, options, change)?;
-        let PreparedWrite { mut item, previous_counter, version, .. } = prepared;
-        item.expires = options.expires.map(|ttl| self.cx.now + ttl);
+        let PreparedWrite { item, previous_counter, version, .. } = prepared;
 
         // If the write has raised this node's generation, the membership protocol must adopt the new one.
         *self.cx.me = prepared.local_identity;
@@ -465,7 +476,10 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let (change_result, last_counter) = item
             .write(writer, previous_counter, |content, pen| change(content, pen, stamp, &sign))
             .ok_or(KvError::Exhausted)?;
+        item.expires = options.expires.map(|ttl| self.cx.now + ttl);
         self.check_item_limits(&item)?;
+        let claim = if item.is_deletion() { Claim::LocalDeletion } else { Claim::LocalWrite };
+        self.claim_room(claim, self.state.store.growth(key, &item))?;
 
         Ok(PreparedWrite {
             item,
@@ -477,6 +491,12 @@ impl<'a, P: Peer> KvMut<'a, P> {
             previous_large_item,
             change_result,
         })
+    }
+
+    /// Fails unless the memory budget lets the store grow by `bytes`.
+    fn claim_room(&mut self, claim: Claim, bytes: usize) -> Result<(), KvError> {
+        let has_room = self.state.make_room(&self.cx, claim, bytes);
+        if has_room { Ok(()) } else { Err(KvError::OverBudget { max: self.cx.budget.keys }) }
     }
 
     /// Returns a copy of the key's item, or an empty item for a new key. Fails if the store has no room for a new key.
@@ -513,7 +533,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
             Some(register) => register.values().map(|(_, _, value)| unsigned_len(value)).max().unwrap_or(0),
             None => item.content().size(),
         };
-        let max_value = self.cx.config.kv.max_value;
+        let max_value = self.cx.config.kv.max_value.min(self.cx.budget.value);
         if len > max_value && !item.is_deletion() {
             return Err(KvError::TooLarge { max: max_value });
         }

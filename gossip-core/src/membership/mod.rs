@@ -53,6 +53,7 @@ use self::updates::profiles::Profiles;
 use self::updates::queue::UpdateQueue;
 use self::updates::repair::Repair;
 use self::updates::signing::Signing;
+use crate::budget::Budget;
 use crate::config::MembershipConfig;
 use crate::error::CommandError;
 use crate::lane::Lane;
@@ -250,6 +251,10 @@ impl<P: Peer> Membership<P> {
     /// Asks the sender for its full identity, because its short name is unknown.
     pub(crate) fn ask_who(&mut self, cx: &mut Cx<'_, P>, source: &Source<'_, P>) {
         self.intents.push(cx.stats, Target::answer(source), Intent::WhoAreYou);
+    }
+
+    pub(crate) fn keep_to(&mut self, budget: &Budget) {
+        self.intents.keep_to(budget);
     }
 
     pub(crate) fn queues(&self, table: &Table<P>, config: &MembershipConfig) -> Queues {

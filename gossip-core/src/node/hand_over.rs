@@ -24,8 +24,13 @@ pub struct Unconfirmed {
     pub messages: usize,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct HandOver {
+type HandleResponse<P> = fn(&mut Node<P>, Instant, &Source<'_, P>, &Section<'_, P>);
+
+#[derive(Debug)]
+pub(super) struct HandOver<P: Peer> {
+    /// The node calls the hand-over through these pointers, so that a program which never leaves does not link its code.
+    pub(super) handle_timeout: fn(&mut Node<P>, Instant),
+    pub(super) handle_response: HandleResponse<P>,
     heirs: Heirs,
     #[cfg(feature = "kv")]
     writes: WriteHandOver,
@@ -39,7 +44,22 @@ pub(super) struct HandOver {
     progress_at: Instant,
 }
 
-impl HandOver {
+impl<P: Peer> HandOver<P> {
+    fn new() -> Self {
+        Self {
+            handle_timeout: Node::continue_hand_over,
+            handle_response: Node::handle_hand_over_response,
+            heirs: Heirs::default(),
+            #[cfg(feature = "kv")]
+            writes: WriteHandOver::default(),
+            #[cfg(feature = "broadcast")]
+            messages: MessageHandOver::default(),
+            round_at: None,
+            answered_at: Instant::ZERO,
+            progress_at: Instant::ZERO,
+        }
+    }
+
     fn is_held_by(&self, heir: HeirSet) -> bool {
         let parts = [
             #[cfg(feature = "kv")]
@@ -58,7 +78,7 @@ impl<P: Peer> Node<P> {
     #[inline(never)]
     pub fn hand_over(&mut self, now: Instant) {
         let cx = &mut self.shared.cx(now);
-        let hand_over = self.hand_over.get_or_insert_with(Box::default);
+        let hand_over = self.hand_over.get_or_insert_with(|| Box::new(HandOver::new()));
         #[cfg(feature = "kv")]
         hand_over.writes.begin(cx, &mut self.kv);
         #[cfg(feature = "broadcast")]
@@ -90,7 +110,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Asks the heirs again, if that is due.
-    pub(super) fn continue_hand_over(&mut self, now: Instant) {
+    fn continue_hand_over(&mut self, now: Instant) {
         let cx = &mut self.shared.cx(now);
         let Some(hand_over) = &mut self.hand_over else { return };
         if hand_over.round_at.take_if(|at| *at <= cx.now).is_none() || self.membership.has_left() {
@@ -107,7 +127,7 @@ impl<P: Peer> Node<P> {
 
     /// Reads a section if it answers a question of the hand-over.
     #[cold]
-    pub(super) fn handle_hand_over_response(&mut self, now: Instant, from: &Source<'_, P>, section: &Section<'_, P>) {
+    fn handle_hand_over_response(&mut self, now: Instant, from: &Source<'_, P>, section: &Section<'_, P>) {
         let cx = &mut self.shared.cx(now);
         let Some(hand_over) = &mut self.hand_over else { return };
         let Some(heir) = hand_over.heirs.find(from) else { return };

@@ -8,6 +8,7 @@ mod averages;
 mod commands;
 #[cfg(all(feature = "ablation", debug_assertions, not(test)))]
 mod compiled;
+mod extra;
 #[cfg(any(feature = "broadcast", feature = "kv"))]
 mod hand_over;
 #[cfg(feature = "identities")]
@@ -34,10 +35,12 @@ use self::relayed::RelayHooks;
 use crate::aggregate::{Renewal, average::Averages};
 #[cfg(feature = "broadcast")]
 use crate::broadcast;
+use crate::budget::Budget;
 use crate::config::{Config, ConfigError};
 #[cfg(feature = "direct")]
 use crate::direct;
-use crate::event::{Event, Events};
+use crate::event::Event;
+use crate::event_queue::{EventQueue, Limits};
 use crate::identity::{Identity, NodeId};
 #[cfg(feature = "kv")]
 use crate::kv;
@@ -124,7 +127,7 @@ pub struct Node<P: Peer> {
     #[cfg(feature = "kv")]
     monitor: MonitorState,
     #[cfg(any(feature = "broadcast", feature = "kv"))]
-    hand_over: Option<alloc::boxed::Box<hand_over::HandOver>>,
+    hand_over: Option<alloc::boxed::Box<hand_over::HandOver<P>>>,
 }
 
 /// State that all protocols of a node share.
@@ -137,10 +140,11 @@ struct Shared<P> {
     slept: core::time::Duration,
     me: Identity,
     config: Config,
+    budget: Budget,
     hashes: ClusterKey,
     table: Table<P>,
     rng: Rng,
-    events: Events<P>,
+    events: EventQueue<P>,
     stats: Stats,
     pacing: Pacing,
     uplink: Uplink,
@@ -152,6 +156,7 @@ impl<P: Peer> Shared<P> {
     /// Moves the time on. An older `now` counts as the newest seen, and `FAR_FUTURE` as the moment before it.
     fn advance(&mut self, now: Instant) {
         self.now = self.now.max(now.min(Instant::LAST));
+        self.events.advance(self.now);
     }
 
     #[cfg_attr(not(feature = "fast"), inline(never))]
@@ -162,6 +167,7 @@ impl<P: Peer> Shared<P> {
             wall: self.wall,
             me: &mut self.me,
             config: &self.config,
+            budget: &self.budget,
             hashes: &self.hashes,
             table: &mut self.table,
             rng: &mut self.rng,
@@ -231,7 +237,8 @@ impl<P: Peer> Node<P> {
                 table: Table::new(key.clone(), &mut rng, me, addr, config.membership.probe_timeout),
                 hashes: key,
                 rng,
-                events: Events::new(config.max_events),
+                events: EventQueue::new(Limits::new(&config)),
+                budget: Budget::NONE,
                 stats: Stats::default(),
                 pacing: Pacing::new(now, config.max_bytes_per_second),
                 uplink: Uplink::new(now, config.membership.suspicion.patience),
@@ -320,7 +327,9 @@ impl<P: Peer> Node<P> {
             self.repair_own_keys(now);
         }
         #[cfg(any(feature = "broadcast", feature = "kv"))]
-        self.continue_hand_over(now);
+        if let Some(hand_over) = &self.hand_over {
+            (hand_over.handle_timeout)(self, now);
+        }
         self.finish_input(now, None);
         self.run_relay(now);
     }
@@ -404,7 +413,11 @@ impl<P: Peer> Node<P> {
 
     /// Returns the next event. The answer may change after any call that takes `&mut self`.
     pub fn poll_event(&mut self) -> Option<Event<P>> {
-        self.shared.events.poll(&mut self.shared.stats.dropped_events)
+        let event = self.shared.events.pop();
+        if let Some(Event::Lagged(lost)) = event {
+            self.shared.stats.dropped_events += lost;
+        }
+        event
     }
 
     /// The next time to call [`Node::handle_timeout`], or [`Node::poll_transmit`] if packets wait for

@@ -236,9 +236,9 @@ impl<P: Peer> Node<P> {
     /// Passes a section to its protocol, if the packet is trusted enough for that kind of section.
     fn handle_section(&mut self, now: Instant, source: &Source<'_, P>, trust: Trust, section: Section<'_, P>) {
         #[cfg(any(feature = "broadcast", feature = "kv"))]
-        if self.hand_over.is_some() && trust.is_accepted {
+        if let Some(hand_over) = self.hand_over.as_ref().filter(|_| trust.is_accepted) {
             // This node is leaving, and waits for others to confirm that they have its writes and messages.
-            self.handle_hand_over_response(now, source, &section);
+            (hand_over.handle_response)(self, now, source, &section);
         }
         let cx = &mut self.shared.cx(now);
         match section {

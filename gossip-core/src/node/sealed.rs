@@ -38,7 +38,7 @@ impl<P: Peer> Node<P> {
             Some(seal) => seal.set_keyring(keyring),
             None => {
                 let shared = &mut self.shared;
-                let seal = Seal::new(keyring, &mut shared.config, &shared.hashes, shared.me);
+                let seal = Seal::new(keyring, &mut shared.config, &shared.budget, &shared.hashes, shared.me);
                 self.seal = Some(alloc::boxed::Box::new(seal));
             }
         }

@@ -43,6 +43,7 @@ pub(crate) use self::queue::{SMALL, Wrapper};
 use self::route::Ways;
 pub(crate) use self::route::{Arrival, Way};
 pub(crate) use self::signal::{Signal, Signals};
+use crate::budget::Budget;
 use crate::lane::Lane;
 use crate::membership::{MemberIndex, Membership};
 use crate::path::connectivity::Observation;
@@ -152,6 +153,13 @@ impl<P: Peer> Relay<P> {
 
     pub(crate) fn is_active(&self) -> bool {
         self.active
+    }
+
+    pub(crate) fn keep_to(&mut self, budget: &Budget) {
+        self.urgent.limit(budget.relay);
+        self.patient.limit(budget.relay);
+        self.frames.limit(budget.relay);
+        self.partials = Partials::within(budget.relay);
     }
 
     pub(crate) fn set_limit(&mut self, bytes_per_second: u64) {
@@ -281,6 +289,10 @@ impl<P: Peer> Relay<P> {
 
     /// Puts a carried packet into [`Self::inner`]. Returns false while pieces of it are missing.
     pub(crate) fn unpack(&mut self, cx: &mut Cx<'_, P>, hop: MemberIndex, carried: &Carried<'_>) -> bool {
+        if carried.piece.map_or(carried.bytes.len(), |piece| piece.total) > cx.budget.relay {
+            cx.stats.relay_refused += 1;
+            return false;
+        }
         let Some(piece) = carried.piece else {
             self.inner.clear();
             self.inner.extend_from_slice(carried.bytes);
@@ -308,7 +320,7 @@ impl<P: Peer> Relay<P> {
     }
 
     fn send_test(&mut self, cx: &mut Cx<'_, P>, test: Test<P>) {
-        if self.tests.len() < MAX_WAITING {
+        if self.tests.len() < cx.budget.cap(MAX_WAITING) {
             self.tests.push_back(test);
         } else {
             cx.stats.dropped_intents += 1;

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use gossip_collections::{Reassembly, ReassemblyLimits};
 
+use crate::config::TransportConfig;
 use crate::membership::MemberIndex;
 use crate::time::Instant;
 use crate::wire::relay::Piece;
@@ -23,6 +24,12 @@ pub(super) struct Partials(Reassembly<MemberIndex>);
 impl Partials {
     pub(super) fn new() -> Self {
         Self(Reassembly::new(LIMITS))
+    }
+
+    /// As [`Self::new`], for as many of the usual frames as fit into `bytes`, and at least one packet.
+    pub(super) fn within(bytes: usize) -> Self {
+        let messages = (bytes / TransportConfig::FRAME).clamp(1, LIMITS.messages);
+        Self(Reassembly::new(ReassemblyLimits { messages, ..LIMITS }))
     }
 
     /// Adds a piece. If it was the last one, puts the packet into `whole` and returns true.

@@ -36,11 +36,16 @@ pub(crate) struct Queue<P> {
     bytes: Vec<u8>,
     /// Offset of the first packet.
     start: usize,
+    max_bytes: usize,
 }
 
 impl<P> Queue<P> {
     pub(super) fn new() -> Self {
-        Self { packets: VecDeque::new(), bytes: Vec::new(), start: 0 }
+        Self { packets: VecDeque::new(), bytes: Vec::new(), start: 0, max_bytes: MAX_QUEUED }
+    }
+
+    pub(super) fn limit(&mut self, bytes: usize) {
+        self.max_bytes = bytes.min(MAX_QUEUED);
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -49,7 +54,7 @@ impl<P> Queue<P> {
 
     /// Adds a packet. Returns whether there was room.
     pub(crate) fn push(&mut self, to: P, packet: &[u8]) -> bool {
-        let has_room = self.bytes.len() - self.start + packet.len() <= MAX_QUEUED;
+        let has_room = self.bytes.len() - self.start + packet.len() <= self.max_bytes;
         if has_room {
             self.bytes.extend_from_slice(packet);
             self.packets.push_back((to, packet.len()));

@@ -49,6 +49,7 @@ use self::pair::{Lives, Pair};
 pub(crate) use self::pass::is_pass;
 #[cfg(feature = "identities")]
 pub use self::roster::{Roster, RosterError};
+use crate::budget::Budget;
 use crate::config::Config;
 use crate::identity::Identity;
 use crate::membership::{ME, MemberIndex, Table};
@@ -94,7 +95,7 @@ pub(crate) struct Seal<P> {
 
 impl<P: Peer> Seal<P> {
     /// Shortens the packets that `config` allows, so that they have that length once they are sealed.
-    pub(crate) fn new(keyring: Keyring, config: &mut Config, key: &ClusterKey, me: Identity) -> Self {
+    pub(crate) fn new(keyring: Keyring, config: &mut Config, budget: &Budget, key: &ClusterKey, me: Identity) -> Self {
         let original = config.clone();
         config.transport.datagram_mtu -= OVERHEAD;
         config.transport.stream = config.transport.stream.map(|frame| frame - OVERHEAD);
@@ -106,7 +107,7 @@ impl<P: Peer> Seal<P> {
             pairs: Pairs::default(),
             #[cfg(feature = "identities")]
             pair_keys: pair_key::PairKeys::default(),
-            strangers: Strangers { list: Vec::new(), oldest: 0 },
+            strangers: Strangers { list: Vec::new(), oldest: 0, max: budget.cap(MAX_STRANGERS) },
             arrival: None,
             turns: 0,
             answered: None,
@@ -235,6 +236,7 @@ struct Strangers<P> {
     list: Vec<Stranger<P>>,
     /// The place to use next once the list is full.
     oldest: usize,
+    max: usize,
 }
 
 impl<P: Peer> Strangers<P> {
@@ -251,11 +253,11 @@ impl<P: Peer> Strangers<P> {
             if stranger.fresh || !is_there || known.name.as_ref().is_some_and(is_settled) {
                 *known = stranger;
             }
-        } else if self.list.len() < MAX_STRANGERS {
+        } else if self.list.len() < self.max {
             self.list.push(stranger);
         } else {
             self.list[self.oldest] = stranger;
-            self.oldest = (self.oldest + 1) % MAX_STRANGERS;
+            self.oldest = (self.oldest + 1) % self.max;
         }
     }
 }

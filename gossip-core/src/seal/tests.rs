@@ -23,7 +23,8 @@ fn the_former_life_of_a_node_counts_for_a_minute() {
 
 #[test]
 fn the_oldest_stranger_makes_room() {
-    let (mut strangers, count) = (Strangers { list: Vec::new(), oldest: 0 }, 2 * MAX_STRANGERS as u64 + 1);
+    let (mut strangers, count) =
+        (Strangers { list: Vec::new(), oldest: 0, max: MAX_STRANGERS }, 2 * MAX_STRANGERS as u64 + 1);
     for addr in 0..count {
         strangers.note(Stranger { addr, name: None, line: 0, fresh: true, heard: at(0) }, |_| false);
     }
@@ -37,7 +38,7 @@ fn a_recorded_question_does_not_replace_a_stranger_that_knows_this_node() {
     for (known, later, is_member, replaces) in
         [(true, false, false, false), (true, true, false, true), (false, false, false, true), (true, false, true, true)]
     {
-        let mut strangers = Strangers { list: Vec::new(), oldest: 0 };
+        let mut strangers = Strangers { list: Vec::new(), oldest: 0, max: MAX_STRANGERS };
         strangers.note(Stranger { addr: 1_u64, name: Some(name(1)), line: 1, fresh: known, heard: at(0) }, |_| false);
         strangers.note(Stranger { addr: 1, name: None, line: 2, fresh: later, heard: at(0) }, |_| is_member);
         assert_eq!(strangers.find(&1).map(|stranger| stranger.line == 2), Some(replaces), "{known} {later}");

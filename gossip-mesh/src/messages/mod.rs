@@ -295,8 +295,8 @@ impl<P: Address> Shared<P> {
                     self.topics.deliver(at, message);
                 }
             }
-            Event::Gap { first, last, .. } => self.topics.report_gap(last.saturating_sub(*first).saturating_add(1)),
-            Event::Lagged(missed) => self.topics.report_gap(*missed),
+            // These messages have never arrived, so they may be of any topic.
+            Event::Gap { first, last, .. } => self.topics.report_gap(|_| last.saturating_sub(*first).saturating_add(1)),
             _ => {}
         }
     }

@@ -28,6 +28,7 @@ pub(crate) struct Past {
     /// Ids of the messages in `recent`.
     ids: MessageIdSet,
     recent_bytes: usize,
+    max_recent_bytes: usize,
     seen_file: Option<SeenFile>,
     /// Number of ids that the file keeps at least: as many as the history of another member can hold.
     seen_file_capacity: usize,
@@ -59,13 +60,14 @@ impl MessageIdSet {
 }
 
 impl Past {
-    pub(crate) fn new(seen_file: Option<SeenFile>, history_bytes: usize) -> Self {
+    pub(crate) fn new(seen_file: Option<SeenFile>, history_bytes: usize, max_bytes: usize) -> Self {
         let seen_file_capacity = (history_bytes / MESSAGE_OVERHEAD_BYTES).clamp(1024, 1 << 20);
         Self {
             joined: None,
             recent: VecDeque::new(),
             ids: MessageIdSet::default(),
             recent_bytes: 0,
+            max_recent_bytes: max_bytes.min(MAX_RECENT_BYTES),
             seen_file,
             seen_file_capacity,
         }
@@ -102,13 +104,13 @@ impl Past {
     /// Adds a message to the latest ones, and drops the oldest if they exceed the size limit.
     pub(crate) fn store(&mut self, message: StoredMessage) {
         // A message above the limit would only push all others out.
-        if message.size() > MAX_RECENT_BYTES {
+        if message.size() > self.max_recent_bytes {
             return;
         }
         self.recent_bytes += message.size();
         self.ids.insert(message.id);
         self.recent.push_back(message);
-        while self.recent_bytes > MAX_RECENT_BYTES
+        while self.recent_bytes > self.max_recent_bytes
             && let Some(oldest) = self.recent.pop_front()
         {
             self.recent_bytes -= oldest.size();
@@ -136,7 +138,7 @@ mod tests {
             topic: bytes::Bytes::new(),
             payload: vec![0; len].into(),
         };
-        let mut past = Past::new(None, 0);
+        let mut past = Past::new(None, 0, usize::MAX);
         for (sender, sequence) in [("a", 2), ("a", 1), ("b", 2), ("a", 2), ("a", 1)] {
             past.receive(Instant::ZERO, &message(sender, sequence, 0));
         }

@@ -13,10 +13,6 @@ use crate::lock;
 
 /// Number of unread bytes at which a queue is full. The last message may take the queue past this size.
 pub(super) const MAX_UNREAD_BYTES: usize = 64 << 20;
-/// Number of unread bytes from which the senders on other members slow down.
-const TOLERATED_BYTES: usize = MAX_UNREAD_BYTES / 2;
-/// The size up to which the queue of an awaited reader takes the messages that are in flight.
-const MAX_AWAITED_BYTES: usize = MAX_UNREAD_BYTES + TOLERATED_BYTES;
 
 /// An entry in a subscriber's queue.
 pub(crate) enum QueueItem {
@@ -38,6 +34,9 @@ pub(super) struct Subscriber {
     sender: mpsc::UnboundedSender<Option<StoredMessage>>,
     account: Arc<Mutex<Account>>,
     ends_in_gap: bool,
+    /// The size of a full queue. From half of it the senders on other members slow down. For an awaited reader, the
+    /// messages in flight may take another half.
+    max_bytes: usize,
 }
 
 /// The receiving end of a subscriber's queue.
@@ -46,10 +45,10 @@ pub(crate) struct Queue {
     account: Arc<Mutex<Account>>,
 }
 
-pub(super) fn channel() -> (Subscriber, Queue) {
+pub(super) fn channel(max_bytes: usize) -> (Subscriber, Queue) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let account = Arc::default();
-    (Subscriber { sender, account: Arc::clone(&account), ends_in_gap: false }, Queue { receiver, account })
+    (Subscriber { sender, account: Arc::clone(&account), ends_in_gap: false, max_bytes }, Queue { receiver, account })
 }
 
 impl Subscriber {
@@ -63,8 +62,8 @@ impl Subscriber {
             return;
         }
         let mut account = lock(&self.account);
-        let has_room = account.unread.bytes() < MAX_UNREAD_BYTES;
-        let is_admitted = account.unread.admit(now, content_len(message), has_room, MAX_AWAITED_BYTES);
+        let has_room = account.unread.bytes() < self.max_bytes;
+        let is_admitted = account.unread.admit(now, content_len(message), has_room, self.max_bytes / 2 * 3);
         drop(account);
 
         if is_admitted {
@@ -90,14 +89,14 @@ impl Subscriber {
     /// Whether the senders on this member have to wait for the reader.
     pub(super) fn holds_up(&self, now: Instant) -> bool {
         let unread = &mut lock(&self.account).unread;
-        unread.bytes() >= MAX_UNREAD_BYTES && self.is_open() && unread.is_awaited(now)
+        unread.bytes() >= self.max_bytes && self.is_open() && unread.is_awaited(now)
     }
 
     /// Returns how far the reader is behind, for the senders on other members.
     pub(super) fn take_arrears(&self, now: Instant) -> Arrears {
         let unread = &mut lock(&self.account).unread;
         let usual_bytes = unread.bytes().checked_div(unread.messages()).unwrap_or(1);
-        unread.take_arrears(now, TOLERATED_BYTES / usual_bytes)
+        unread.take_arrears(now, self.max_bytes / 2 / usual_bytes)
     }
 }
 

@@ -27,6 +27,8 @@ pub(crate) const SUBSCRIPTION_GRACE_PERIOD: Duration = Duration::from_secs(10);
 pub(crate) struct Topics {
     /// `None` once the node has ended.
     state: Mutex<Option<State>>,
+    /// The size of a full queue.
+    max_bytes: usize,
     /// Cache of the names of senders, by their id and generation (run).
     pub(super) sender_names: Mutex<BTreeMap<(NodeId, u64), String>>,
 }
@@ -52,21 +54,20 @@ struct Unclaimed {
     added_bytes: usize,
 }
 
-impl Default for Topics {
-    fn default() -> Self {
+impl Topics {
+    /// `share` is the memory budget's limit for a queue of messages, in bytes.
+    pub(crate) fn new(share: usize) -> Self {
         let state = State {
             subscribers: BTreeMap::new(),
             unclaimed: Some(Unclaimed::default()),
             event_subscribers: Vec::new(),
         };
-        Self { state: Mutex::new(Some(state)), sender_names: Mutex::default() }
+        Self { state: Mutex::new(Some(state)), max_bytes: share.min(MAX_UNREAD_BYTES), sender_names: Mutex::default() }
     }
-}
 
-impl Topics {
     /// Adds a subscriber. Its queue begins with the messages of the topic that arrived before anybody subscribed.
     pub(super) fn subscribe(&self, now: Instant, topic: &Bytes) -> Queue {
-        let (mut subscriber, queue) = channel();
+        let (mut subscriber, queue) = channel(self.max_bytes);
 
         if let Some(state) = lock(&self.state).as_mut() {
             if let Some(unclaimed) = &mut state.unclaimed {
@@ -88,7 +89,7 @@ impl Topics {
 
     /// Adds an event subscriber, which gets the own messages of all topics.
     pub(crate) fn subscribe_own(&self) -> Queue {
-        let (subscriber, queue) = channel();
+        let (subscriber, queue) = channel(self.max_bytes);
         if let Some(state) = lock(&self.state).as_mut() {
             state.event_subscribers.retain(Subscriber::is_open);
             state.event_subscribers.push(subscriber);
@@ -133,20 +134,22 @@ impl Topics {
                 subscriber.push(now, &message);
             }
         } else if let Some(unclaimed) = &mut state.unclaimed
-            && unclaimed.added_bytes < MAX_UNREAD_BYTES
+            && unclaimed.added_bytes < self.max_bytes
         {
             unclaimed.added_bytes += message.size();
             unclaimed.messages.push_back(message);
         }
     }
 
-    /// Tells the subscribers that messages were lost. All subscribers are told, because the topics of the lost messages
-    /// are not known.
-    pub(super) fn report_gap(&self, missed: u64) {
+    /// Tells the subscribers that messages were lost. `missed_of` returns how many of them may be of a topic.
+    pub(crate) fn report_gap(&self, missed_of: impl Fn(&[u8]) -> u64) {
         let mut state = lock(&self.state);
         let Some(state) = state.as_mut() else { return };
-        for subscriber in state.subscribers.values_mut().flatten() {
-            subscriber.push_gap(missed);
+        for (topic, subscribers) in &mut state.subscribers {
+            let missed = missed_of(topic);
+            if missed > 0 {
+                subscribers.iter_mut().for_each(|subscriber| subscriber.push_gap(missed));
+            }
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod layer;
 mod network;
+mod queues;
 mod topics;
 
 use std::future::Future as _;

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-use gossip_core::{Config, Identity, Node, NodeId};
+use gossip_core::{Config, ExtraConfig, Identity, Node, NodeId};
 use gossip_handle::{Driver, Handle};
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -15,6 +15,8 @@ const LIMIT: Duration = Duration::from_secs(30);
 #[derive(Default)]
 pub(crate) struct Network {
     drivers: Vec<(u64, Driver<u64>)>,
+    /// Settings for the nodes that are added from now on.
+    pub(crate) extra: ExtraConfig,
 }
 
 impl Network {
@@ -29,7 +31,8 @@ impl Network {
         config.membership.join_timeout = config.membership.join_retry * 4;
         let clock = gossip_handle::clock();
         let me = Identity::new(NodeId::from_name(&addr.to_string()), 1);
-        let node = Node::new(me, addr, config, [addr.to_le_bytes()[0]; 32], clock.now()).unwrap();
+        let mut node = Node::new(me, addr, config, [addr.to_le_bytes()[0]; 32], clock.now()).unwrap();
+        node.set_extra(&self.extra).unwrap();
         let (driver, handle) = Driver::new(node, clock);
         self.drivers.push((addr, driver));
         handle

@@ -130,6 +130,15 @@ fn coverage<P: Peer>(node: &Node<P>) -> Option<Problem> {
 }
 
 fn full<P: Peer>(node: &Node<P>) -> Option<Problem> {
+    if node.lacks_memory_for_keys() {
+        let message = "the key-value store has used up its share of the memory budget, and refuses keys".to_owned();
+        return Some(Problem::failure(
+            Kind::KeysFull,
+            None,
+            message,
+            "delete keys, or raise extra.memory on this member",
+        ));
+    }
     let max = node.config().kv.max_entries;
     (node.kv().len() + node.kv().tombstones() >= max).then(|| {
         Problem::failure(

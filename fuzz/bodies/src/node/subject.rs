@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher as _};
 
+use gossip_core::event_queue::Kind;
 use gossip_core::kv::Scope;
 use gossip_core::{Config, Event, Identity, Instant, Lane, Node, NodeId, PacketError, Transmit};
 
@@ -18,6 +19,8 @@ pub(crate) struct Subject {
     /// Number of bytes that the node holds in memory.
     held: i64,
     given: Given,
+    /// Whether events were polled before. Only then may the node queue a burst.
+    has_polled: bool,
     /// Hash of all packets that the node sent.
     sent: DefaultHasher,
 }
@@ -44,7 +47,14 @@ impl Subject {
         });
         let node = made.expect("it was just made").expect("a valid configuration");
         let sent = DefaultHasher::new();
-        Self { node, newest: Instant::ZERO, held: memory.bytes_current, given: Given::default(), sent }
+        Self {
+            node,
+            newest: Instant::ZERO,
+            held: memory.bytes_current,
+            given: Given::default(),
+            has_polled: false,
+            sent,
+        }
     }
 
     pub(crate) fn node(&self) -> &Node<u64> {
@@ -156,24 +166,26 @@ impl Subject {
         Some((to, len))
     }
 
-    /// Takes up to `most` events, and checks how many waited. Each change of a member counts as one. Broadcast
-    /// messages count once they exceed their own limit of bytes.
+    /// Takes up to `most` events, and checks how many of each kind waited. Each change of a member counts as one. The
+    /// events of a burst count once they exceed its limit of bytes.
     pub(crate) fn poll_events(&mut self, most: usize) {
-        let mut room = gossip_core::unread::max_bytes(self.node.config());
-        let told = self.run(|node| {
-            let changes = |event| match event {
-                Event::Members(changes) => changes.len(),
-                Event::Lagged(_) => 0,
-                Event::Broadcast(message) if room > 0 => {
-                    room = room.saturating_sub(message.payload().len() + 128);
-                    0
-                }
-                _ => 1,
-            };
-            (0..most).map_while(|_| node.poll_event()).map(changes).sum::<usize>()
+        let limits = self.node.event_limits();
+        let burst_bytes = if self.has_polled { limits.burst_bytes } else { 0 };
+        self.has_polled |= most > 0;
+        self.run(|node| {
+            let mut kinds = [(0, 0); Kind::Other as usize + 1];
+            for event in (0..most).map_while(|_| node.poll_event()) {
+                let (kind, content) = Kind::of(&event);
+                let (told, bytes) = &mut kinds[kind as usize];
+                *told += match &event {
+                    Event::Members(changes) => changes.len(),
+                    Event::Lagged(_) => continue,
+                    _ => 1,
+                };
+                assert!(*told <= limits.events || *bytes < burst_bytes, "{told} events of {kind:?} queued");
+                *bytes += content + size_of_val(&event);
+            }
         });
-        let allowed = self.node.config().max_events;
-        assert!(told <= allowed, "{told} events queued, {allowed} allowed");
     }
 
     pub(crate) fn state(&self) -> State {

@@ -125,7 +125,8 @@ pub(super) fn of_key(key: &str, error: KvError) -> ApiError {
         KvError::Full { .. } => {
             ApiError::failed(message).hint("delete keys, or raise kv.max_entries in the configuration of every member")
         }
-        KvError::TooFewMembers { .. } => ApiError::failed(format!("nothing was written: {message}"))
+        KvError::OverBudget { .. } => ApiError::failed(message).hint("delete keys, or raise extra.memory in the agent's configuration"),
+KvError::TooFewMembers { .. } => ApiError::failed(format!("nothing was written: {message}"))
             .hint("`gossip members` shows who is alive; --wait all and --wait majority count only those"),
         KvError::TooManyAwaited { .. } => ApiError::failed(format!("nothing was written: {message}"))
             .hint("try again when other writes are acknowledged, or raise kv.max_awaited in the agent's configuration"),

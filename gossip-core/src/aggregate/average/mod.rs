@@ -20,6 +20,7 @@ pub(crate) use self::extremes::{MAX_HASHES, MAX_TOP};
 pub(crate) use self::sums::MAX_BUCKETS;
 pub use self::sums::Sums;
 use super::{Contribution, Found, PREFIX, find};
+use crate::budget::Budget;
 use crate::identity::NodeId;
 use crate::kv::{Kv, KvState, Scope};
 use crate::lane::Lane;
@@ -39,6 +40,8 @@ const MAX_OWING: usize = 8;
 const MAX_GAP: f64 = 0.02;
 /// Maximum number of aggregates that are averaged at the same time.
 const MAX_RUNS: usize = 16;
+/// Number of a memory budget's rows for each run, which keeps sums for all its partners.
+const ROWS_PER_RUN: usize = 256;
 /// Maximum number of queued packets. A question without an answer is asked again.
 const MAX_INTENTS: usize = 512;
 
@@ -185,8 +188,12 @@ impl<P: Peer> Averages<P> {
         }
     }
 
+    pub(crate) fn keep_to(&mut self, budget: &Budget) {
+        self.intents.keep_to(budget);
+    }
+
     fn start(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>, name: String) {
-        if self.runs.contains_key(&name) || self.runs.len() == MAX_RUNS {
+        if self.runs.contains_key(&name) || self.runs.len() >= MAX_RUNS.min(cx.budget.rows / ROWS_PER_RUN) {
             return;
         }
         if self.runs.is_empty() {

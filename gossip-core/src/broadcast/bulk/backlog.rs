@@ -4,6 +4,7 @@ use gossip_collections::BTreeMap;
 
 use crate::broadcast::message::Message;
 use crate::broadcast::overlay::slots::LinkSlot;
+use crate::budget::Budget;
 use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::Manifest;
@@ -52,8 +53,8 @@ impl Backlog {
     }
 
     /// Adds a payload whose short id is free. Returns whether there was room.
-    pub(super) fn push(&mut self, deferred: Deferred, stale: bool) -> bool {
-        let has_room = self.queue.len() < MAX_DEFERRED;
+    pub(super) fn push(&mut self, deferred: Deferred, stale: bool, budget: &Budget) -> bool {
+        let has_room = self.queue.len() < budget.cap(MAX_DEFERRED);
         if has_room {
             self.pushed += 1;
             self.turns.insert(deferred.short, (stale, self.pushed));

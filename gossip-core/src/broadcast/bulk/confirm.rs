@@ -80,7 +80,7 @@ impl<P: Peer> Bulk<P> {
         bearer: Option<LinkSlot>,
         branches: Slots,
     ) {
-        if self.confirmations.open.len() >= MAX_OPEN {
+        if self.confirmations.open.len() >= cx.budget.cap(MAX_OPEN) {
             return;
         }
         let mut lacking = Slots::default();

@@ -46,6 +46,7 @@ use self::witnesses::Witnesses;
 use super::message::{Message, MessageId};
 use super::overlay::estimate::Path;
 use super::overlay::slots::LinkSlot;
+use crate::budget::Budget;
 #[cfg(feature = "kv")]
 use crate::identity::NodeId;
 use crate::lane::Lane;
@@ -133,6 +134,7 @@ pub(super) struct Bulk<P> {
     /// Parts that came, the oldest first. `first_news` is the number of the first.
     news: VecDeque<(ShortId, u32)>,
     first_news: u64,
+    max_news: usize,
     next_tick: Option<Instant>,
     forget_at: Instant,
     /// When the next requested part counts as lost.
@@ -166,6 +168,7 @@ impl<P: Peer> Bulk<P> {
             partners: Partners::new(),
             news: VecDeque::new(),
             first_news: 0,
+            max_news: MAX_NEWS,
             next_tick: None,
             forget_at: Instant::ZERO,
             lost_at: None,
@@ -176,6 +179,13 @@ impl<P: Peer> Bulk<P> {
             complete: Vec::new(),
             lost: Vec::new(),
         }
+    }
+
+    pub(super) fn keep_to(&mut self, budget: &Budget) {
+        self.intents.keep_to(budget);
+        self.max_news = budget.cap_small(MAX_NEWS);
+        self.neighbours.keep_to(budget);
+        self.partners.keep_to(budget);
     }
 
     /// Returns the total length of all payloads.
@@ -366,7 +376,7 @@ impl<P: Peer> Bulk<P> {
     }
 
     fn add_news(&mut self, short: ShortId, part: u32) {
-        if self.news.len() == MAX_NEWS {
+        if self.news.len() >= self.max_news {
             self.news.pop_front();
             self.first_news += 1;
         }

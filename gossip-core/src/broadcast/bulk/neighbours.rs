@@ -7,6 +7,7 @@ use super::room::patience;
 use super::stream::{Orders, Supply};
 use super::{Bulk, Intent};
 use crate::broadcast::overlay::slots::{LinkSlot, Slots};
+use crate::budget::Budget;
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
@@ -41,6 +42,7 @@ pub(super) struct Neighbour<P> {
 #[derive(Debug)]
 pub(super) struct Neighbours<P> {
     slots: Vec<Option<Neighbour<P>>>,
+    max_notes: usize,
     /// When the collected notes are sent.
     pub(super) flush_at: Option<Instant>,
     /// When overdue orders and confirmations are looked after.
@@ -49,7 +51,11 @@ pub(super) struct Neighbours<P> {
 
 impl<P: Peer> Neighbours<P> {
     pub(super) fn new() -> Self {
-        Self { slots: Vec::new(), flush_at: None, review_at: None }
+        Self { slots: Vec::new(), max_notes: MAX_NOTES, flush_at: None, review_at: None }
+    }
+
+    pub(super) fn keep_to(&mut self, budget: &Budget) {
+        self.max_notes = budget.cap_small(MAX_NOTES);
     }
 
     pub(super) fn get(&self, slot: LinkSlot) -> Option<&Neighbour<P>> {
@@ -87,9 +93,10 @@ impl<P: Peer> Neighbours<P> {
 
     /// Queues a short id for a neighbour. A note without room is repeated on request, like a lost one.
     pub(super) fn note(&mut self, now: Instant, slot: LinkSlot, status: Status, short: ShortId) {
+        let max_notes = self.max_notes;
         let Some(neighbour) = self.get_mut(slot) else { return };
         let notes = NOTES.iter().zip(&mut neighbour.notes).find(|(of, _)| **of == status);
-        if let Some((_, notes)) = notes.filter(|(_, notes)| notes.len() < MAX_NOTES) {
+        if let Some((_, notes)) = notes.filter(|(_, notes)| notes.len() < max_notes) {
             notes.push(short);
             self.flush_at.get_or_insert(now + NOTE_DELAY);
         }

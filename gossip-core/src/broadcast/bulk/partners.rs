@@ -5,6 +5,7 @@ use core::time::Duration;
 use gossip_collections::{BTreeMap, VecDeque};
 
 use crate::broadcast::overlay::estimate::Path;
+use crate::budget::Budget;
 use crate::identity::Identity;
 use crate::membership::{MemberIndex, Table};
 use crate::path::RoundTrip;
@@ -207,11 +208,17 @@ impl<P: Peer> Partner<P> {
 #[derive(Debug)]
 pub(super) struct Partners<P> {
     slots: Vec<Option<Partner<P>>>,
+    max: usize,
 }
 
 impl<P: Peer> Partners<P> {
     pub(super) fn new() -> Self {
-        Self { slots: Vec::new() }
+        Self { slots: Vec::new(), max: MAX_PARTNERS }
+    }
+
+    pub(super) fn keep_to(&mut self, budget: &Budget) {
+        // A partner takes as much memory as several rows.
+        self.max = MAX_PARTNERS.min(budget.rows / 4);
     }
 
     pub(super) fn get(&self, slot: PartnerSlot) -> Option<&Partner<P>> {
@@ -238,7 +245,7 @@ impl<P: Peer> Partners<P> {
     pub(super) fn insert(&mut self, partner: Partner<P>) -> Option<PartnerSlot> {
         let free = self.slots.iter().position(Option::is_none);
         let at = free.unwrap_or(self.slots.len());
-        if at >= MAX_PARTNERS {
+        if at >= self.max {
             return None;
         }
         if at == self.slots.len() {

@@ -116,7 +116,7 @@ impl<P: Peer> Bulk<P> {
     pub(super) fn keep_early(&mut self, cx: &mut Cx<'_, P>, from: MemberIndex, part: &Part<'_>) {
         self.drop_early(cx);
         let bytes: usize = self.early.iter().map(|early| early.bytes.len()).sum();
-        let fits = self.early.len() < MAX_EARLY && bytes + part.bytes.len() <= MAX_EARLY_BYTES;
+        let fits = self.early.len() < MAX_EARLY && bytes + part.bytes.len() <= MAX_EARLY_BYTES.min(cx.budget.relay);
         if !fits || part.number >= MAX_PARTS {
             cx.stats.bulk_unasked += 1;
             return;

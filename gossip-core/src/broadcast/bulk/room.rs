@@ -118,7 +118,7 @@ impl<P: Peer> Bulk<P> {
     /// Puts a payload into the backlog. `stale` ones come after all others.
     pub(super) fn defer(&mut self, cx: &mut Cx<'_, P>, deferred: Deferred, stale: bool) {
         let id = deferred.head.id;
-        if !self.backlog.push(deferred, stale) {
+        if !self.backlog.push(deferred, stale, cx.budget) {
             self.lose(cx, id);
         }
         self.tick_soon(cx);

@@ -46,7 +46,9 @@ impl<P: Peer> Broadcast<P> {
     /// Adds a new message of this node to the window.
     pub(super) fn enter_window(&mut self, cx: &mut Cx<'_, P>, message: &Held) {
         self.reset_flow_if_renewed(cx);
-        self.flow.window.push(cx.now, size(message), message.is_for_application() && cx.config.broadcast.repair);
+        // A budget also limits the number of kept messages, so each one takes at least its part of the window.
+        let bytes = size(message).max(cx.config.broadcast.history_bytes / (cx.budget.rows / 4 * 3));
+        self.flow.window.push(cx.now, bytes, message.is_for_application() && cx.config.broadcast.repair);
         self.slide_window(cx, 0);
 
         let window = &self.flow.window;

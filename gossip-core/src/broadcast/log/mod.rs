@@ -60,9 +60,15 @@ struct FormerGenerations {
 pub(crate) struct Keeping {
     history: Duration,
     history_bytes: usize,
+    max_messages: usize,
     /// Age from which members compare whether they have a message.
     settled_after: Duration,
     max_origins: usize,
+    /// Maximum distance from a missing message to the highest one.
+    span: u64,
+    /// Time for which a silent origin is not forgotten. A history that a budget has shortened drops messages which others
+    /// still offer. Without the origin's record, they would be delivered again.
+    origins_kept_for: Duration,
 }
 
 impl Keeping {
@@ -71,7 +77,17 @@ impl Keeping {
         // In modes that only compare, messages spread in no other way, so even the youngest are compared.
         let settled_after = if config.mode.compares() { Duration::ZERO } else { timing::settled_after(cx) };
         let (history_bytes, max_origins) = (config.history_bytes, config.max_origins);
-        Self { history: timing::kept_for(cx), history_bytes, settled_after, max_origins }
+        let history = timing::kept_for(cx);
+        let span = MAX_SEQUENCE_GAP.min(cx.budget.sequence_span as u64);
+        let origins_kept_for = if cx.budget.is_set() { history } else { Duration::ZERO };
+        // A new message is added before the oldest leaves.
+        let max_messages = cx.budget.rows - 1;
+        Self { history, history_bytes, max_messages, settled_after, max_origins, span, origins_kept_for }
+    }
+
+    /// The size to which a history has to shrink. It is 0 for as long as the history has too many messages.
+    fn max_bytes(&self, history: &History) -> usize {
+        if history.len() > self.max_messages { 0 } else { self.history_bytes }
     }
 }
 
@@ -166,8 +182,9 @@ impl Log {
         let starts_late = origin.note_arrival(now, sequence, late);
         let skips = sequence > origin.top.saturating_add(1).max(origin.from);
         // Messages from before the origin was first heard of do not count as missed.
+        origin.set_span(keeping.span);
         let overrun = origin.insert(sequence);
-        let last_overrun = sequence.saturating_sub(MAX_SEQUENCE_GAP);
+        let last_overrun = sequence.saturating_sub(keeping.span);
         if heard && overrun > 0 && first <= last_overrun {
             origin.add_loss(now, (first, last_overrun, overrun.min(last_overrun - first + 1)));
         }
@@ -190,7 +207,8 @@ impl Log {
     /// Returns origins whose digests would show whether they still hold missing messages.
     pub(crate) fn check_holes(&mut self, now: Instant, keeping: &Keeping) -> Vec<Identity> {
         let mut to_ask = Vec::new();
-        let overflows = self.history.bytes() >= keeping.history_bytes / 4 * 3;
+        let overflows =
+            self.history.bytes() >= keeping.history_bytes / 4 * 3 || self.history.len() >= keeping.max_messages;
         self.holes_at = None;
         for (id, origin) in self.origins.iter_mut().filter(|(_, origin)| origin.has_holes()) {
             let life = Identity::new(*id, origin.generation);
@@ -249,7 +267,8 @@ impl Log {
     pub(crate) fn origin(&mut self, now: Instant, keeping: &Keeping, known: bool, of: Identity) -> Option<&mut Origin> {
         if self.origins.len() >= keeping.max_origins && !self.origins.contains_key(&of.id) {
             // Members always have room, or their messages would end here. The member table bounds their number.
-            let made_room = self.forget_origin();
+            let is_crowded = known && self.origins.len() >= 2 * keeping.max_origins;
+            let made_room = self.forget_origin(now, if is_crowded { Duration::ZERO } else { keeping.origins_kept_for });
             made_room.or(known.then_some(()))?;
         }
         let latest = self.origins.entry(of.id).or_insert_with(|| Origin::new(of.generation, now));
@@ -260,17 +279,17 @@ impl Log {
     }
 
     /// Makes room for another origin. Forgets the one silent longest, out of a few that have nothing in the history.
-    fn forget_origin(&mut self) -> Option<()> {
+    fn forget_origin(&mut self, now: Instant, silence: Duration) -> Option<()> {
         let after = self.origins.range(self.announced..).chain(self.origins.iter()).take(32);
         let unused = after.filter(|(_, origin)| origin.held == 0 && origin.former.is_empty() && !origin.has_loss());
         let silent = unused.min_by_key(|(_, origin)| origin.heard);
-        let id = *silent?.0;
+        let id = *silent.filter(|(_, origin)| now.since(origin.heard) >= silence)?.0;
         self.origins.remove(&id).map(|_| ())
     }
 
     pub(crate) fn forget_old(&mut self, now: Instant, keeping: &Keeping) {
         let oldest = now.saturating_sub(keeping.history);
-        while let Some(evicted) = self.history.pop_old(oldest, keeping.history_bytes) {
+        while let Some(evicted) = self.history.pop_old(oldest, keeping.max_bytes(&self.history)) {
             let id = evicted.held.id();
             if evicted.born >= oldest {
                 self.retained.offer(now, &self.history, evicted);

@@ -274,6 +274,10 @@ impl Origin {
         Some((first, last, count))
     }
 
+    pub(super) fn set_span(&mut self, span: u64) {
+        self.window.span = span;
+    }
+
     /// Notes a new number. Returns how many older ones were given up to make room for it.
     pub(crate) fn insert(&mut self, sequence: u64) -> u64 {
         self.top = self.top.max(sequence);

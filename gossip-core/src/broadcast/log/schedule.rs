@@ -7,7 +7,7 @@ use crate::broadcast::message::MessagePlace;
 use crate::time::Instant;
 
 /// Number of entries that a schedule may hold in addition to twice the number of kept messages.
-const SLACK: usize = 64;
+const SLACK: usize = 8;
 
 /// Messages ordered by the time at which they are due.
 #[derive(Debug, Default)]

@@ -94,7 +94,7 @@ impl<P: Peer> Broadcast<P> {
         if age >= OLD {
             return;
         }
-        if self.gossip.hot.len() >= MAX_HOT {
+        if self.gossip.hot.len() >= cx.budget.cap_small(MAX_HOT) {
             self.gossip.hot.pop_front();
             cx.stats.dropped_intents += 1;
         }

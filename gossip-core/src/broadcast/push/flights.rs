@@ -15,6 +15,7 @@ use super::repeats::Retransmissions;
 use crate::broadcast::message::MessagePlace;
 use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
 use crate::broadcast::push::send_window::{Measured, Window};
+use crate::budget::Budget;
 use crate::stats::Fill;
 use crate::time::{Instant, earliest};
 use crate::wire::broadcast::ShortId;
@@ -95,6 +96,7 @@ pub(crate) struct Flights {
     pub(crate) recent_period: Duration,
     /// Highest number of recent messages.
     peak: usize,
+    max: usize,
 }
 
 impl Flights {
@@ -109,7 +111,12 @@ impl Flights {
             retransmissions: Retransmissions::new(),
             recent_period: Duration::MAX,
             peak: 0,
+            max: MAX_FLIGHTS,
         }
+    }
+
+    pub(crate) fn keep_to(&mut self, budget: &Budget) {
+        self.max = budget.cap(MAX_FLIGHTS);
     }
 
     pub(crate) fn get_mut(&mut self, place: MessagePlace) -> Option<&mut Flight> {
@@ -125,7 +132,7 @@ impl Flights {
         holders: Slots,
     ) {
         while self.flights.front().is_some_and(|f| now > f.accepted_at + self.recent_period)
-            || self.flights.len() >= MAX_FLIGHTS
+            || self.flights.len() >= self.max
         {
             if let Some(old) = self.flights.pop_front() {
                 old.in_flight.iter().for_each(|slot| self.window.gave_up(self.first, slot, old.size_bytes));
@@ -134,6 +141,10 @@ impl Flights {
         }
         if self.flights.is_empty() {
             self.first = place;
+        }
+        if self.max < MAX_FLIGHTS && place % (self.max as u64 / 4) == 0 {
+            // In a flood the timers would outlive their flights many times over.
+            self.ack_timers.retain(|Reverse(timer)| timer.place >= self.first);
         }
         debug_assert_eq!(place, self.first + self.flights.len() as u64, "places follow each other");
         self.flights.push_back(Flight {
@@ -156,7 +167,7 @@ impl Flights {
     }
 
     pub(crate) fn fill(&self) -> Fill {
-        Fill { peak: self.peak, limit: MAX_FLIGHTS }
+        Fill { peak: self.peak, limit: self.max }
     }
 
     /// Whether messages arrive so fast that acknowledgements should be collected.

@@ -264,7 +264,9 @@ impl<P: Peer> Broadcast<P> {
             if asks && missing.grafts == 0 {
                 missing.due = cx.now;
             }
-        } else if lazy.missing.len() < MAX_MISSING && usize::from(lazy.each[usize::from(slot)]) < MAX_MISSING_EACH {
+        } else if lazy.missing.len() < cx.budget.cap(MAX_MISSING)
+            && usize::from(lazy.each[usize::from(slot)]) < MAX_MISSING_EACH
+        {
             lazy.each[usize::from(slot)] += 1;
             let announcers = SmallVec::from_slice(&[slot]);
             lazy.missing.insert(id, Missing { since: cx.now, due: cx.now + wait, announcers, next: 0, grafts: 0 });

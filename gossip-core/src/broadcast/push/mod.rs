@@ -143,7 +143,7 @@ impl<P: Peer> Broadcast<P> {
         if self.flights.get_mut(place).is_some_and(|flight| flight.queued.contains(slot)) {
             return false;
         }
-        if !link.outbox.push(class, place, self.log.history.bytes_of(place)) {
+        if !link.outbox.push(class, place, self.log.history.bytes_of(place), cx.budget) {
             cx.stats.broadcast_outbox_full += 1;
             return false;
         }
@@ -249,7 +249,7 @@ impl<P: Peer> Broadcast<P> {
     /// Puts a control entry into a link's outbox without scheduling a packet. Returns false if it was dropped.
     fn queue_control(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, tag: u8, id: ShortId) -> bool {
         let Some(link) = self.links.get_mut(slot) else { return false };
-        let is_queued = link.outbox.push_control(tag, id);
+        let is_queued = link.outbox.push_control(tag, id, cx.budget);
         cx.stats.broadcast_notes_full += u64::from(!is_queued);
         is_queued
     }

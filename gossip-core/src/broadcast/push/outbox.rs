@@ -11,6 +11,7 @@ use crate::broadcast::log::history::{History, LeaveOut};
 use crate::broadcast::message::{Message, MessagePlace};
 use crate::broadcast::overlay::slots::LinkSlot;
 use crate::broadcast::topics::interests::Interests;
+use crate::budget::Budget;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::stats::Stats;
@@ -50,9 +51,9 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     /// Queues a message of this size. Returns false if too many wait.
-    pub(crate) fn push(&mut self, class: Class, place: MessagePlace, bytes: usize) -> bool {
+    pub(crate) fn push(&mut self, class: Class, place: MessagePlace, bytes: usize, budget: &Budget) -> bool {
         let queue = &mut self.messages[class as usize];
-        let room = queue.len() < MAX_WAITING;
+        let room = queue.len() < budget.cap(MAX_WAITING);
         if room {
             queue.push_back((place, bytes as u32));
             self.weight += bytes;
@@ -83,12 +84,12 @@ impl Outbox {
     }
 
     /// Queues a short id for the section with this tag. Returns false if too many wait.
-    pub(crate) fn push_control(&mut self, tag: u8, id: ShortId) -> bool {
+    pub(crate) fn push_control(&mut self, tag: u8, id: ShortId, budget: &Budget) -> bool {
         let list = match CONTROL_TAGS.iter().position(|of| *of == tag) {
             Some(at) => &mut self.lists[at],
             None => &mut self.announced,
         };
-        let room = list.len() < MAX_WAITING;
+        let room = list.len() < budget.cap_small(MAX_WAITING);
         if room {
             list.push(id);
         }
@@ -255,7 +256,7 @@ mod tests {
                 Message::new(id, class, &Content { topic: b"t", payload: &[0; 400], ..Content::default() }),
                 None,
             );
-            assert!(outbox.push(class, history.push(now, now, held, 7).place, 400));
+            assert!(outbox.push(class, history.push(now, now, held, 7).place, 400, &Budget::NONE));
         }
         for _ in 0..8 {
             let (mut buf, mut ids) = ([0; 600], Vec::new());
@@ -275,7 +276,7 @@ mod tests {
             let id = MessageId { origin: me.id, generation: 1, sequence };
             let content = Content { topic: b"t", payload, ..Content::default() };
             let held = Held::Content(Message::new(id, Class::Normal, &content), None);
-            assert!(outbox.push(Class::Normal, history.push(now, now, held, 7).place, payload.len()));
+            assert!(outbox.push(Class::Normal, history.push(now, now, held, 7).place, payload.len(), &Budget::NONE));
         }
         let mut write = || {
             let (mut buf, mut ids) = ([0; 600], Vec::new());

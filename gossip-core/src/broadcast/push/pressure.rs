@@ -20,7 +20,7 @@ impl<P: Peer> Broadcast<P> {
     pub(in crate::broadcast) fn is_busy(&self, cx: &Cx<'_, P>, class: Class) -> Option<Duration> {
         let config = &cx.config.broadcast;
         let max_bytes = config.max_unsent_bytes.min(config.history_bytes / 2);
-        if self.intents.waiting() > MAX_INTENTS / 2 {
+        if self.intents.waiting() > cx.budget.cap(MAX_INTENTS) / 2 {
             return Some(MIN_RETRY_AFTER);
         }
         if self.links.len() == 0 {
@@ -30,7 +30,8 @@ impl<P: Peer> Broadcast<P> {
         }
 
         let outboxes = self.links.iter().map(|(_, link)| &link.outbox);
-        let full = outboxes.filter(|outbox| outbox.weight() > max_bytes || outbox.waiting(class) > MAX_WAITING / 2);
+        let full = outboxes
+            .filter(|outbox| outbox.weight() > max_bytes || outbox.waiting(class) > cx.budget.cap(MAX_WAITING) / 2);
         let waited = full.map(|outbox| {
             let first = Class::ALL.iter().filter_map(|class| outbox.first(*class)).min();
             let since = first.and_then(|place| self.log.history.since(place));

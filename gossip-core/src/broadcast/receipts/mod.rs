@@ -111,6 +111,10 @@ impl<P: Peer> Broadcast<P> {
         // One timeout for the message, and one for its retransmission.
         let wait = patience.unwrap_or(cx.table.typical_response_timeout()) * 2;
         self.receipts.watched.push(Reverse((cx.now + wait, place, 0)));
+        let kept = self.log.history.places();
+        if self.receipts.watched.len() > cx.budget.rows.max(2 * self.log.history.len()) {
+            self.receipts.watched.retain(|Reverse((_, place, _))| kept.contains(place));
+        }
     }
 
     pub(super) fn tend_receipts(&mut self, cx: &mut Cx<'_, P>) {

@@ -66,7 +66,7 @@ impl<P: Peer> Broadcast<P> {
         let Some(id) = self.log.history.id(place).filter(|_| wanted) else { return };
         let slot = came.slot.filter(|_| came.pushed);
         slot.into_iter().for_each(|slot| self.tell_wanted_again(slot));
-        if self.fetches.open.len() >= MAX_FETCHES {
+        if self.fetches.open.len() >= cx.budget.cap(MAX_FETCHES) {
             return self.tell_gap(cx, id, topic);
         }
         self.fetches.open.insert(id, Fetch { place, topic, slot, tries: 0, due: cx.now });

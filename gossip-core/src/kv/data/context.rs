@@ -4,6 +4,7 @@
 use gossip_collections::{BTreeSet, SmallVec, varint};
 use gossip_crdt::Dot;
 
+use crate::budget::Budget;
 use crate::config::Config;
 use crate::identity::{Identity, NodeId};
 use crate::wire::ClusterKey;
@@ -16,8 +17,8 @@ const RUN_BYTES: usize = 2;
 
 /// Maximum number of writers in the context. Every member may write for the first time before it hears that others did,
 /// so this limit leaves room for one more writer per member than the limit for local writes.
-pub(crate) fn max_writers(config: &Config) -> usize {
-    max_writers_for_local_write(config).saturating_add(config.membership.max_members)
+pub(crate) fn max_writers(config: &Config, budget: &Budget) -> usize {
+    max_writers_for_local_write(config).saturating_add(config.membership.max_members).min(budget.writers)
 }
 
 /// Number of known writers at which this node may not become another one.
@@ -32,6 +33,8 @@ pub(crate) struct Context {
     fingerprint: u64,
     /// Number of runs of all writers.
     runs: usize,
+    /// A memory budget's limit on that number. It holds wherever the number of writers is limited.
+    pub(super) max_runs: Option<usize>,
     /// Number of writes, modulo 2^64.
     writes: u64,
     /// The writers whose runs changed since they were last taken, if that is tracked.
@@ -84,7 +87,10 @@ impl Context {
         // Runs that touch each other are merged. There is always room for a run from the first counter on, because
         // anti-entropy extends that one.
         let near = runs.partition_point(|run| run.1.saturating_add(1) < first);
-        runs.len() < MAX_RUNS || first == 1 || runs.get(near).is_some_and(|run| run.0 <= last.saturating_add(1))
+        let is_within_budget = max_writers == usize::MAX || self.max_runs.is_none_or(|max| self.runs < max);
+        (runs.len() < MAX_RUNS && is_within_budget)
+            || first == 1
+            || runs.get(near).is_some_and(|run| run.0 <= last.saturating_add(1))
     }
 
     /// Notes that all writes from `first` to `last` were seen. Returns whether there was room.

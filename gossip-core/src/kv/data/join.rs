@@ -21,6 +21,7 @@ use gossip_crdt::{Codec as _, Dot};
 use super::context::max_writers;
 use super::item::Item;
 use super::key::Key;
+use super::room::Claim;
 use crate::config::Safeguard;
 use crate::event::Event;
 use crate::identity::Identity;
@@ -69,16 +70,23 @@ impl<P: Peer> KvState<P> {
             return JoinOutcome::Rejected;
         }
 
-        let outcome = self.refusal(cx, key, incoming).unwrap_or_else(|| self.join(cx, key, incoming));
+        let outcome =
+            self.refusal(cx, key, incoming).unwrap_or_else(|| self.merge(cx, key, incoming, Some(Claim::Remote)));
         if matches!(outcome, JoinOutcome::Exceeds(_)) {
             cx.stats.kv_dropped += 1;
         }
         outcome
     }
 
-    /// Merges an item from another member or from a snapshot into the local one. Emits an event if the key changes.
-    #[inline(never)]
+    /// Merges an item from a snapshot, whatever the memory budget is. The snapshot's context has its writes, so other
+    /// members would take a key that is left out for deleted.
     pub(in crate::kv) fn join(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
+        self.merge(cx, key, incoming, None)
+    }
+
+    /// Merges an item into the local one, if there is room for `claim`. Emits an event if the key changes.
+    #[inline(never)]
+    fn merge(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item, claim: Option<Claim>) -> JoinOutcome {
         let stored = self.store.open(key);
         let was_stored = stored.is_some();
         let mut before = stored.unwrap_or_default();
@@ -107,6 +115,12 @@ impl<P: Peer> KvState<P> {
         if is_too_large(&after, cx.config.kv.max_value) && after.size() > before.size() {
             return JoinOutcome::Exceeds(Limit::Size);
         }
+        let has_room = claim.is_none_or(|claim| self.make_room(cx, claim, self.store.growth(key, &after)));
+        let removes_value = after.is_deletion() && !before.is_deletion();
+        if !has_room && !removes_value {
+            return JoinOutcome::Exceeds(Limit::Entries);
+        }
+
         if after.heads().is_empty() {
             // The join left no head: each was overwritten by a newer write that this node has not received yet. The
             // item may still hold older values, and without the newer write this node cannot know which of them were
@@ -128,7 +142,8 @@ impl<P: Peer> KvState<P> {
         }
 
         self.emit_join_event(cx, key, &before, &after);
-        self.store_item(cx, key, after);
+        // Without room for its tombstone, the context alone keeps a deleted value from coming back.
+        self.store_item(cx, key, if has_room { after } else { Item::default() });
         JoinOutcome::Changed
     }
 
@@ -192,7 +207,7 @@ impl<P: Peer> KvState<P> {
     /// An item must not be stored unless its writes fit into the context. If the key is deleted later and its tombstone
     /// expires, only the context keeps those writes from coming back.
     fn refusal(&self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> Option<JoinOutcome> {
-        let max_writers = max_writers(cx.config);
+        let max_writers = max_writers(cx.config, cx.budget);
         let is_store_full = self.store.len() >= cx.config.kv.max_entries && !self.store.contains(key);
         if is_store_full {
             return Some(JoinOutcome::Exceeds(Limit::Entries));

@@ -6,6 +6,7 @@ mod expiry;
 pub(super) mod item;
 pub(super) mod join;
 pub(super) mod key;
+pub(super) mod room;
 pub(super) mod shown;
 pub(super) mod stable;
 pub(super) mod store;

@@ -11,6 +11,8 @@ use crate::identity::Identity;
 
 /// Number of counters in a chunk, one bit for each.
 const CHUNK: u64 = 64;
+/// Memory of a writer with the first node of its tree.
+const WRITER_BYTES: usize = if cfg!(feature = "fast") { 700 } else { 256 };
 
 /// Location of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +47,11 @@ struct Chunk {
 }
 
 impl Shown {
+    /// Approximate memory of the writers. Each has a tree of its own.
+    pub(in crate::kv) fn bytes(&self) -> usize {
+        self.writers.len() * WRITER_BYTES
+    }
+
     pub(in crate::kv) fn get(&self, dot: &Dot<Identity>) -> Option<EntryPlace> {
         let chunk = self.writers.get(&dot.writer)?.chunks.get(&(dot.counter / CHUNK))?;
         chunk.place(dot.counter % CHUNK)

@@ -4,16 +4,20 @@
 use alloc::vec::Vec;
 
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec, VecDeque};
-use gossip_crdt::{Dot, Stamp};
+use gossip_crdt::{Codec as _, Dot, Stamp};
 use gossip_reconcile::{HashKey, Index, KeyRange, Slot};
 
 use super::item::{Held, Item};
 use super::key::Key;
 use super::shown::{EntryPlace, Shown};
+use crate::budget::KEY_SLOT_BYTES;
 use crate::identity::Identity;
 use crate::kv::Version;
 use crate::time::Instant;
 use crate::wire::ClusterKey;
+
+/// Memory of a write that a set, a map or a counter holds, beyond its encoding.
+const DOT_BYTES: usize = 192;
 
 /// All that is known of every key.
 #[derive(Debug)]
@@ -40,6 +44,10 @@ pub(crate) struct Store {
     revision: u64,
     /// The keys that changed since they were last taken, if that is tracked. A key may be there several times.
     changed: Option<Vec<Key>>,
+    /// Adds a key to them. It is a pointer, so that a program without a journal does not link that code.
+    push_changed: fn(&mut Vec<Key>, &Key),
+    /// The sum of [`heap_bytes`] over all keys, if bytes are counted.
+    content_bytes: Option<usize>,
 }
 
 impl Store {
@@ -62,7 +70,32 @@ impl Store {
             live: 0,
             revision: 0,
             changed: None,
+            push_changed: |_, _| (),
+            content_bytes: None,
         }
+    }
+
+    /// Begins to count bytes. The store must be empty.
+    pub(crate) fn count_bytes(&mut self) {
+        self.content_bytes = Some(0);
+    }
+
+    /// Approximate memory of the store, or 0 if bytes are not counted. The slot of a removed key stays allocated.
+    pub(crate) fn bytes(&self) -> usize {
+        self.content_bytes.map_or(0, |bytes| bytes + self.items.len() * KEY_SLOT_BYTES + self.shown.bytes())
+    }
+
+    /// Returns about how much [`Self::bytes`] would grow with this state of a key.
+    pub(crate) fn growth(&self, key: &Key, item: &Item) -> usize {
+        if self.content_bytes.is_none() {
+            return 0;
+        }
+        let needs_slot = self.index.len() == self.items.len() && self.get(key).is_none();
+        (heap_bytes(key, item) + usize::from(needs_slot) * KEY_SLOT_BYTES).saturating_sub(self.bytes_of(key))
+    }
+
+    fn bytes_of(&self, key: &Key) -> usize {
+        self.open(key).map_or(0, |item| heap_bytes(key, &item))
     }
 
     pub(crate) fn index(&self) -> &Index<Key> {
@@ -128,6 +161,7 @@ impl Store {
 
     /// Replaces what is known of a key. A tombstone is kept at least until `forget_at`.
     pub(crate) fn put(&mut self, key: &Key, item: Item, forget_at: Instant) {
+        self.content_bytes = self.content_bytes.map(|bytes| bytes + heap_bytes(key, &item) - self.bytes_of(key));
         let slot = self.take_out(key, &item);
         self.revision += 1;
         self.note_changed(key);
@@ -181,17 +215,18 @@ impl Store {
         self.fingerprint = self.fingerprint.wrapping_sub(self.sum(&[before])).wrapping_add(self.sum(&[after]));
         self.revision += 1;
         if let Some((changed, key)) = self.changed.as_mut().zip(self.index.key(slot)) {
-            push_changed(changed, key);
+            (self.push_changed)(changed, key);
         }
     }
 
     pub(crate) fn track_changes(&mut self) {
         self.changed = Some(Vec::new());
+        self.push_changed = push_changed;
     }
 
     pub(crate) fn note_changed(&mut self, key: &Key) {
         if let Some(changed) = &mut self.changed {
-            push_changed(changed, key);
+            (self.push_changed)(changed, key);
         }
     }
 
@@ -279,20 +314,24 @@ impl Store {
     pub(crate) fn forget(&mut self, now: Instant, later: Instant, is_stable: impl Fn(&Dot<Identity>) -> bool) {
         for _ in 0..self.tombstones.len() {
             let Some((_, number)) = self.tombstones.front().copied().filter(|(at, _)| *at <= now) else { return };
-            self.tombstones.pop_front();
-            let Some((key, item)) = self.deletions.get(&number) else { continue };
-            if !item.heads().iter().all(&is_stable) {
+            if !self.forget_oldest(&is_stable) {
+                self.tombstones.pop_front();
                 self.tombstones.push_back((later, number));
-                continue;
             }
-            let (key, heads) = (key.clone(), SmallVec::<[Dot<Identity>; 2]>::from_slice(item.heads()));
-            self.deletions.remove(&number);
-            self.deleted.remove(&key);
-            self.deleted_sum = self.deleted_sum.wrapping_sub(self.sum(&heads));
-            heads.iter().for_each(|head| self.shown.remove(head));
-            self.revision += 1;
-            self.note_changed(&key);
         }
+    }
+
+    /// Forgets the first tombstone of the queue, unless some member may not have seen it. Returns whether the queue shrank.
+    pub(crate) fn forget_oldest(&mut self, is_stable: &dyn Fn(&Dot<Identity>) -> bool) -> bool {
+        let Some((at, number)) = self.tombstones.front().copied() else { return false };
+        if let Some((key, item)) = self.deletions.get(&number) {
+            if !item.heads().iter().all(is_stable) {
+                return false;
+            }
+            self.put(&key.clone(), Item::default(), at);
+        }
+        self.tombstones.pop_front();
+        true
     }
 
     /// Returns the keys of a range that have content, ascending.
@@ -361,6 +400,16 @@ impl Store {
             version.extend_from_slice(&self.sum(others).to_be_bytes());
         }
         version
+    }
+}
+
+/// Approximate memory of a key besides its slot.
+fn heap_bytes(key: &Key, item: &Item) -> usize {
+    match item.as_plain() {
+        _ if item.is_nothing() => 0,
+        Some((_, Some((_, value)))) if item.expires.is_none() => key.as_ref().len() + value.len(),
+        // Tombstones and expiring keys are in two trees, whose nodes may be half empty.
+        _ => 2 * (key.as_ref().len() + size_of::<Item>()) + item.size() + item.dots().len() * DOT_BYTES,
     }
 }
 

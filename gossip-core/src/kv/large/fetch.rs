@@ -173,7 +173,7 @@ impl<P: Peer> KvState<P> {
             return self.take_part(cx, from, wanted, &part);
         }
         self.note_announced(from.addr, dot);
-        if self.is_refused(cx, part.sum) {
+        if self.is_refused(cx, &part) {
             return;
         }
         // The key has changed, and may no longer have the requested parts. Nobody would ever answer, so begin again.
@@ -189,7 +189,7 @@ impl<P: Peer> KvState<P> {
             if self.fetching.is_silent(&self.fetching.waiting[at].with) {
                 self.fetching.waiting[at] = wanted;
             }
-        } else if self.fetching.waiting.len() == MAX_WAITING {
+        } else if self.fetching.waiting.len() == cx.budget.cap(MAX_WAITING) {
             cx.stats.kv_unfetched += 1;
         } else if !self.has_whole(cx, &wanted) {
             self.fetching.waiting.push_back(wanted);
@@ -197,9 +197,14 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Whether a key was refused before, and would be again. A comparison for the application still needs its name.
-    fn is_refused(&self, cx: &Cx<'_, P>, checksum: u64) -> bool {
+    fn is_refused(&self, cx: &Cx<'_, P>, part: &Part<'_>) -> bool {
         let needs_names = self.comparison.running.as_ref().is_some_and(|running| running.report.is_some());
-        !needs_names && self.fetching.refusals.holds(cx.now, checksum, self.store.len() >= cx.config.kv.max_entries)
+        let lacks_bytes = !self.has_room_for_remote(cx.budget, part.total);
+        let is_full = lacks_bytes || self.store.len() >= cx.config.kv.max_entries;
+        let refusals = &self.fetching.refusals;
+        // A refusal that cannot be remembered would be repeated without end.
+        !needs_names
+            && (refusals.holds(cx.now, part.sum, is_full) || lacks_bytes && refusals.is_full(cx.now, cx.budget))
     }
 
     /// Whether this node has seen the write that names a key. Members may differ although they have seen the same. So
@@ -260,7 +265,7 @@ impl<P: Peer> KvState<P> {
         self.note_theirs(cx, from.addr, &key, &item);
         self.end_diff_if_named(cx);
         if let JoinOutcome::Exceeds(limit) = self.take_state(cx, &key, &item, true, &mut told) {
-            self.fetching.refusals.insert(cx.now, sum, limit);
+            self.fetching.refusals.insert(cx.now, sum, limit, cx.budget);
         }
         self.answer_states(cx, from.addr.clone(), told);
     }
@@ -358,5 +363,5 @@ impl<P: Peer> KvState<P> {
 
 /// Returns the maximum length of a key, and of all keys that are fetched at once.
 fn max_len<P>(cx: &Cx<'_, P>) -> usize {
-    (MAX_ITEM_SIZE_FACTOR * cx.config.kv.max_value).saturating_add(HEAD)
+    (MAX_ITEM_SIZE_FACTOR * cx.config.kv.max_value).saturating_add(HEAD).min(cx.budget.value.saturating_add(PART))
 }

@@ -80,7 +80,7 @@ impl<P: Peer> KvState<P> {
         if fetch.mask == 0 {
             return;
         }
-        if fetches.len() == MAX_FETCHES {
+        if fetches.len() == cx.budget.cap(MAX_FETCHES) {
             cx.stats.kv_unfetched += 1;
             return;
         }
@@ -149,8 +149,10 @@ impl<P: Peer> KvState<P> {
         }
         let (key, item) = self.store.find(version)?;
         let bytes = encode(key, &item, &dot);
-        if encoded.len() == MAX_ENCODED {
-            encoded.pop_front();
+        let mut held: usize = encoded.iter().map(|encoded| encoded.bytes.len()).sum();
+        while encoded.len() == MAX_ENCODED || held + bytes.len() > cx.budget.value {
+            let Some(oldest) = encoded.pop_front() else { break };
+            held -= oldest.bytes.len();
         }
         let (heads, sum) = (SmallVec::from_slice(item.heads()), cx.hashes.body(&bytes));
         encoded.push_back(Encoded { dot, heads, bytes, sum, expires: item.expires });

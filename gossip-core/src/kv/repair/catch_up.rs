@@ -50,8 +50,12 @@ enum Entries {
     Checked,
 }
 
+type Track<P> = fn(&mut KvState<P>, &mut Cx<'_, P>, &Source<'_, P>, &Section<'_>);
+
 #[derive(Debug)]
-pub(in crate::kv) struct CatchingUp {
+pub(in crate::kv) struct CatchingUp<P> {
+    /// Reads a section. It is a pointer, so that a program which never catches up does not link that code.
+    pub(in crate::kv) track: Track<P>,
     source: Identity,
     has_answered: bool,
     /// Whether the source is joining. `None` before its first fingerprint, which tells that.
@@ -62,7 +66,7 @@ pub(in crate::kv) struct CatchingUp {
     entries: Entries,
 }
 
-impl CatchingUp {
+impl<P> CatchingUp<P> {
     fn has_seen_all(&self) -> bool {
         self.listed == Listed::All && self.awaited.is_empty()
     }
@@ -85,6 +89,7 @@ impl CatchingUp {
 impl<P: Peer> KvState<P> {
     pub(crate) fn catch_up(&mut self, source: Identity) -> CatchUp {
         let mut state = self.catching_up.take().filter(|state| state.source == source).unwrap_or(CatchingUp {
+            track: Self::track_catch_up,
             source,
             has_answered: false,
             is_joining: None,
@@ -109,7 +114,7 @@ impl<P: Peer> KvState<P> {
 
     /// Reads the fingerprints and pages of the source.
     #[cold]
-    pub(in crate::kv) fn track_catch_up(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: &Section<'_>) {
+    fn track_catch_up(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: &Section<'_>) {
         let own_fingerprint = self.fingerprint();
         let Some(state) = self.catching_up.as_mut().filter(|state| state.source == from.sender) else { return };
         let is_first_answer = !core::mem::replace(&mut state.has_answered, true);
@@ -124,7 +129,9 @@ impl<P: Peer> KvState<P> {
             }
             Section::Summary(_) if is_first_answer && state.has_seen_all() => self.check_entries(cx, from),
             Section::Summary(_) if is_first_answer => self.pull_at_once(cx.now, from.addr),
-            Section::Context(page) if state.is_joining.is_some() => state.note_page(page, max_writers(cx.config)),
+            Section::Context(page) if state.is_joining.is_some() => {
+                state.note_page(page, max_writers(cx.config, cx.budget));
+            }
             _ => (),
         }
     }

@@ -204,7 +204,7 @@ impl<P: Peer> KvState<P> {
         let (mut ours, mut wants) = (Vec::new(), Vec::new());
         let found: Vec<Found> = core::iter::from_fn(|| running.session.poll_found()).collect();
         for found in &found {
-            ours.extend(index.ours(found).take(MAX_STATES.saturating_sub(ours.len())));
+            ours.extend(index.ours(found).take(cx.budget.cap_small(MAX_STATES).saturating_sub(ours.len())));
             wants.extend(index.wants(found));
         }
         Self::note_answer(running, &self.store, answer.len(), &found);
@@ -231,7 +231,7 @@ impl<P: Peer> KvState<P> {
             return;
         };
         let index = self.store.index();
-        let wanted = wants.iter().flat_map(|want| index.wanted(want)).take(MAX_STATES);
+        let wanted = wants.iter().flat_map(|want| index.wanted(want)).take(cx.budget.cap_small(MAX_STATES));
         let wanted: Vec<Slot> = wanted.collect();
         self.tell_states(cx, from.addr.clone(), wanted);
     }
@@ -279,7 +279,7 @@ impl<P: Peer> KvState<P> {
         }
         let seen: SmallVec<[_; 2]> = item.dots().into_iter().filter(|dot| self.context.contains(dot)).collect();
         let outcome = self.join_remote(cx, key, item);
-        if outcome.is_rejected() || !wants_answer {
+        if outcome.is_rejected() || !wants_answer || told.len() >= cx.budget.cap_small(usize::MAX) {
             return outcome;
         }
         let known = self.store.open(key).unwrap_or_default();

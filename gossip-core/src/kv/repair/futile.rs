@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use gossip_collections::{BTreeMap, backoff};
 
+use crate::budget::Budget;
 use crate::time::Instant;
 
 /// A difference is a stalemate after this many tries and this time. Until then, lost packets may explain it.
@@ -51,8 +52,8 @@ impl Stalemates {
     }
 
     /// Returns whether a repair with a store of the fingerprint `theirs` is worth a try now, and counts that try.
-    pub(in crate::kv) fn try_repair(&mut self, now: Instant, own: (u64, u64), theirs: u64) -> bool {
-        if self.own_fingerprints != own || self.by_fingerprint.len() > MAX_DIFFERENCES {
+    pub(in crate::kv) fn try_repair(&mut self, now: Instant, own: (u64, u64), theirs: u64, budget: &Budget) -> bool {
+        if self.own_fingerprints != own || self.by_fingerprint.len() > budget.cap(MAX_DIFFERENCES) {
             self.own_fingerprints = own;
             self.by_fingerprint.clear();
         }
@@ -65,7 +66,10 @@ impl Stalemates {
         if difference.tries < FREE_TRIES {
             difference.tries += 1;
         } else if now >= difference.since + FREE_TIME {
-            difference.next_try = now + backoff(FIRST_INTERVAL, difference.tries - FREE_TRIES, MAX_DOUBLINGS);
+            // A node with a memory budget is meant to lack keys, so its tries become rare twice as fast.
+            let pace = 1 + u32::from(budget.is_set());
+            let doublings = (difference.tries - FREE_TRIES).saturating_mul(pace);
+            difference.next_try = now + backoff(FIRST_INTERVAL, doublings, MAX_DOUBLINGS * pace);
             difference.tries = difference.tries.saturating_add(1);
         }
         true
@@ -88,14 +92,18 @@ pub(in crate::kv) struct Refusals {
 }
 
 impl Refusals {
-    pub(in crate::kv) fn insert(&mut self, now: Instant, checksum: u64, limit: Limit) {
+    pub(in crate::kv) fn insert(&mut self, now: Instant, checksum: u64, limit: Limit, budget: &Budget) {
         if now >= self.forget_at {
             self.by_checksum.clear();
             self.forget_at = now + REFUSAL_LIFETIME;
         }
-        if self.by_checksum.len() < MAX_REFUSED {
+        if !self.is_full(now, budget) {
             self.by_checksum.insert(checksum, limit);
         }
+    }
+
+    pub(in crate::kv) fn is_full(&self, now: Instant, budget: &Budget) -> bool {
+        now < self.forget_at && self.by_checksum.len() >= budget.cap_small(MAX_REFUSED)
     }
 
     /// Whether a key would be refused again.

@@ -129,8 +129,8 @@ impl<P: Peer> KvState<P> {
             let seen: SmallVec<[(u64, u64); 4]> = seen.iter().flat_map(Seen::runs).collect();
             lack(writer, &missing(&seen, runs.iter().copied()));
             for (first, last) in missing(runs, seen.into_iter()) {
-                more |= ranges.len() == MAX_RANGES;
-                if ranges.len() < MAX_RANGES {
+                more |= ranges.len() == cx.budget.cap(MAX_RANGES);
+                if ranges.len() < cx.budget.cap(MAX_RANGES) {
                     ranges.push((writer, first, last));
                 }
             }
@@ -165,7 +165,7 @@ impl<P: Peer> KvState<P> {
             self.intents.push(cx.stats, to, Intent::Delta(DeltaIntent { ranges, packets, more }));
         }
         let fingerprint = page.fingerprints.0 ^ page.fingerprints.1.rotate_left(32);
-        if let Some((first, last)) = lacks.filter(|_| !page.reply && self.try_repair(cx.now, fingerprint)) {
+        if let Some((first, last)) = lacks.filter(|_| !page.reply && self.try_repair(cx, fingerprint)) {
             self.pull_from(cx, from, Span::of(first, last));
         }
     }
@@ -202,7 +202,7 @@ impl<P: Peer> KvState<P> {
     /// writes that only that member has seen, so nothing is left of them here either.
     fn take_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         self.hear(cx, from, page);
-        let max = max_writers(cx.config);
+        let max = max_writers(cx.config, cx.budget);
         for seen in page.writers.iter() {
             for (first, last) in seen.runs() {
                 cx.stats.kv_postponed += u64::from(!self.context.add(cx.hashes, max, seen.writer, first, last));
@@ -332,7 +332,7 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn handle_delta(&mut self, cx: &mut Cx<'_, P>, delta: Delta<'_>) -> bool {
         let writer = delta.writer;
         self.check_identity_conflict(cx, writer, delta.through);
-        if !self.context.has_room_for_writer(max_writers(cx.config), writer) {
+        if !self.context.has_room_for_writer(max_writers(cx.config, cx.budget), writer) {
             cx.stats.kv_dropped += 1;
             return false;
         }
@@ -346,6 +346,7 @@ impl<P: Peer> KvState<P> {
             if were_all_readable {
                 self.mark_range_seen(cx, (writer, first_unmarked, entry.counter - 1), &refused);
                 first_unmarked = entry.counter;
+                refused.retain(|counter| *counter >= first_unmarked);
             }
             match self.read_unseen_entry(cx, &entry) {
                 Ok(None) => (),
@@ -378,7 +379,7 @@ impl<P: Peer> KvState<P> {
 
     /// Marks a writer's counters from `first` to `last` as seen, without those in `excluded`, which must be sorted.
     fn mark_range_seen(&mut self, cx: &mut Cx<'_, P>, (writer, mut first, last): Range, excluded: &[u64]) {
-        let max_writers = max_writers(cx.config);
+        let max_writers = max_writers(cx.config, cx.budget);
         let holes = excluded.iter().copied().filter(|hole| (first..=last).contains(hole));
         let boundaries = holes.map(|hole| (hole - 1, hole.saturating_add(1))).chain([(last, last)]);
         for (run_end, next_run_start) in boundaries.collect::<SmallVec<[_; 4]>>() {

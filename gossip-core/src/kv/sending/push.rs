@@ -10,6 +10,7 @@
 use gossip_collections::VecDeque;
 use gossip_crdt::{Codec as _, Dot, Stamp};
 
+use crate::budget::Budget;
 use crate::identity::Identity;
 use crate::kv::data::item::{Item, expires_in, is_of};
 use crate::kv::data::join::JoinOutcome;
@@ -44,8 +45,8 @@ pub(crate) struct RumourQueue {
 
 impl RumourQueue {
     /// Queues a write to be pushed `fanout` times. Returns true if the queue was full and dropped its first rumour.
-    pub(crate) fn add(&mut self, version: Version, fanout: usize) -> bool {
-        let was_full = self.queue.len() == MAX_RUMOURS;
+    pub(crate) fn add(&mut self, version: Version, fanout: usize, budget: &Budget) -> bool {
+        let was_full = self.queue.len() == budget.cap_small(MAX_RUMOURS);
         if was_full {
             self.queue.pop_front();
         }
@@ -102,7 +103,7 @@ impl<P: Peer> KvState<P> {
         }
 
         let other_members = cx.table.live().len().saturating_sub(1).max(1);
-        let has_dropped_rumour = self.rumours.add(version, cx.config.kv.fanout.min(other_members));
+        let has_dropped_rumour = self.rumours.add(version, cx.config.kv.fanout.min(other_members), cx.budget);
         cx.stats.kv_unpushed += u64::from(has_dropped_rumour);
         self.push_at.get_or_insert(cx.now + cx.config.kv.push_interval);
     }
@@ -232,8 +233,9 @@ mod tests {
     fn a_full_queue_reports_each_dropped_rumour() {
         let mut rumours = RumourQueue::default();
         let writer = Identity::new(NodeId::from_name("a"), 1);
-        let dropped =
-            (1..=MAX_RUMOURS as u64 + 3).filter(|counter| rumours.add(Version::new(writer, *counter), 2)).count();
+        let dropped = (1..=MAX_RUMOURS as u64 + 3)
+            .filter(|counter| rumours.add(Version::new(writer, *counter), 2, &Budget::NONE))
+            .count();
         assert_eq!((dropped, rumours.len()), (3, MAX_RUMOURS));
     }
 }

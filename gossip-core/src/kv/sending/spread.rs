@@ -259,7 +259,9 @@ impl<P: Peer> KvState<P> {
         let Dot { writer, counter: last_counter } = self.last_write;
         while self.broadcast_progress.sent_through < last_counter {
             let first_unsent = self.broadcast_progress.sent_through + 1;
-            for max_len in [max_datagram_message_len(cx.config), MAX_MESSAGE_LEN] {
+            for max_len in
+                [max_datagram_message_len(cx.config), MAX_MESSAGE_LEN.min(cx.config.broadcast.bulk_bytes / 2)]
+            {
                 if let Some(message) = self.encode_message(cx, (writer, first_unsent, last_counter), max_len) {
                     return Some(message);
                 }

@@ -101,7 +101,7 @@ mod tests {
                 table.insert(&record, Status::Alive)
             };
             let zone = Box::from(zone(at).as_bytes());
-            let profile = Profile { newest: 1, version: 1, metadata: Box::default(), hints: Box::default(), zone };
+            let profile = Profile { newest: 1, version: 1, zone, ..Profile::default() };
             table.notes_mut(index).set_profile(profile);
         }
         table

@@ -81,7 +81,7 @@ impl<P: Peer> Bulk<P> {
         let supply = &mut neighbour.supply;
         supply.last_order = Some(cx.now);
         for order in orders.iter() {
-            if supply.open.len() < 2 * MAX_ORDERS {
+            if supply.open.len() < cx.budget.cap(2 * MAX_ORDERS) {
                 supply.open.push_back((order, cx.now));
             } else {
                 cx.stats.bulk_unserved += 1;

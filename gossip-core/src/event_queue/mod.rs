@@ -1,0 +1,374 @@
+//! The unread events of one reader, in order. The node and the subscriptions of its drivers use the same queue.
+//!
+//! Each [`Kind`] of event has its own room, so a flood of one kind costs no event of another. A *prompt* reader has
+//! emptied the queue a moment ago. It could not have read faster, so the queue takes a whole burst for it.
+
+mod kind;
+
+use core::time::Duration;
+
+use gossip_collections::VecDeque;
+
+use self::kind::{KINDS, change_bytes};
+pub use self::kind::{Kind, Loss};
+use crate::config::Config;
+use crate::event::{BatchPlace, Event, MemberChange, MemberEvent};
+use crate::time::Instant;
+#[cfg(feature = "broadcast")]
+use crate::unread::{Arrears, Unread};
+
+/// Time in which a prompt reader empties its queue again.
+const BURST_TIME: Duration = Duration::from_secs(2);
+/// Number of senders whose full windows fit into the queue of a prompt or awaited reader.
+const MAX_WINDOWS: usize = 16;
+
+/// The limits of a queue.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Limits {
+    /// Number of events of each kind that wait for any reader.
+    pub events: usize,
+    /// Size up to which a kind may exceed that number, for a reader that is prompt or that senders wait for.
+    pub burst_bytes: usize,
+    /// Size that all kinds together never exceed, if the node has a memory budget.
+    pub bytes: Option<usize>,
+}
+
+impl Limits {
+    /// Returns the limits of a node without a memory budget.
+    pub fn new(config: &Config) -> Self {
+        let burst_bytes = config.broadcast.history_bytes.saturating_mul(MAX_WINDOWS);
+        Self { events: config.max_events, burst_bytes, bytes: None }
+    }
+
+    /// Returns the size that the events of a kind never exceed.
+    pub fn bytes_of(&self, kind: Kind) -> usize {
+        self.bytes.map_or(usize::MAX, |bytes| bytes / 16 * kind.sixteenths())
+    }
+}
+
+#[derive(Debug)]
+struct Entry<P> {
+    /// `None` marks a loss.
+    event: Option<Event<P>>,
+    kind: Kind,
+    /// Number of events that the entry counts as.
+    weight: u32,
+}
+
+/// The entries of one kind.
+#[derive(Debug, Default)]
+struct Account {
+    events: usize,
+    bytes: usize,
+    /// One for each mark in the queue.
+    losses: VecDeque<Loss>,
+    /// Whether the last entry is a mark, whose loss may still grow.
+    ends_in_loss: bool,
+    /// Whether the last event found no room. The kind then has to shrink by half, which makes gaps long and rare.
+    is_shedding: bool,
+}
+
+/// A bounded queue of events.
+#[derive(Debug)]
+pub struct EventQueue<P> {
+    pub(crate) limits: Limits,
+    entries: VecDeque<Entry<P>>,
+    accounts: [Account; KINDS],
+    now: Instant,
+    /// When the first entry came since the queue was last empty.
+    filled_at: Instant,
+    was_emptied: bool,
+    /// Whether to free the memory of `entries` once they are read.
+    is_oversized: bool,
+    last_loss: Loss,
+    #[cfg(feature = "broadcast")]
+    unread: Unread,
+}
+
+impl<P> EventQueue<P> {
+    /// Size of an entry besides its content, with the queue's spare capacity and the content's reference counts.
+    const ENTRY_BYTES: usize = 2 * size_of::<Entry<P>>() + 16;
+
+    /// Creates an empty queue.
+    pub fn new(limits: Limits) -> Self {
+        Self {
+            limits,
+            entries: VecDeque::new(),
+            accounts: Default::default(),
+            now: Instant::ZERO,
+            filled_at: Instant::ZERO,
+            was_emptied: false,
+            is_oversized: false,
+            last_loss: Loss::default(),
+            #[cfg(feature = "broadcast")]
+            unread: Unread::default(),
+        }
+    }
+
+    /// Sets the time at which the next events come.
+    pub fn advance(&mut self, now: Instant) {
+        self.now = now;
+    }
+
+    /// Queues an event, or counts it as lost.
+    pub fn push(&mut self, event: Event<P>) {
+        let (kind, content) = Kind::of(&event);
+        let has_room = self.has_room(kind, content);
+        #[cfg(feature = "broadcast")]
+        if let Event::Broadcast(message) = &event {
+            let max_bytes = if self.is_within_budget(kind, content) { self.limits.burst_bytes } else { 0 };
+            if !self.unread.admit(self.now, content, has_room, max_bytes) {
+                self.accounts[kind as usize].is_shedding = true;
+                return self.lose(kind, 1).attribute(kind::hash_of(message.topic()), 1);
+            }
+            return self.append(kind, Some(event), content);
+        }
+
+        if has_room {
+            self.append(kind, Some(event), content);
+        } else {
+            self.accounts[kind as usize].is_shedding = true;
+            self.lose(kind, 1);
+        }
+        self.drop_outdated(Kind::Keys);
+        self.drop_outdated(Kind::Members);
+    }
+
+    /// Passes on a loss of the queue that feeds this one.
+    pub fn push_loss(&mut self, loss: &Loss) {
+        self.lose(loss.kind, loss.events);
+        #[cfg(feature = "broadcast")]
+        for (hash, messages) in &loss.topics {
+            self.lose(loss.kind, 0).attribute(*hash, *messages);
+        }
+    }
+
+    /// Adds a member's change to the batch at the end. It replaces an earlier change of the same member there.
+    pub(crate) fn push_member(&mut self, event: MemberEvent<P>, place: &mut BatchPlace) {
+        let has_room = self.has_room(Kind::Members, change_bytes::<P>());
+        if let Some(Entry { event: Some(Event::Members(batch)), weight, .. }) = self.entries.back_mut() {
+            if let Some(earlier) = batch.get_mut(place.0 as usize).filter(|earlier| earlier.id == event.id) {
+                // That a member came or went is still reported when more is learned about it.
+                let stays = event.change == MemberChange::Updated && earlier.change != MemberChange::Suspect;
+                let change = if stays { earlier.change } else { event.change };
+                *earlier = MemberEvent { change, ..event };
+                return;
+            }
+            if has_room {
+                *place = BatchPlace(*weight);
+                *weight += 1;
+                batch.push(event);
+                let account = &mut self.accounts[Kind::Members as usize];
+                account.events += 1;
+                account.bytes += change_bytes::<P>();
+                return;
+            }
+        }
+        *place = BatchPlace(0);
+        self.push(Event::Members(alloc::vec![event]));
+    }
+
+    /// Takes the oldest event.
+    pub fn pop(&mut self) -> Option<Event<P>> {
+        self.was_emptied |= self.entries.len() <= 1;
+        let Entry { event, kind, .. } = self.remove(0)?;
+        if self.entries.is_empty() && core::mem::take(&mut self.is_oversized) {
+            self.entries = VecDeque::new();
+        }
+        #[cfg(feature = "broadcast")]
+        if let Some(Event::Broadcast(message)) = &event {
+            self.unread.on_read(message.len());
+        }
+        if event.is_some() {
+            return event;
+        }
+
+        let account = &mut self.accounts[kind as usize];
+        self.last_loss = account.losses.pop_front()?;
+        account.ends_in_loss &= !account.losses.is_empty();
+        account.is_shedding &= account.ends_in_loss;
+        Some(Event::Lagged(self.last_loss.events))
+    }
+
+    /// The loss behind the last [`Event::Lagged`] that was taken.
+    pub fn last_loss(&self) -> &Loss {
+        &self.last_loss
+    }
+
+    /// Returns how far the reader is behind with messages.
+    #[cfg(feature = "broadcast")]
+    pub fn take_arrears(&mut self, now: Instant) -> Arrears {
+        let is_half_full = self.accounts[Kind::Messages as usize].bytes > self.limits.bytes_of(Kind::Messages) / 2;
+        self.unread.take_arrears(now, if is_half_full { 0 } else { self.limits.events })
+    }
+
+    /// Whether an event with `content` bytes would be queued.
+    pub(crate) fn has_room(&self, kind: Kind, content: usize) -> bool {
+        let Account { events, bytes, is_shedding, .. } = self.accounts[kind as usize];
+        let is_below_limit = if is_shedding { events <= self.limits.events / 2 } else { events < self.limits.events };
+        let is_burst = || self.is_prompt() && bytes < self.limits.burst_bytes >> u8::from(is_shedding);
+        (is_below_limit || is_burst()) && self.is_within_budget(kind, content)
+    }
+
+    fn is_within_budget(&self, kind: Kind, content: usize) -> bool {
+        let Account { bytes, is_shedding, .. } = self.accounts[kind as usize];
+        let max = self.limits.bytes_of(kind);
+        bytes + content + Self::ENTRY_BYTES <= max && (!is_shedding || bytes <= max / 2)
+    }
+
+    fn is_prompt(&self) -> bool {
+        self.was_emptied && self.now < self.filled_at + BURST_TIME
+    }
+
+    fn append(&mut self, kind: Kind, event: Option<Event<P>>, content: usize) {
+        if self.entries.is_empty() {
+            self.filled_at = self.now;
+        }
+        let account = &mut self.accounts[kind as usize];
+        account.events += 1;
+        account.bytes += Self::ENTRY_BYTES + content;
+        account.ends_in_loss = event.is_none();
+        account.is_shedding &= account.ends_in_loss;
+        self.is_oversized |= account.events > self.limits.events || account.bytes > self.limits.bytes_of(kind) / 2;
+        self.entries.push_back(Entry { event, kind, weight: 1 });
+    }
+
+    fn remove(&mut self, at: usize) -> Option<Entry<P>> {
+        let entry = self.entries.remove(at)?;
+        let account = &mut self.accounts[entry.kind as usize];
+        account.events -= entry.weight as usize;
+        account.bytes -= Self::ENTRY_BYTES + entry.event.as_ref().map_or(0, |event| Kind::of(event).1);
+        Some(entry)
+    }
+
+    /// Counts lost events at a mark that follows all queued events of their kind.
+    fn lose(&mut self, kind: Kind, events: u64) -> &mut Loss {
+        if !self.accounts[kind as usize].ends_in_loss {
+            self.append(kind, None, 0);
+            self.accounts[kind as usize].losses.push_back(Loss::new(kind, 0));
+        }
+        let losses = &mut self.accounts[kind as usize].losses;
+        let last = losses.len() - 1;
+        losses[last].events = losses[last].events.saturating_add(events);
+        &mut losses[last]
+    }
+
+    /// After a loss of changes the reader has to read the whole state, so the changes before that loss are of no use.
+    /// They give up their places, which keeps a queue that nobody reads at `limits.events` and the mark.
+    fn drop_outdated(&mut self, kind: Kind) {
+        while !self.was_emptied && self.accounts[kind as usize].is_shedding {
+            let all: usize = self.accounts.iter().map(|account| account.events).sum();
+            let Account { events, losses, .. } = &self.accounts[kind as usize];
+            if all - 1 <= self.limits.events || *events == losses.len() {
+                return;
+            }
+            let newest = self.entries.iter().rposition(|entry| entry.kind == kind && entry.event.is_some());
+            let Some(entry) = newest.and_then(|at| self.remove(at)) else { return };
+            self.lose(kind, entry.weight.into());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use super::*;
+    use crate::identity::NodeId;
+
+    fn queue(max_events: usize) -> EventQueue<u64> {
+        EventQueue::new(Limits::new(&Config { max_events, ..Config::lan() }))
+    }
+
+    fn member(name: &str, change: MemberChange) -> MemberEvent<u64> {
+        MemberEvent { id: NodeId::from_name(name), generation: 1, incarnation: 0, addr: 1, change }
+    }
+
+    #[test]
+    fn a_member_stands_once_in_a_batch_with_its_last_change() {
+        let mut events = queue(16);
+        let mut place = BatchPlace::default();
+        events.push_member(member("a", MemberChange::Suspect), &mut place);
+        events.push_member(member("b", MemberChange::Up), &mut BatchPlace::default());
+        events.push_member(member("a", MemberChange::Down), &mut place);
+        let expected = vec![member("a", MemberChange::Down), member("b", MemberChange::Up)];
+        assert_eq!(events.pop(), Some(Event::Members(expected)));
+        events.push_member(member("a", MemberChange::Up), &mut place);
+        assert_eq!(events.pop(), Some(Event::Members(vec![member("a", MemberChange::Up)])));
+    }
+
+    #[test]
+    fn a_member_that_has_come_up_stays_up_when_more_is_learned_of_it() {
+        let mut events = queue(16);
+        let mut place = BatchPlace::default();
+        events.push_member(member("a", MemberChange::Up), &mut place);
+        events.push_member(member("a", MemberChange::Updated), &mut place);
+        assert_eq!(events.pop(), Some(Event::Members(vec![member("a", MemberChange::Up)])));
+        events.push_member(member("a", MemberChange::Updated), &mut place);
+        assert_eq!(events.pop(), Some(Event::Members(vec![member("a", MemberChange::Updated)])));
+    }
+
+    #[test]
+    fn a_late_profile_does_not_hide_that_a_member_came_or_went() {
+        for change in [MemberChange::Left, MemberChange::Down, MemberChange::Flapping] {
+            let mut events = queue(16);
+            let mut place = BatchPlace::default();
+            events.push_member(member("a", change), &mut place);
+            events.push_member(member("a", MemberChange::Updated), &mut place);
+            assert_eq!(events.pop(), Some(Event::Members(vec![member("a", change)])));
+        }
+    }
+
+    #[test]
+    fn another_event_closes_the_batch_before_it() {
+        let mut events = queue(16);
+        events.push_member(member("a", MemberChange::Up), &mut BatchPlace::default());
+        events.push(Event::Left);
+        assert!(matches!(events.pop(), Some(Event::Members(_))));
+        assert_eq!(events.pop(), Some(Event::Left));
+    }
+
+    #[test]
+    fn each_change_of_a_member_counts_however_many_batches_there_are() {
+        let mut events = queue(16);
+        assert_eq!(events.pop(), None);
+        events.limits.burst_bytes = 0;
+        for _ in 0..7 {
+            for name in ["a", "b", "c"] {
+                events.push_member(member(name, MemberChange::Up), &mut BatchPlace::default());
+            }
+            events.push(Event::Left);
+        }
+        let changes = |event| if let Event::Members(changes) = event { changes.len() } else { 1 };
+        let told: vec::Vec<usize> = core::iter::from_fn(|| events.pop()).map(changes).collect();
+        assert_eq!(told, [3, 1, 3, 1, 3, 1, 3, 1, 3, 1, 1, 1, 1, 1], "16 changes, their loss, and 7 other events");
+        assert!(events.has_room(Kind::Members, 0));
+    }
+
+    #[test]
+    fn what_finds_no_room_is_counted_and_told_where_it_is_missing() {
+        let mut events = queue(2);
+
+        for _ in 0..5 {
+            events.push(Event::Left);
+        }
+        assert_eq!(events.pop(), Some(Event::Left));
+        events.push(Event::Left);
+        assert_eq!(events.pop(), Some(Event::Left));
+        assert_eq!(events.pop(), Some(Event::Lagged(4)));
+        assert_eq!(events.pop(), None);
+    }
+
+    #[test]
+    fn a_burst_waits_only_for_a_prompt_reader() {
+        let mut events = queue(2);
+        assert_eq!(events.pop(), None);
+        (0..5).for_each(|_| events.push(Event::Left));
+        events.advance(Instant::ZERO + BURST_TIME);
+        events.push(Event::Left);
+
+        let told: vec::Vec<_> = core::iter::from_fn(|| events.pop()).collect();
+        assert_eq!(told[4..], [Event::Left, Event::Lagged(1)]);
+    }
+}

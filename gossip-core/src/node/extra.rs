@@ -1,0 +1,84 @@
+//! Applies an [`ExtraConfig`] to a new node.
+
+use super::Node;
+use crate::budget::Budget;
+use crate::config::{ConfigError, ExtraConfig};
+use crate::event_queue::{Limits, Loss};
+use crate::peer::Peer;
+
+impl<P: Peer> Node<P> {
+    /// Applies further settings. Call it once, right after [`Node::new`] or [`Node::minimal`].
+    ///
+    /// [`Node::config`] then shows the limits that a memory budget has lowered. They may be below the ranges that
+    /// [`Node::new`] accepts.
+    ///
+    /// ```
+    /// # use gossip_core::{Config, ExtraConfig, Identity, Instant, Node, NodeId};
+    /// # let me = Identity::new(NodeId::from_name("a"), 1);
+    /// let mut node = Node::new(me, 1_u64, Config::lan(), [1; 32], Instant::ZERO)?;
+    /// node.set_extra(&ExtraConfig::default().with_memory(4_000_000))?;
+    /// # Ok::<(), gossip_core::ConfigError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// If the memory budget is too small, or if the node has members, keys, a keyring or a budget already.
+    pub fn set_extra(&mut self, extra: &ExtraConfig) -> Result<(), ConfigError> {
+        let Some(memory) = extra.memory else { return Ok(()) };
+        if self.is_in_use() {
+            return Err(ConfigError { field: "extra.memory", must: "be set once, before the node is used" });
+        }
+        let shared = &mut self.shared;
+        shared.budget = Budget::divide(memory, &mut shared.config)?;
+        shared.events.limits.bytes = shared.budget.events;
+
+        self.membership.keep_to(&shared.budget);
+        self.relay.keep_to(&shared.budget);
+        #[cfg(feature = "direct")]
+        self.direct.keep_to(&shared.budget);
+        #[cfg(feature = "broadcast")]
+        self.broadcast.keep_to(&shared.budget);
+        #[cfg(feature = "kv")]
+        self.averages.keep_to(&shared.budget);
+        #[cfg(feature = "kv")]
+        self.kv.keep_to(&shared.cx(shared.now));
+        Ok(())
+    }
+
+    fn is_in_use(&self) -> bool {
+        #[cfg(feature = "sealed")]
+        if self.seal.is_some() {
+            return true;
+        }
+        #[cfg(feature = "kv")]
+        if self.kv().revision() > 0 || self.kv.tracking.is_some() {
+            return true;
+        }
+        self.shared.budget.is_set() || self.shared.table.len() > 1
+    }
+
+    /// Whether the node has a memory budget, and has refused a key of another member.
+    #[cfg(feature = "kv")]
+    pub(crate) fn has_refused_keys(&self) -> bool {
+        self.shared.budget.is_set() && self.shared.stats.kv_dropped > 0
+    }
+
+    /// Whether the node has refused keys, and still has no room for one of the longest values.
+    #[cfg(feature = "kv")]
+    #[doc(hidden)]
+    pub fn lacks_memory_for_keys(&self) -> bool {
+        let longest = self.shared.budget.value.min(self.shared.config.kv.max_value);
+        self.has_refused_keys() && !self.kv.has_room_for_remote(&self.shared.budget, longest)
+    }
+
+    /// The limits of the event queue, for the queues of a driver.
+    #[doc(hidden)]
+    pub fn event_limits(&self) -> Limits {
+        self.shared.events.limits
+    }
+
+    /// The loss behind the last `Event::Lagged` that was polled.
+    #[doc(hidden)]
+    pub fn last_loss(&self) -> &Loss {
+        self.shared.events.last_loss()
+    }
+}
