@@ -37,6 +37,7 @@ impl Instant {
     }
 
     /// This time less a duration, or [`Self::ZERO`] if the duration is longer.
+    #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(crate) fn saturating_sub(self, duration: Duration) -> Self {
         Self(self.0.saturating_sub(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)))
     }
@@ -45,8 +46,13 @@ impl Instant {
 /// The earliest of several deadlines.
 #[cfg_attr(feature = "fast", inline)]
 pub(crate) fn earliest<const N: usize>(deadlines: [Option<Instant>; N]) -> Option<Instant> {
-    let first =
-        deadlines.into_iter().fold(Instant::FAR_FUTURE, |first, at| first.min(at.unwrap_or(Instant::FAR_FUTURE)));
+    earliest_of(&deadlines)
+}
+
+#[cfg_attr(feature = "fast", inline)]
+#[cfg_attr(not(feature = "fast"), inline(never))]
+fn earliest_of(deadlines: &[Option<Instant>]) -> Option<Instant> {
+    let first = deadlines.iter().fold(Instant::FAR_FUTURE, |first, at| first.min(at.unwrap_or(Instant::FAR_FUTURE)));
     (first < Instant::FAR_FUTURE).then_some(first)
 }
 

@@ -14,6 +14,7 @@ pub mod map;
 pub mod queue;
 mod reassembly;
 pub mod set;
+mod short;
 pub mod small;
 pub mod table;
 pub mod varint;

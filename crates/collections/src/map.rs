@@ -6,6 +6,8 @@ use core::mem;
 use core::ops::{Bound, Index, RangeBounds};
 use core::slice;
 
+use crate::short;
+
 /// A map sorted by key. Lookups take a binary search. Changes move all later entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BTreeMap<K, V>(Vec<(K, V)>);
@@ -73,7 +75,7 @@ impl<K, V> BTreeMap<K, V> {
 
     /// Keeps the entries for which `keep` returns true.
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
-        self.0.retain_mut(|(key, value)| keep(key, value));
+        short::retain(&mut self.0, |(key, value)| keep(key, value));
     }
 
     /// The position of a key, or the one at which to insert it.
@@ -81,7 +83,7 @@ impl<K, V> BTreeMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.0.binary_search_by(|(known, _)| known.borrow().cmp(key))
+        short::search(self.0.len(), &|at| self.0[at].0.borrow().cmp(key))
     }
 
     /// Returns the value of a key.
@@ -114,7 +116,7 @@ impl<K, V> BTreeMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.find(key).ok().map(|at| self.0.remove(at).1)
+        self.find(key).ok().map(|at| short::remove(&mut self.0, at).1)
     }
 
     /// Returns the entries of a range of keys, ascending.

@@ -4,6 +4,8 @@ use alloc::vec::{self, Vec};
 use core::ops::{Deref, DerefMut, RangeBounds};
 use core::slice;
 
+use crate::short;
+
 /// A double-ended queue. Changes at the front move all other elements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VecDeque<T>(Vec<T>);
@@ -54,7 +56,7 @@ impl<T> VecDeque<T> {
     /// Removes and returns the first element.
     #[inline(never)]
     pub fn pop_front(&mut self) -> Option<T> {
-        if self.0.is_empty() { None } else { Some(self.0.remove(0)) }
+        if self.0.is_empty() { None } else { Some(short::remove(&mut self.0, 0)) }
     }
 
     /// Removes and returns the last element.
@@ -65,7 +67,7 @@ impl<T> VecDeque<T> {
     /// Removes and returns the element at a position, if there is one.
     #[inline(never)]
     pub fn remove(&mut self, at: usize) -> Option<T> {
-        if at < self.0.len() { Some(self.0.remove(at)) } else { None }
+        if at < self.0.len() { Some(short::remove(&mut self.0, at)) } else { None }
     }
 
     /// Keeps the first `len` elements.
@@ -97,12 +99,12 @@ impl<T> VecDeque<T> {
 
     /// Keeps the elements for which `keep`, which may change them, returns true.
     pub fn retain_mut(&mut self, keep: impl FnMut(&mut T) -> bool) {
-        self.0.retain_mut(keep);
+        short::retain(&mut self.0, keep);
     }
 
     /// Keeps the elements for which `keep` returns true.
-    pub fn retain(&mut self, keep: impl FnMut(&T) -> bool) {
-        self.0.retain(keep);
+    pub fn retain(&mut self, mut keep: impl FnMut(&T) -> bool) {
+        self.retain_mut(|element| keep(element));
     }
 }
 

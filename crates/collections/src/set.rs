@@ -7,6 +7,8 @@ use core::slice;
 
 use crate::map::bounds;
 
+use crate::short;
+
 /// A sorted set. Lookups take a binary search. Changes move all later elements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BTreeSet<T>(Vec<T>);
@@ -50,7 +52,7 @@ impl<T> BTreeSet<T> {
     where
         T: Borrow<Q>,
     {
-        self.find(element).map(|at| self.0.remove(at)).is_ok()
+        self.find(element).map(|at| short::remove(&mut self.0, at)).is_ok()
     }
 
     /// Returns the elements of a range, ascending.
@@ -66,7 +68,7 @@ impl<T> BTreeSet<T> {
     where
         T: Borrow<Q>,
     {
-        self.0.binary_search_by(|known| known.borrow().cmp(element))
+        short::search(self.0.len(), &|at| self.0[at].borrow().cmp(element))
     }
 }
 

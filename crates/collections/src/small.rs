@@ -4,6 +4,8 @@ use alloc::vec::{self, Vec};
 use core::ops::{Deref, DerefMut, RangeBounds};
 use core::{fmt, slice};
 
+use crate::short;
+
 /// An array type. Only the type of its elements matters here.
 pub trait Array {
     /// The type of the elements.
@@ -78,7 +80,7 @@ impl<A: Array> SmallVec<A> {
     /// If there is no element at this position.
     #[inline(never)]
     pub fn remove(&mut self, at: usize) -> A::Item {
-        self.0.remove(at)
+        short::remove(&mut self.0, at)
     }
 
     /// Removes and returns an element. The last element takes its place.
@@ -109,8 +111,8 @@ impl<A: Array> SmallVec<A> {
     }
 
     /// Keeps the elements for which `keep` returns true.
-    pub fn retain(&mut self, mut keep: impl FnMut(&mut A::Item) -> bool) {
-        self.0.retain_mut(|element| keep(element));
+    pub fn retain(&mut self, keep: impl FnMut(&mut A::Item) -> bool) {
+        short::retain(&mut self.0, keep);
     }
 
     /// Removes repeated elements that follow each other.

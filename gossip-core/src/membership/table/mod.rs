@@ -202,10 +202,12 @@ impl<P: Peer> Table<P> {
     }
 
     /// Outside of [`Self::update`], only fields that no sum or index covers may be changed.
+    #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(super) fn row_mut(&mut self, index: MemberIndex) -> &mut Row<P> {
         self.rows[index.0 as usize].as_mut().expect("an index in use belongs to a row")
     }
 
+    #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(super) fn notes_mut(&mut self, index: MemberIndex) -> &mut Notes {
         &mut self.notes[index.0 as usize]
     }
@@ -220,16 +222,19 @@ impl<P: Peer> Table<P> {
         self.revision += 1;
     }
 
+    #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(crate) fn row(&self, index: MemberIndex) -> &Row<P> {
         row_of(&self.rows, index.0)
     }
 
     /// Returns the row, or `None` if the index is not in use.
+    #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(super) fn get(&self, index: MemberIndex) -> Option<&Row<P>> {
         self.rows.get(index.0 as usize)?.as_ref()
     }
 
     /// Returns the notes on a row. They are empty if the index is not in use.
+    #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(super) fn notes(&self, index: MemberIndex) -> &Notes {
         &self.notes[index.0 as usize]
     }
