@@ -13,6 +13,9 @@
 //!
 //! A node that keeps a journal writes version 3, in which the snapshot's position in the journal, 16 bytes, follows
 //! the version.
+//!
+//! If a member has hints of its transport, the version is 4 in place of 2, and 5 in place of 3. Each address is then
+//! followed by the length of its hints, 2 bytes, and the hints.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -23,15 +26,39 @@ use siphasher::sip::SipHasher24;
 
 #[cfg(feature = "kv")]
 use crate::kv::{KvState, SnapshotCursor};
-use crate::membership::{Membership, Table};
+use crate::membership::{MAX_HINTS, Membership, SavedMember, Table};
 use crate::peer::Peer;
 #[cfg(feature = "kv")]
 use crate::time::Instant;
 
 pub(crate) const MAGIC: &[u8; 16] = b"gossip-snapshot\x02";
-pub(crate) const MAGIC_WITH_POSITION: &[u8; 16] = b"gossip-snapshot\x03";
 
-/// State to keep for a restart, from [`crate::Node::snapshot`]: the addresses of members, and the key-value store.
+/// The optional parts of a snapshot, which its version tells.
+#[derive(Clone, Copy)]
+pub(crate) struct Layout {
+    pub(crate) has_position: bool,
+    pub(crate) has_hints: bool,
+}
+
+impl Layout {
+    pub(crate) fn read(magic: &[u8; 16]) -> Result<Self, SnapshotError> {
+        match magic {
+            [name @ .., version @ 2..=5] if MAGIC.starts_with(name) => {
+                Ok(Self { has_position: matches!(version, 3 | 5), has_hints: matches!(version, 4 | 5) })
+            }
+            _ => Err(SnapshotError::Format),
+        }
+    }
+
+    fn put(self, out: &mut Vec<u8>) {
+        let [name @ .., plain_version] = MAGIC;
+        out.extend_from_slice(name);
+        out.push(plain_version + u8::from(self.has_position) + 2 * u8::from(self.has_hints));
+    }
+}
+
+/// State to keep for a restart, from [`crate::Node::snapshot`]: the addresses and hints of members, and the
+/// key-value store.
 #[derive(Debug)]
 pub struct Snapshot<'a, P: Peer> {
     pub(crate) table: &'a Table<P>,
@@ -69,18 +96,29 @@ impl<P: Peer> Snapshot<'_, P> {
         !matches!(pieces.place, SnapshotCursor::End)
     }
 
-    #[cfg_attr(not(feature = "kv"), allow(clippy::unused_self))]
     fn put_version(&self, out: &mut Vec<u8>) {
+        let has_hints = self.has_hints();
         #[cfg(feature = "kv")]
         if let Some(tracking) = &self.kv.0.tracking {
-            out.extend_from_slice(MAGIC_WITH_POSITION);
+            Layout { has_position: true, has_hints }.put(out);
             return tracking.position(self.kv.1, 1).put(out);
         }
-        out.extend_from_slice(MAGIC);
+        Layout { has_position: false, has_hints }.put(out);
+    }
+
+    pub(crate) fn has_hints(&self) -> bool {
+        self.membership.to_remember(self.table).any(|(_, hints)| !hints.is_empty())
     }
 
     pub(crate) fn put_members(&self, out: &mut Vec<u8>) {
-        list(out, self.membership.to_remember(self.table), put_addr);
+        let has_hints = self.has_hints();
+        list(out, self.membership.to_remember(self.table), |out, (addr, hints)| {
+            put_addr(out, addr);
+            if has_hints {
+                out.extend_from_slice(&(hints.len() as u16).to_be_bytes());
+                out.extend_from_slice(hints);
+            }
+        });
     }
 }
 
@@ -196,7 +234,7 @@ impl core::error::Error for SnapshotError {}
 /// A snapshot with a valid checksum: the members, and the undecoded bytes of the key-value store.
 #[derive(Debug)]
 pub(crate) struct Content<'a, P> {
-    pub(crate) members: Vec<P>,
+    pub(crate) members: Vec<SavedMember<P>>,
     #[cfg_attr(not(feature = "kv"), allow(dead_code, reason = "passed over"))]
     pub(crate) map: Reader<'a>,
 }
@@ -204,13 +242,15 @@ pub(crate) struct Content<'a, P> {
 impl<'a, P: Peer> Content<'a, P> {
     pub(crate) fn decode(snapshot: &'a [u8]) -> Result<Self, SnapshotError> {
         let (content, sum) = snapshot.split_last_chunk::<8>().ok_or(SnapshotError::Format)?;
-        let body = content.strip_prefix(MAGIC).or_else(|| content.strip_prefix(MAGIC_WITH_POSITION)?.get(16..));
+        let (magic, rest) = content.split_first_chunk().ok_or(SnapshotError::Format)?;
+        let layout = Layout::read(magic)?;
+        let body = if layout.has_position { rest.get(16..) } else { Some(rest) };
         let body = body.ok_or(SnapshotError::Format)?;
         if checksum(content) != *sum {
             return Err(SnapshotError::Damaged);
         }
         let mut map = Reader::new(body);
-        Ok(Self { members: map.members().ok_or(SnapshotError::Damaged)?, map })
+        Ok(Self { members: map.members(layout.has_hints).ok_or(SnapshotError::Damaged)?, map })
     }
 }
 
@@ -240,8 +280,13 @@ impl<'a> Reader<'a> {
         self.array().map(u32::from_be_bytes)
     }
 
-    pub(crate) fn members<P: Peer>(&mut self) -> Option<Vec<P>> {
-        self.list(Self::addr)
+    pub(crate) fn members<P: Peer>(&mut self, has_hints: bool) -> Option<Vec<SavedMember<P>>> {
+        self.list(|reader| {
+            let addr = reader.addr()?;
+            let len = if has_hints { u16::from_be_bytes(reader.array()?) } else { 0 };
+            let hints = reader.bytes(len.into()).filter(|hints| hints.len() <= MAX_HINTS)?;
+            Some(SavedMember { addr, hints: hints.into() })
+        })
     }
 
     pub(crate) fn addr<P: Peer>(&mut self) -> Option<P> {
@@ -287,6 +332,45 @@ mod tests {
             node.kv_mut(Instant::ZERO).delete(Scope::Shared, &[number]).unwrap();
         }
         node
+    }
+
+    /// A snapshot of this version with the member at address 7, and these bytes after the address.
+    fn with_member(version: u8, hints: &[u8]) -> Vec<u8> {
+        let mut out = [&b"gossip-snapshot"[..], &[version, 0, 0, 0, 1]].concat();
+        put_addr(&mut out, &7_u64);
+        seal([&out, hints, &[0; 8]].concat())
+    }
+
+    #[test]
+    fn only_a_snapshot_with_hints_has_the_newer_version() {
+        for (snapshot, hints) in [(with_member(2, b""), ""), (with_member(4, b"\0\x04here"), "here")] {
+            let mut node = node("a", 1);
+            node.restore(Instant::ZERO, &snapshot).unwrap();
+            assert_eq!(node.restored_hints(&7), hints.as_bytes());
+            assert_eq!(node.snapshot().to_vec(), snapshot);
+        }
+        let too_long = with_member(4, &[1; 2 + 257]);
+        assert_eq!(node("a", 1).restore(Instant::ZERO, &too_long), Err(SnapshotError::Damaged));
+        assert_eq!(node("a", 1).restore(Instant::ZERO, &with_member(6, b"")), Err(SnapshotError::Format));
+    }
+
+    #[test]
+    fn hints_are_recovered_from_a_snapshot_and_from_the_journal() {
+        let mut first = node("a", 1);
+        first.recover(Instant::ZERO).finish();
+        let early = first.snapshot().to_vec();
+        first.restore(Instant::ZERO, &with_member(4, b"\0\x04here")).unwrap();
+        first.assume(Instant::ZERO, [(Identity::new(NodeId::from_name("b"), 1), 7)].into_iter());
+        let record = first.take_changes(Instant::ZERO);
+
+        for snapshot in [early, first.snapshot().to_vec()] {
+            let mut next = node("a", 2);
+            let mut recovery = next.recover(Instant::ZERO);
+            recovery.snapshot(&mut snapshot.chunks(3).map(Vec::from)).unwrap();
+            recovery.record(&record).unwrap();
+            recovery.finish();
+            assert_eq!(next.restored_hints(&7), b"here");
+        }
     }
 
     #[test]

@@ -46,6 +46,7 @@ use self::lifecycle::join::{Cookies, Joining};
 use self::lifecycle::kept::KeptContacts;
 use self::lifecycle::leave::Phase;
 use self::lifecycle::namesake::Namesakes;
+pub(crate) use self::lifecycle::saved::SavedMember;
 use self::paths::coordinates::Coordinates;
 use self::updates::apply::{Applied, Tombstone};
 use self::updates::lazy::Lazy;

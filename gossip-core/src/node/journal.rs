@@ -4,7 +4,7 @@
 //! "gossip-changes" 0 1 | position 16 | 0, or 1 and the members
 //!   | writers: count, (id 16, generation 8, runs: count, (first 8, last 8)...)... | keys | checksum 8
 //! ```
-//! Members, keys and checksum have the form that they have in a snapshot.
+//! Members, keys and checksum have the form that they have in a snapshot. If the members have hints, the version is 2.
 //!
 //! The record of [`Node::member_record`] has the position 0, no members and no writers, and then "members" and its list.
 //! Versions up to 0.1.3 skip it, as a record that they hold already.
@@ -13,13 +13,14 @@ use alloc::vec::Vec;
 
 use super::Node;
 use crate::kv::{Position, Replay};
-use crate::membership::FormerMember;
+use crate::membership::{FormerMember, SavedMember};
 use crate::peer::Peer;
 use crate::protocol::Protocol as _;
-use crate::snapshot::{self, Reader, SnapshotError, SnapshotSum, checksum, seal};
+use crate::snapshot::{self, Layout, Reader, SnapshotError, SnapshotSum, checksum, seal};
 use crate::time::Instant;
 
 const MAGIC: &[u8; 16] = b"gossip-changes\x00\x01";
+const MAGIC_WITH_HINTS: &[u8; 16] = b"gossip-changes\x00\x02";
 /// Number of zero bytes between the magic and the tag of a member record.
 const MEMBER_RECORD_ZEROS: usize = 21;
 const MEMBER_RECORD_TAG: &[u8] = b"members";
@@ -34,7 +35,7 @@ pub struct Recovery<'a, P: Peer> {
     now: Instant,
     replay: Replay,
     /// The newest member list.
-    members: Vec<P>,
+    members: Vec<SavedMember<P>>,
     /// The members of the last member record.
     known_members: Option<Vec<FormerMember<P>>>,
     /// Whether there was a snapshot with a position in the journal.
@@ -64,9 +65,11 @@ impl<P: Peer> Node<P> {
     /// all records in their order, except for those that were taken before its snapshot began.
     pub fn take_changes(&mut self, now: Instant) -> Vec<u8> {
         let now = self.shared.cx(now).now;
-        let mut out = Vec::from(MAGIC.as_slice());
+        let members = self.changed_members();
+        let revision = self.members().revision();
+        let has_hints = members.is_some() && self.snapshot().has_hints();
+        let mut out = Vec::from(if has_hints { MAGIC_WITH_HINTS } else { MAGIC });
         self.kv.tracking.as_ref().map(|tracking| tracking.position(now, 0)).unwrap_or_default().put(&mut out);
-        let (members, revision) = (self.changed_members(), self.members().revision());
         out.push(u8::from(members.is_some()));
         if let Some((members, tracking)) = members.zip(self.kv.tracking.as_mut()) {
             tracking.members = (revision, checksum(&members));
@@ -149,17 +152,12 @@ impl<P: Peer> Recovery<'_, P> {
 
     /// Reads all that comes before the keys of a snapshot, and returns their number. `None` asks for more bytes.
     fn read_head(&mut self, reader: &mut Reader<'_>) -> Result<Option<u32>, SnapshotError> {
-        let position = match reader.array().as_ref() {
-            None => None,
-            Some(snapshot::MAGIC) => Some(Position { number: 1, running_ms: 0 }),
-            Some(snapshot::MAGIC_WITH_POSITION) => {
-                self.has_position = true;
-                Position::read(reader)
-            }
-            Some(_) => return Err(SnapshotError::Format),
-        };
+        let Some(magic) = reader.array() else { return Ok(None) };
+        let Layout { has_position, has_hints } = Layout::read(&magic)?;
+        self.has_position = has_position;
+        let position = if has_position { Position::read(reader) } else { Some(Position { number: 1, running_ms: 0 }) };
         Ok(position.and_then(|position| {
-            (self.replay, self.members) = (Replay::after(position), reader.members()?);
+            (self.replay, self.members) = (Replay::after(position), reader.members(has_hints)?);
             self.node.kv.replay_runs(&mut self.node.shared.cx(self.now), reader)
         }))
     }
@@ -175,14 +173,15 @@ impl<P: Peer> Recovery<'_, P> {
             return if self.has_position { Ok(false) } else { self.node.restore(self.now, record).map(|()| true) };
         }
         let (content, sum) = record.split_last_chunk::<8>().ok_or(SnapshotError::Format)?;
-        let body = content.strip_prefix(MAGIC).ok_or(SnapshotError::Format)?;
+        let hinted_body = content.strip_prefix(MAGIC_WITH_HINTS);
+        let body = hinted_body.or(content.strip_prefix(MAGIC)).ok_or(SnapshotError::Format)?;
         (checksum(content) == *sum)
-            .then(|| self.replay_record(Reader::new(body)))
+            .then(|| self.replay_record(Reader::new(body), hinted_body.is_some()))
             .flatten()
             .ok_or(SnapshotError::Damaged)
     }
 
-    fn replay_record(&mut self, mut reader: Reader<'_>) -> Option<bool> {
+    fn replay_record(&mut self, mut reader: Reader<'_>, has_hints: bool) -> Option<bool> {
         let after_zeros = reader.rest().strip_prefix(&[0; MEMBER_RECORD_ZEROS]);
         if let Some(list) = after_zeros.and_then(|rest| rest.strip_prefix(MEMBER_RECORD_TAG)) {
             self.known_members = Some(FormerMember::read_all(&mut Reader::new(list))?);
@@ -190,7 +189,7 @@ impl<P: Peer> Recovery<'_, P> {
         }
 
         let position = Position::read(&mut reader)?;
-        let members = if reader.array()? == [0] { None } else { Some(reader.members()?) };
+        let members = if reader.array()? == [0] { None } else { Some(reader.members(has_hints)?) };
         self.replay.note_date(position, Reader::new(reader.rest()));
         if !self.replay.advance(position) {
             return Some(false);

@@ -292,6 +292,12 @@ impl<P: Peer> Node<P> {
         Ok(())
     }
 
+    /// The [hints](Self::set_hints) that a restored snapshot has for an address that the node may ask, or no bytes. A
+    /// transport that dials by hints uses them until the member table has newer ones.
+    pub fn restored_hints(&self, addr: &P) -> &[u8] {
+        self.membership.restored_hints(addr)
+    }
+
     /// Enters members as live at the given addresses, for a node that starts in a cluster it knows by other means. No
     /// event reports them, and no other member is informed. Failure detection finds those that do not answer. Members
     /// that are already in the table, or for which it has no room, are skipped.

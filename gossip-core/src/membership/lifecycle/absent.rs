@@ -4,11 +4,13 @@
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use super::saved::SavedMember;
 use crate::membership::Membership;
 use crate::membership::table::Table;
 use crate::membership::table::row::{ME, MemberIndex};
 use crate::peer::Peer;
 use crate::protocol::Cx;
+use crate::relay::Advert;
 use crate::time::Instant;
 
 /// Maximum number of members of a snapshot that are asked at once to let this node in.
@@ -21,6 +23,8 @@ const MAX_LIVE_SAVED: usize = 4096;
 #[derive(Debug)]
 pub(in crate::membership) struct Absent<P> {
     addrs: Vec<P>,
+    /// The restored members with hints. They stay when a member enters the table, since its profile comes later.
+    hinted: Vec<SavedMember<P>>,
     /// When all of them are forgotten.
     until: Instant,
     /// The size of the cluster before the restart. It is 0 if the members are [known by name](super::former).
@@ -29,7 +33,7 @@ pub(in crate::membership) struct Absent<P> {
 
 impl<P: Peer> Absent<P> {
     pub(in crate::membership) fn new() -> Self {
-        Self { addrs: Vec::new(), until: Instant::ZERO, cluster_size: 0 }
+        Self { addrs: Vec::new(), hinted: Vec::new(), until: Instant::ZERO, cluster_size: 0 }
     }
 
     pub(in crate::membership) fn contains(&self, addr: &P) -> bool {
@@ -53,19 +57,29 @@ impl<P: Peer> Membership<P> {
         self.absent.addrs.len()
     }
 
-    /// Returns the addresses for a snapshot: live members, then those that failed last, then absent ones.
-    pub(crate) fn to_remember<'a>(&'a self, table: &'a Table<P>) -> impl Iterator<Item = &'a P> {
-        let me = table.row(ME).member.id;
-        let live = table.rows().filter(move |row| row.status.is_live() && row.member.id != me).take(MAX_LIVE_SAVED);
+    pub(crate) fn restored_hints(&self, addr: &P) -> &[u8] {
+        self.absent.hinted.iter().find(|saved| saved.addr == *addr).map_or(&[], |saved| &saved.hints)
+    }
+
+    /// Returns the addresses and hints for a snapshot: live members, then those that failed last, then absent ones.
+    pub(crate) fn to_remember<'a>(&'a self, table: &'a Table<P>) -> impl Iterator<Item = (&'a P, &'a [u8])> {
+        let entry = move |index| {
+            let addr = &table.row(index).addr;
+            let hints = Advert::split(table.hints(index).1).0;
+            (addr, if hints.is_empty() { self.restored_hints(addr) } else { hints })
+        };
+        let live = table.indices().filter(|index| table.row(*index).status.is_live());
+        let live = live.filter(|index| *index != ME).take(MAX_LIVE_SAVED);
         let mut down: Vec<_> = table.down().iter().map(|at| MemberIndex(*at)).collect();
         down.sort_unstable_by_key(|index| (Reverse(table.notes(*index).verdict().map(|verdict| verdict.at)), *index));
-        let away = down.into_iter().map(|index| &table.row(index).addr).chain(&self.absent.addrs);
-        live.map(|row| &row.addr).chain(away.filter(|addr| table.find_addr(addr).is_none()).take(MAX_SAVED))
+        let absent = self.absent.addrs.iter().map(|addr| (addr, self.restored_hints(addr)));
+        let away = down.into_iter().map(entry).chain(absent);
+        live.map(entry).chain(away.filter(|(addr, _)| table.find_addr(addr).is_none()).take(MAX_SAVED))
     }
 
     /// Asks a few of the members that a former generation of this node knew to let it in, and keeps the others for
     /// later.
-    pub(crate) fn remember(&mut self, cx: &mut Cx<'_, P>, members: &[P]) {
+    pub(crate) fn remember(&mut self, cx: &mut Cx<'_, P>, members: &[SavedMember<P>]) {
         if members.is_empty() {
             return;
         }
@@ -73,13 +87,15 @@ impl<P: Peer> Membership<P> {
         // The list begins with the live members, and does not say where they end.
         let random = (0..ASKED_AT_ONCE / 2).map(|_| &members[cx.rng.below(members.len())]);
         let first = if members.len() <= ASKED_AT_ONCE { ASKED_AT_ONCE } else { ASKED_AT_ONCE / 2 };
-        for member in members.iter().take(first).chain(random) {
-            self.joining.add_quietly(cx.now, config.join_timeout, config, member);
+        let asked: Vec<_> = members.iter().take(first).chain(random).collect();
+        for member in &asked {
+            self.joining.add_quietly(cx.now, config.join_timeout, config, &member.addr);
         }
         let (front, rest) = members.split_at(members.len().min(MAX_SAVED));
         let back = &rest[rest.len().saturating_sub(MAX_SAVED)..];
         self.absent = Absent {
-            addrs: [front, back].concat(),
+            addrs: front.iter().chain(back).map(|saved| saved.addr.clone()).collect(),
+            hinted: front.iter().chain(back).chain(asked).filter(|saved| !saved.hints.is_empty()).cloned().collect(),
             until: cx.now + config.forget_after,
             cluster_size: members.len() + 1,
         };
@@ -90,6 +106,7 @@ impl<P: Peer> Membership<P> {
     pub(in crate::membership) fn ask_absent(&mut self, cx: &mut Cx<'_, P>) {
         if cx.now >= self.absent.until {
             self.absent.addrs = Vec::new();
+            self.absent.hinted = Vec::new();
         }
         self.absent.addrs.retain(|addr| cx.table.find_addr(addr).is_none());
         if !self.absent.addrs.is_empty() {

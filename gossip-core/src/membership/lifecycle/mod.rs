@@ -10,3 +10,4 @@ pub(super) mod kept;
 pub(super) mod leave;
 pub(super) mod namesake;
 pub(super) mod retries;
+pub(super) mod saved;
