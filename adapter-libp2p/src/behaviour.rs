@@ -1,6 +1,6 @@
 //! The node as part of a swarm.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -14,63 +14,55 @@ use libp2p_core::multiaddr::Protocol;
 use libp2p_core::transport::PortUse;
 use libp2p_core::{Endpoint, Multiaddr};
 use libp2p_identity::PeerId;
-use libp2p_swarm::behaviour::{ConnectionClosed, ConnectionEstablished, DialFailure};
+use libp2p_swarm::behaviour::{ConnectionClosed, ConnectionEstablished, DialFailure, ListenFailure};
 use libp2p_swarm::dial_opts::DialOpts;
 use libp2p_swarm::{
     ConnectionDenied, ConnectionError, ConnectionId, DialError, ExternalAddresses, FromSwarm, ListenAddresses,
-    NetworkBehaviour, ToSwarm,
+    ListenError, NetworkBehaviour, ToSwarm,
 };
 
+use crate::addresses::AddressBook;
 use crate::config::{Config, Error};
-use crate::handler::{Handler, Received, ToBehaviour};
+use crate::event::{Action, Event};
+use crate::handler::{Dialler, Handler, Received, Settings, ToBehaviour};
 use crate::hints;
-use crate::links::{Action, Links};
+use crate::limits::{self, BudgetExceeded};
+use crate::links::{DialFault, Ending, Links};
 use crate::peer::Libp2pPeer;
-use crate::protocol::Lanes;
+use crate::protocol::Protocols;
 
 /// Maximum number of packets taken from the node in one turn: datagram lane, stream lane.
 const PER_TURN: [usize; 2] = [32, 8];
 /// Maximum number of contacts being dialled, and of remembered contact addresses. The oldest are dropped first.
 const MAX_CONTACTS: usize = 64;
+/// Maximum number of addresses kept of those that the swarm learns.
+const MAX_LEARNT: usize = 1024;
+/// Number of probe intervals in which a working connection brings a reply, and the limits of that time.
+const REPLY_INTERVALS: u32 = 5;
+const MIN_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 /// Shortest timer setting, as with the timers of runtimes.
 const RESOLUTION: Duration = Duration::from_millis(1);
 /// Timer setting for a node without a deadline.
 const IDLE: Duration = Duration::from_secs(3600);
 
-/// Events for [`SwarmEvent::Behaviour`](libp2p_swarm::SwarmEvent::Behaviour).
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub enum Event {
-    /// An event of the node. Direct messages only arrive through [`Handle::inbox`].
-    Node(gossip_core::Event<Libp2pPeer>),
-    /// A contact passed to [`Behaviour::join`] without a PeerId could not be dialled or joined. There is no retry.
-    JoinFailed {
-        /// The address passed to [`Behaviour::join`].
-        contact: Multiaddr,
-        /// The error of the swarm or the node.
-        reason: String,
-    },
-    /// A peer to which the node wanted to send does not speak the protocol.
-    Unsupported {
-        /// The peer.
-        peer: PeerId,
-    },
-}
-
 /// A cluster member as a [`NetworkBehaviour`], alone in a swarm or composed with others. Dropping it stops it at once.
 /// To leave the cluster, await [`Handle::leave`] first, while the swarm is still driven.
 pub struct Behaviour {
-    driver: Driver<Libp2pPeer>,
+    /// None after the node has left.
+    driver: Option<Driver<Libp2pPeer>>,
     handle: Handle<Libp2pPeer>,
     events: Events<Libp2pPeer>,
     counters: Arc<TransportCounters>,
     me: PeerId,
-    lanes: Lanes,
-    idle_timeout: Duration,
+    settings: Arc<Settings>,
+    protected: HashSet<PeerId>,
     links: Links,
     listen: ListenAddresses,
     external: ExternalAddresses,
-    contacts: VecDeque<(PeerId, Multiaddr)>,
+    /// The addresses of contacts, which those that the swarm learns must not push out.
+    contacts: AddressBook,
+    learnt: AddressBook,
     /// Contacts without a known PeerId, by the connection that will reveal it.
     joining: Vec<(ConnectionId, Multiaddr)>,
     /// Received packets for the next turn. `unreached` has peers that the transport could not reach, with the lane.
@@ -112,24 +104,31 @@ impl Behaviour {
     /// Runs a node that the application has created with instants of `clock`. Its address must be `me`, and its id
     /// [`Libp2pPeer::node_id`]. Node, generation, seed and the stored state of the configuration are not used.
     pub fn with_node(me: PeerId, config: &Config, node: Node<Libp2pPeer>, clock: Clock) -> Self {
-        let transport = node.config().transport.clone();
+        let gossip_core::Config { transport, membership, .. } = node.config().clone();
         let (driver, handle) = Driver::new(node, clock);
         if config.skip_history {
             handle.skip_history();
         }
         let counters = driver.transport();
+        let settings = Settings {
+            protocols: Protocols::new(&config.protocol, transport.stream),
+            counters: Arc::clone(&counters),
+            idle_timeout: config.idle_timeout,
+            reply_timeout: (membership.probe_interval * REPLY_INTERVALS).clamp(MIN_REPLY_TIMEOUT, MAX_REPLY_TIMEOUT),
+        };
         Self {
-            driver,
+            driver: Some(driver),
             events: handle.events(),
             handle,
             me,
-            lanes: Lanes::new(&config.protocol, transport.stream),
-            idle_timeout: config.idle_timeout,
-            links: Links::new([config.max_queued_datagrams, config.max_queued_frames], Arc::clone(&counters)),
+            settings: Arc::new(settings),
+            protected: HashSet::new(),
+            links: Links::new(config, &membership, Arc::clone(&counters)),
             counters,
             listen: ListenAddresses::default(),
             external: ExternalAddresses::default(),
-            contacts: VecDeque::new(),
+            contacts: AddressBook::new(MAX_CONTACTS),
+            learnt: AddressBook::new(MAX_LEARNT),
             joining: Vec::new(),
             received: Vec::new(),
             unreached: Vec::new(),
@@ -160,16 +159,27 @@ impl Behaviour {
         }
         let opts = DialOpts::unknown_peer_id().address(contact.clone()).build();
         self.joining.push((opts.connection_id(), contact));
-        self.actions.push_back(ToSwarm::Dial { opts });
+        self.links.dial(opts);
         Ok(())
+    }
+
+    /// Sets whether the connections to a peer are safe from being closed to make room, at both of their ends.
+    ///
+    /// A connection is safe without this call if another behaviour has dialled it, or has an active substream on it.
+    /// The call is for a behaviour that holds a connection of gossip by `connection_keep_alive` alone, as a relay
+    /// client may. libp2p does not show that to other behaviours.
+    pub fn set_protected(&mut self, peer: PeerId, is_protected: bool) {
+        let has_changed = if is_protected { self.protected.insert(peer) } else { self.protected.remove(&peer) };
+        if has_changed && let Ok(peer) = peer.try_into() {
+            self.links.set_protected(peer, is_protected);
+        }
     }
 
     fn join_peer(&mut self, peer: PeerId, contact: Multiaddr) -> Result<(), CommandError> {
         let addr = Libp2pPeer::try_from(peer).map_err(|_| CommandError::UnknownMember)?;
         self.handle.with(|node, now| node.join(now, addr))?;
-        self.contacts.retain(|known| *known != (peer, contact.clone()));
-        self.contacts.truncate(MAX_CONTACTS - 1);
-        self.contacts.push_front((peer, contact));
+        self.contacts.add(peer, &contact);
+        self.links.retry(Instant::now(), addr);
         Ok(())
     }
 
@@ -182,10 +192,29 @@ impl Behaviour {
         self.actions.push_back(ToSwarm::GenerateEvent(Event::JoinFailed { contact, reason }));
     }
 
-    fn handler(&self, peer: PeerId) -> Result<Handler, ConnectionDenied> {
+    fn handler(&self, connection: ConnectionId, peer: PeerId, dialler: Dialler) -> Result<Handler, ConnectionDenied> {
+        let is_protected = self.protected.contains(&peer);
         let peer = Libp2pPeer::try_from(peer).map_err(ConnectionDenied::new)?;
-        let wanted = self.links.is_dialled(peer);
-        Ok(Handler::new(peer, self.lanes.clone(), Arc::clone(&self.counters), self.idle_timeout, wanted))
+        let is_exempt = is_protected || dialler == Dialler::OtherBehaviour || self.driver.is_none();
+        if !is_exempt && !self.links.admits(Instant::now(), connection) {
+            self.counters.refused_full.count();
+            return Err(ConnectionDenied::new(BudgetExceeded));
+        }
+        Ok(Handler::new(connection, peer, Arc::clone(&self.settings), dialler, is_protected, self.links.awaits(peer)))
+    }
+
+    fn on_address(&mut self, peer: PeerId, address: &Multiaddr) {
+        if self.learnt.add(peer, address)
+            && let Ok(peer) = peer.try_into()
+        {
+            self.links.retry(Instant::now(), peer);
+        }
+    }
+
+    fn on_denied(&mut self, cause: &ConnectionDenied) {
+        if let Some(limit) = limits::swarm_limit(cause) {
+            self.links.handle_swarm_limit(Instant::now(), limit);
+        }
     }
 
     fn on_established(&mut self, established: ConnectionEstablished<'_>) {
@@ -194,7 +223,10 @@ impl Behaviour {
         self.counters.connections.count();
         let opened = if endpoint.is_dialer() { &self.counters.dialed } else { &self.counters.accepted };
         opened.count();
-        self.actions.extend(self.links.connected(peer, connection_id));
+        if endpoint.is_dialer() {
+            self.learnt.add(peer_id, endpoint.get_remote_address());
+        }
+        self.links.handle_connected(Instant::now(), peer, connection_id);
         if let Some(contact) = self.take_joining(connection_id)
             && let Err(error) = self.join_peer(peer_id, contact.clone())
         {
@@ -203,16 +235,14 @@ impl Behaviour {
     }
 
     fn on_closed(&mut self, closed: ConnectionClosed<'_>) {
-        let ConnectionClosed { peer_id, connection_id, cause, .. } = closed;
-        let Ok(peer) = Libp2pPeer::try_from(peer_id) else { return };
         self.counters.connections.take();
-        let idle = matches!(cause, Some(ConnectionError::KeepAliveTimeout));
-        match cause {
-            Some(ConnectionError::KeepAliveTimeout) => self.counters.closed_idle.count(),
-            Some(ConnectionError::IO(_)) => self.unreached.push((peer, Lane::Datagram)),
-            None => {}
-        }
-        self.actions.extend(self.links.disconnected(peer, connection_id, idle));
+        let ending = match closed.cause {
+            Some(ConnectionError::KeepAliveTimeout) => Ending::Idle,
+            Some(ConnectionError::IO(_)) => Ending::Remote,
+            None => Ending::Local,
+        };
+        self.counters.closed_idle.add(u64::from(ending == Ending::Idle));
+        self.links.handle_closed(Instant::now(), closed.connection_id, ending);
     }
 
     fn on_dial_failure(&mut self, failure: DialFailure<'_>) {
@@ -220,27 +250,43 @@ impl Behaviour {
         if let Some(contact) = self.take_joining(connection_id) {
             self.join_failed(contact, error.to_string());
         }
-        // If another behaviour is already dialling the peer, wait for that connection.
-        let refused = matches!(error, DialError::DialPeerConditionFalse(_));
-        if let Some(Ok(peer)) = peer_id.map(Libp2pPeer::try_from)
-            && !refused
-            && self.links.dial_failed(peer)
-        {
-            self.counters.dial_failed.count();
-            self.unreached.push((peer, Lane::Datagram));
+        let peer = peer_id.and_then(|peer| peer.try_into().ok());
+        let fault = match (error, peer) {
+            (DialError::DialPeerConditionFalse(_), _) => DialFault::Duplicate,
+            (DialError::Denied { cause }, _) if limits::lacks_room(cause) => {
+                self.on_denied(cause);
+                DialFault::Busy
+            }
+            (DialError::WrongPeerId { address, .. }, Some(peer)) => {
+                self.forget_address(peer, address);
+                DialFault::Unreachable
+            }
+            _ => DialFault::Unreachable,
+        };
+        self.links.handle_dial_failure(Instant::now(), peer, connection_id, fault);
+    }
+
+    /// Forgets an address at which another peer has answered. The first answer ends a dial of all addresses.
+    fn forget_address(&mut self, peer: Libp2pPeer, address: &Multiaddr) {
+        self.learnt.remove(peer.into(), address);
+        if !self.hinted(peer).is_empty() {
+            self.contacts.remove(peer.into(), address);
         }
     }
 
-    /// Returns the addresses that a member announced for itself.
+    /// Returns the addresses that a member announced for itself, or else those that a snapshot has.
     fn hinted(&self, peer: Libp2pPeer) -> Vec<Multiaddr> {
-        let id = peer.node_id();
-        self.handle.with(|node, _| node.members().get(id).map(|member| hints::decode(member.hints)).unwrap_or_default())
+        self.handle.inspect(|node, _| {
+            let announced = node.members().get(peer.node_id()).map(|member| member.hints).filter(|it| !it.is_empty());
+            hints::decode(announced.unwrap_or_else(|| node.restored_hints(&peer)))
+        })
     }
 
     /// Reports the announced addresses of members to the swarm, which shares them with its other behaviours.
     fn note(&mut self, event: &gossip_core::Event<Libp2pPeer>) {
         let gossip_core::Event::Members(changes) = event else { return };
         for change in changes.iter().filter(|of| matches!(of.change, MemberChange::Up | MemberChange::Updated)) {
+            self.links.retry(Instant::now(), change.addr);
             let peer_id = PeerId::from(change.addr);
             let hinted = self.hinted(change.addr).into_iter();
             self.actions.extend(hinted.map(|address| ToSwarm::NewExternalAddrOfPeer { peer_id, address }));
@@ -249,7 +295,15 @@ impl Behaviour {
 
     /// Passes on received packets, runs due timers and takes packets to send.
     fn turn(&mut self) {
-        let Self { driver, received, unreached, links, actions, counters, buffer, .. } = self;
+        let Self { driver, received, unreached, links, counters, buffer, .. } = self;
+        unreached.extend(links.unreached.drain(..).map(|peer| (peer, Lane::Datagram)));
+        let Some(driver) = driver else {
+            received.clear();
+            unreached.clear();
+            self.wanted = false;
+            return self.wake_by(Instant::now() + IDLE);
+        };
+
         let (more, deadline) = driver.turn(|turn| {
             received.drain(..).for_each(|received| receive(turn, received, counters));
             for (peer, lane) in unreached.drain(..) {
@@ -261,14 +315,20 @@ impl Behaviour {
             turn.handle_timeout();
             let mut more = false;
             for lane in [Lane::Datagram, Lane::Stream] {
-                more |= fill(turn, lane, links, actions, buffer);
+                more |= fill(turn, lane, links, buffer);
             }
             (more, turn.deadline())
         });
         self.wanted = more;
+        // Dropping the driver ends all streams. The connections still send the queued packets.
+        self.driver.take_if(|driver| !more && driver.has_left());
+        self.wake_by(deadline.unwrap_or_else(|| Instant::now() + IDLE));
+    }
+
+    fn wake_by(&mut self, deadline: Instant) {
         // Each reset wakes the timer thread, so reset only a timer that would fire too late. An early one is harmless.
         let now = Instant::now();
-        let deadline = deadline.map_or(now + IDLE, |deadline| deadline.max(now + RESOLUTION));
+        let deadline = deadline.max(now + RESOLUTION);
         if deadline < self.timer_at || self.timer_at <= now {
             self.timer.reset(deadline - now);
             self.timer_at = deadline;
@@ -291,20 +351,14 @@ fn receive(turn: &mut Turn<'_, Libp2pPeer>, received: Received, counters: &Trans
 }
 
 /// Takes packets for a lane from the node. Returns whether the node may have more.
-fn fill(
-    turn: &mut Turn<'_, Libp2pPeer>,
-    lane: Lane,
-    links: &mut Links,
-    actions: &mut VecDeque<Action>,
-    buffer: &mut [u8],
-) -> bool {
+fn fill(turn: &mut Turn<'_, Libp2pPeer>, lane: Lane, links: &mut Links, buffer: &mut [u8]) -> bool {
     for _ in 0..PER_TURN[lane as usize] {
         let next = match lane {
             Lane::Datagram => turn.next_transmit(buffer),
             Lane::Stream => turn.next_frame(buffer),
         };
         let Some(Transmit { to, len }) = next else { return false };
-        actions.extend(links.send(to, lane, &buffer[..len]));
+        links.send(Instant::now(), to, lane, &buffer[..len]);
     }
     true
 }
@@ -315,36 +369,38 @@ impl NetworkBehaviour for Behaviour {
 
     fn handle_established_inbound_connection(
         &mut self,
-        _: ConnectionId,
+        connection: ConnectionId,
         peer: PeerId,
         _: &Multiaddr,
         _: &Multiaddr,
     ) -> Result<Handler, ConnectionDenied> {
-        self.handler(peer)
+        self.handler(connection, peer, Dialler::Peer)
     }
 
     fn handle_pending_outbound_connection(
         &mut self,
-        _: ConnectionId,
+        connection: ConnectionId,
         peer: Option<PeerId>,
         _: &[Multiaddr],
         _: Endpoint,
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
         let Some(peer) = peer else { return Ok(Vec::new()) };
-        let contacts = self.contacts.iter().filter(|(contact, _)| *contact == peer).map(|(_, addr)| addr.clone());
         let hinted = Libp2pPeer::try_from(peer).map(|peer| self.hinted(peer)).unwrap_or_default();
-        Ok(contacts.chain(hinted).collect())
+        // Other behaviours have heard of these addresses, too, and have their own rules for them.
+        let learnt = self.learnt.get(peer).filter(|_| self.links.is_own_dial(connection));
+        Ok(self.contacts.get(peer).chain(hinted).chain(learnt).collect())
     }
 
     fn handle_established_outbound_connection(
         &mut self,
-        _: ConnectionId,
+        connection: ConnectionId,
         peer: PeerId,
         _: &Multiaddr,
         _: Endpoint,
         _: PortUse,
     ) -> Result<Handler, ConnectionDenied> {
-        self.handler(peer)
+        let dialler = if self.links.is_own_dial(connection) { Dialler::ThisBehaviour } else { Dialler::OtherBehaviour };
+        self.handler(connection, peer, dialler)
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
@@ -357,13 +413,27 @@ impl NetworkBehaviour for Behaviour {
             FromSwarm::ConnectionEstablished(established) => self.on_established(established),
             FromSwarm::ConnectionClosed(closed) => self.on_closed(closed),
             FromSwarm::DialFailure(failure) => self.on_dial_failure(failure),
+            FromSwarm::ListenFailure(ListenFailure { error: ListenError::Denied { cause }, .. }) => {
+                self.on_denied(cause)
+            }
+            FromSwarm::NewExternalAddrOfPeer(learnt) => self.on_address(learnt.peer_id, learnt.addr),
             _ => {}
         }
     }
 
-    fn on_connection_handler_event(&mut self, peer: PeerId, _: ConnectionId, event: ToBehaviour) {
+    fn on_connection_handler_event(&mut self, peer: PeerId, connection: ConnectionId, event: ToBehaviour) {
+        let now = Instant::now();
         match event {
-            ToBehaviour::Received(received) => self.received.push(received),
+            ToBehaviour::Received(received) => {
+                self.links.handle_received(now, connection);
+                self.received.push(received);
+            }
+            ToBehaviour::Verdict(verdict) => self.links.handle_verdict(now, connection, verdict),
+            ToBehaviour::Closing => self.links.handle_closing(now, connection),
+            ToBehaviour::Dead => {
+                self.counters.closed_not_reading.count();
+                self.links.handle_dead(now, connection);
+            }
             ToBehaviour::Refused { peer: addr, lane, unsupported } => {
                 self.unreached.push((addr, lane));
                 if unsupported && lane == Lane::Datagram {
@@ -376,14 +446,18 @@ impl NetworkBehaviour for Behaviour {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Action> {
         let mut turned = false;
         loop {
-            if let Some(action) = self.actions.pop_front() {
+            if let Some(action) = self.actions.pop_front().or_else(|| self.links.poll_action(Instant::now())) {
                 return Poll::Ready(action);
             }
             if let Poll::Ready(Some(event)) = Pin::new(&mut self.events).poll_next(cx) {
                 self.note(&event);
                 return Poll::Ready(ToSwarm::GenerateEvent(Event::Node(event)));
             }
-            self.wanted |= self.driver.poll_wake(cx).is_ready();
+            if let Some(deadline) = self.links.poll_timeout().filter(|deadline| *deadline < self.timer_at) {
+                self.wake_by(deadline);
+            }
+            self.wanted |= self.driver.as_mut().is_some_and(|driver| driver.poll_wake(cx).is_ready());
+            self.wanted |= !self.links.unreached.is_empty();
             self.wanted |= Pin::new(&mut self.timer).poll(cx).is_ready();
             if !self.wanted && self.received.is_empty() && self.unreached.is_empty() {
                 return Poll::Pending;

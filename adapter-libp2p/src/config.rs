@@ -35,6 +35,13 @@ pub struct Config {
     /// Time without traffic after which this protocol no longer keeps a connection open. If no other protocol uses the
     /// connection, the swarm closes it after its own idle timeout. Default 30 s.
     pub idle_timeout: Duration,
+    /// Budget for the established connections of the swarm. A value below 4 counts as 4. Default none.
+    ///
+    /// Gossip closes its least recently used connections to keep a quarter of the budget free. At the limit its dials
+    /// wait, and inbound connections are denied and counted in `TransportStats::refused_full`. Dials of other
+    /// behaviours are never denied. If their connections fill the budget, gossip still gets two.
+    /// [`Behaviour::set_protected`](crate::Behaviour::set_protected) tells which connections stay open.
+    pub max_connections: Option<usize>,
     /// Maximum number of datagrams queued for one peer, at least 1. At the limit, the oldest are dropped and counted in
     /// `TransportStats::datagrams_unqueued`. Default 128.
     pub max_queued_datagrams: usize,
@@ -64,6 +71,7 @@ impl Config {
             skip_history: false,
             protocol: PROTOCOL_NAME,
             idle_timeout: Duration::from_secs(30),
+            max_connections: None,
             max_queued_datagrams: 128,
             max_queued_frames: 32,
         }
@@ -82,6 +90,7 @@ impl fmt::Debug for Config {
             .field("skip_history", &self.skip_history)
             .field("protocol", &self.protocol)
             .field("idle_timeout", &self.idle_timeout)
+            .field("max_connections", &self.max_connections)
             .field("max_queued_datagrams", &self.max_queued_datagrams)
             .field("max_queued_frames", &self.max_queued_frames)
             .finish_non_exhaustive()

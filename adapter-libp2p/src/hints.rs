@@ -11,7 +11,7 @@ use unsigned_varint::{decode as read, encode as write};
 /// Maximum length of a member's hints, in bytes.
 const MAX_LEN: usize = 256;
 /// Maximum number of addresses dialled for one member.
-const MAX_ADDRESSES: usize = 8;
+pub(crate) const MAX_ADDRESSES: usize = 8;
 /// The rank of addresses that only processes on the same machine can reach.
 const LOOPBACK: u8 = 3;
 
@@ -57,7 +57,7 @@ pub(crate) fn decode(mut hints: &[u8]) -> Vec<Multiaddr> {
 }
 
 /// Removes `peer` from the end of an address.
-fn without_peer(addr: &Multiaddr, peer: PeerId) -> Multiaddr {
+pub(crate) fn without_peer(addr: &Multiaddr, peer: PeerId) -> Multiaddr {
     let mut addr = addr.clone();
     if addr.iter().last() == Some(Protocol::P2p(peer)) {
         addr.pop();

@@ -5,8 +5,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
 use asynchronous_codec::Bytes;
-use atomic_waker::AtomicWaker;
 use gossip_core::Lane;
+use gossip_handle::TransportCounters;
+use libp2p_swarm::ConnectionId;
 
 /// The packets for one peer, in a bounded queue per lane. The behaviour fills the queues, and a single connection
 /// empties them. A full queue drops its oldest packets, since these are worth least in gossip.
@@ -14,48 +15,76 @@ use gossip_core::Lane;
 #[allow(unreachable_pub, reason = "part of the interface of the handler")]
 pub struct Outbox {
     limits: [usize; 2],
-    queues: Mutex<[VecDeque<Bytes>; 2]>,
-    connection: AtomicWaker,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    queues: [VecDeque<Bytes>; 2],
+    /// The connection that empties the queues.
+    sender: Option<ConnectionId>,
+    waker: Option<Waker>,
 }
 
 impl Outbox {
     /// `limits` are the maximum numbers of packets by lane, the datagram lane first.
     pub(crate) fn new(limits: [usize; 2]) -> Self {
-        Self { limits, queues: Mutex::default(), connection: AtomicWaker::new() }
+        Self { limits, state: Mutex::default() }
     }
 
     /// Queues a packet and wakes the connection. Returns the number of older packets dropped.
     pub(crate) fn push(&self, lane: Lane, packet: Bytes) -> u64 {
-        let mut queues = self.lock();
-        let queue = &mut queues[lane as usize];
+        let mut state = self.lock();
+        let queue = &mut state.queues[lane as usize];
         let excess = (queue.len() + 1).saturating_sub(self.limits[lane as usize].max(1));
         queue.drain(..excess);
         queue.push_back(packet);
-        drop(queues);
-        self.connection.wake();
+        let waker = state.waker.take();
+        drop(state);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
         excess as u64
     }
 
     pub(crate) fn pop(&self, lane: Lane) -> Option<Bytes> {
-        self.lock()[lane as usize].pop_front()
+        self.lock().queues[lane as usize].pop_front()
     }
 
-    /// Drops the packets of a lane. Returns their number.
-    pub(crate) fn clear(&self, lane: Lane) -> u64 {
-        self.lock()[lane as usize].drain(..).count() as u64
+    /// Drops the packets of a lane, and counts them as unsent.
+    pub(crate) fn discard(&self, lane: Lane, counters: &TransportCounters) {
+        let unsent = self.lock().queues[lane as usize].drain(..).count() as u64;
+        match lane {
+            Lane::Datagram => counters.datagrams_unsent.add(unsent),
+            Lane::Stream => counters.frames_unsent.add(unsent),
+        }
+    }
+
+    pub(crate) fn has_packets(&self) -> bool {
+        self.lock().queues.iter().any(|queue| !queue.is_empty())
     }
 
     pub(crate) fn is_empty(&self, lane: Lane) -> bool {
-        self.lock()[lane as usize].is_empty()
+        self.lock().queues[lane as usize].is_empty()
     }
 
-    /// Sets the waker for the next [`Outbox::push`].
-    pub(crate) fn register(&self, connection: &Waker) {
-        self.connection.register(connection);
+    /// Chooses the connection that sends.
+    pub(crate) fn assign(&self, connection: Option<ConnectionId>) {
+        self.lock().sender = connection;
     }
 
-    fn lock(&self) -> MutexGuard<'_, [VecDeque<Bytes>; 2]> {
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Sets the waker for the next [`Outbox::push`]. Returns false if this connection no longer sends.
+    pub(crate) fn register(&self, connection: ConnectionId, waker: &Waker) -> bool {
+        let mut state = self.lock();
+        let is_sender = state.sender == Some(connection);
+        if is_sender {
+            state.waker = Some(waker.clone());
+        }
+        is_sender
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -71,6 +100,8 @@ mod tests {
         assert_eq!(outbox.push(Lane::Stream, Bytes::from_static(b"large")), 0);
         assert_eq!(outbox.pop(Lane::Datagram).as_deref(), Some(b"b".as_slice()));
         assert_eq!(outbox.pop(Lane::Datagram).as_deref(), Some(b"c".as_slice()));
-        assert!(outbox.is_empty(Lane::Datagram) && outbox.clear(Lane::Stream) == 1);
+        let counters = TransportCounters::default();
+        outbox.discard(Lane::Stream, &counters);
+        assert!(!outbox.has_packets() && counters.read().frames_unsent == 1);
     }
 }

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::iter::Flatten;
 
-use asynchronous_codec::{Bytes, FramedRead, FramedWrite};
+use asynchronous_codec::{Bytes, Framed, FramedRead};
 use gossip_core::Lane;
 use libp2p_core::upgrade::{InboundUpgrade, OutboundUpgrade, UpgradeInfo};
 use libp2p_swarm::{Stream, StreamProtocol};
@@ -17,35 +17,55 @@ const MAX_DATAGRAM: usize = 65_507;
 const WRITE_BUFFER: usize = 8 << 10;
 
 pub(crate) type Inbound = FramedRead<Stream, UviBytes>;
-pub(crate) type Outbound = FramedWrite<Stream, UviBytes<Bytes>>;
+pub(crate) type Substream = Framed<Stream, UviBytes<Bytes>>;
 
-/// A lane and the name under which its substreams are negotiated.
+/// What a substream is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(unreachable_pub, reason = "part of the interface of the handler")]
+pub enum Purpose {
+    Packets(Lane),
+    /// A request to close the connection.
+    Close,
+    /// A test of the connection. Nobody offers this protocol.
+    Check,
+}
+
+/// A protocol and the name under which its substreams are negotiated.
 #[derive(Clone, Debug)]
 #[allow(unreachable_pub, reason = "part of the interface of the handler")]
 pub struct Named {
-    pub(crate) lane: Lane,
+    pub(crate) purpose: Purpose,
     name: StreamProtocol,
     max_packet: usize,
 }
 
-/// The lanes offered to a peer, or the single lane requested from it.
+/// The protocols offered to a peer, or the single one requested from it.
 #[derive(Clone, Debug)]
 #[allow(unreachable_pub, reason = "part of the interface of the handler")]
-pub struct Lanes([Option<Named>; 2]);
+pub struct Protocols([Option<Named>; 4]);
 
-impl Lanes {
-    /// The lanes of a node with frames of at most `stream` bytes, or without a stream lane if that is none.
+impl Protocols {
+    /// All protocols of a node with frames of at most `stream` bytes, or without a stream lane if that is none.
     pub(crate) fn new(protocol: &StreamProtocol, stream: Option<usize>) -> Self {
-        let named = |lane, suffix, max_packet| {
+        let named = |purpose, suffix, max_packet| {
             let name = StreamProtocol::try_from_owned(format!("{protocol}/{suffix}"));
-            Named { lane, name: name.expect("it begins with a slash, as the protocol does"), max_packet }
+            Named { purpose, name: name.expect("it begins with a slash, as the protocol does"), max_packet }
         };
-        let stream = stream.map(|max_frame| named(Lane::Stream, "stream", max_frame));
-        Self([Some(named(Lane::Datagram, "datagram", MAX_DATAGRAM)), stream])
+        let stream = stream.map(|max_frame| named(Purpose::Packets(Lane::Stream), "stream", max_frame));
+        let datagram = named(Purpose::Packets(Lane::Datagram), "datagram", MAX_DATAGRAM);
+        Self([Some(datagram), stream, Some(named(Purpose::Close, "close", 1)), Some(named(Purpose::Check, "check", 1))])
     }
 
-    pub(crate) fn only(&self, lane: Lane) -> Self {
-        Self([self.0[lane as usize].clone(), None])
+    pub(crate) fn offered(&self) -> Self {
+        self.filter(|purpose| purpose != Purpose::Check)
+    }
+
+    pub(crate) fn only(&self, wanted: Purpose) -> Self {
+        self.filter(|purpose| purpose == wanted)
+    }
+
+    fn filter(&self, keeps: impl Fn(Purpose) -> bool) -> Self {
+        Self(self.0.each_ref().map(|named| named.as_ref().filter(|named| keeps(named.purpose)).cloned()))
     }
 }
 
@@ -56,11 +76,11 @@ impl Named {
         FramedRead::new(stream, self.frames())
     }
 
-    pub(crate) fn writer(&self, mut stream: Stream) -> Outbound {
+    pub(crate) fn duplex(&self, mut stream: Stream) -> Substream {
         stream.ignore_for_keep_alive();
-        let mut writer = FramedWrite::new(stream, self.frames());
-        writer.set_send_high_water_mark(WRITE_BUFFER);
-        writer
+        let mut duplex = Framed::new(stream, self.frames());
+        duplex.set_send_high_water_mark(WRITE_BUFFER);
+        duplex
     }
 
     fn frames<T>(&self) -> UviBytes<T> {
@@ -76,16 +96,16 @@ impl AsRef<str> for Named {
     }
 }
 
-impl UpgradeInfo for Lanes {
+impl UpgradeInfo for Protocols {
     type Info = Named;
-    type InfoIter = Flatten<array::IntoIter<Option<Named>, 2>>;
+    type InfoIter = Flatten<array::IntoIter<Option<Named>, 4>>;
 
     fn protocol_info(&self) -> Self::InfoIter {
         self.0.clone().into_iter().flatten()
     }
 }
 
-impl InboundUpgrade<Stream> for Lanes {
+impl InboundUpgrade<Stream> for Protocols {
     type Output = (Stream, Named);
     type Error = Infallible;
     type Future = Ready<Result<Self::Output, Infallible>>;
@@ -95,7 +115,7 @@ impl InboundUpgrade<Stream> for Lanes {
     }
 }
 
-impl OutboundUpgrade<Stream> for Lanes {
+impl OutboundUpgrade<Stream> for Protocols {
     type Output = (Stream, Named);
     type Error = Infallible;
     type Future = Ready<Result<Self::Output, Infallible>>;

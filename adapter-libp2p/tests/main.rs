@@ -5,3 +5,4 @@ mod interop;
 mod loopback;
 mod mesh;
 mod same_application;
+mod swarms;

@@ -4,4 +4,4 @@ mod addresses;
 mod cluster;
 mod composed;
 mod strangers;
-mod support;
+pub(crate) mod support;

@@ -1,0 +1,74 @@
+//! Tells whether other behaviours use a connection.
+//!
+//! libp2p has no call for that. But a connection asks its handlers whether to stay open only while no substream keeps it
+//! open, and those of this crate never do. So that question shows that no other protocol has an active substream.
+
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use atomic_waker::AtomicWaker;
+use futures_timer::Delay;
+
+/// Time to wait for the end of short exchanges and of negotiations.
+const CHECK_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// Who has opened a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Dialler {
+    ThisBehaviour,
+    OtherBehaviour,
+    Peer,
+}
+
+pub(super) struct Sharing {
+    dialler: Dialler,
+    pub(super) is_protected: bool,
+    pub(super) has_received: bool,
+    keep_alive_calls: AtomicU64,
+    waker: AtomicWaker,
+}
+
+/// A running check for other users of the connection.
+pub(super) struct Check {
+    calls_before: u64,
+    timer: Delay,
+}
+
+impl Sharing {
+    pub(super) fn new(dialler: Dialler, is_protected: bool) -> Self {
+        Self {
+            dialler,
+            is_protected,
+            has_received: false,
+            keep_alive_calls: AtomicU64::new(0),
+            waker: AtomicWaker::new(),
+        }
+    }
+
+    /// Whether the connection is known to be for gossip.
+    pub(super) fn carries_gossip(&self) -> bool {
+        self.has_received || self.dialler == Dialler::ThisBehaviour
+    }
+
+    pub(super) fn handle_keep_alive_call(&self) {
+        self.keep_alive_calls.fetch_add(1, Relaxed);
+        self.waker.wake();
+    }
+
+    pub(super) fn check(&self) -> Check {
+        Check { calls_before: self.keep_alive_calls.load(Relaxed), timer: Delay::new(CHECK_TIMEOUT) }
+    }
+
+    pub(super) fn poll_is_shared(&self, check: &mut Check, cx: &mut Context<'_>) -> Poll<bool> {
+        if self.is_protected || self.dialler == Dialler::OtherBehaviour {
+            return Poll::Ready(true);
+        }
+        if self.keep_alive_calls.load(Relaxed) != check.calls_before {
+            return Poll::Ready(false);
+        }
+        self.waker.register(cx.waker());
+        Pin::new(&mut check.timer).poll(cx).map(|()| true)
+    }
+}

@@ -1,0 +1,30 @@
+//! Recognises connections that were denied for lack of room.
+
+use std::{error, fmt};
+
+use libp2p_connection_limits::Exceeded;
+use libp2p_swarm::ConnectionDenied;
+
+/// The reason with which this behaviour denies a connection.
+#[derive(Debug)]
+pub(crate) struct BudgetExceeded;
+
+impl fmt::Display for BudgetExceeded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("all connections that gossip's max_connections allows are open")
+    }
+}
+
+impl error::Error for BudgetExceeded {}
+
+pub(crate) fn lacks_room(cause: &ConnectionDenied) -> bool {
+    cause.downcast_ref::<BudgetExceeded>().is_some() || cause.downcast_ref::<Exceeded>().is_some()
+}
+
+/// Returns the limit of `connection_limits` that has denied a connection, if closing one to another peer would help.
+pub(crate) fn swarm_limit(cause: &ConnectionDenied) -> Option<usize> {
+    let exceeded = cause.downcast_ref::<Exceeded>()?;
+    // Only the text tells the kind of the limit.
+    let text = exceeded.to_string();
+    (text.contains("established") && !text.contains("per peer")).then_some(exceeded.limit() as usize)
+}

@@ -1,0 +1,183 @@
+//! All connections of the swarm, and the budget that decides when one is opened or closed.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use libp2p_swarm::ConnectionId;
+
+use crate::handler::Verdict;
+use crate::peer::Libp2pPeer;
+
+/// The smallest budget.
+const MIN_BUDGET: usize = 4;
+/// Number of connections that gossip gets even if other behaviours fill the budget.
+const MIN_OWN: usize = 2;
+/// This part of the connections stays free for peers that dial.
+const SPARE_SHARE: usize = 4;
+/// At most this part of the connections is being dialled.
+const DIAL_SHARE: usize = 3;
+/// A connection stays for this part of a probe interval after its last packet, since a reply may follow.
+const HOLD_SHARE: u32 = 20;
+/// Number of failed attempts to close a connection after which it counts as another behaviour's.
+const LASTING_VETOES: u32 = 4;
+const FIRST_VETO_PAUSE: Duration = Duration::from_millis(50);
+const MAX_VETO_DOUBLINGS: u32 = 10;
+/// Time for which a limit of the swarm is remembered. The application may raise it.
+const SWARM_LIMIT_LIFETIME: Duration = Duration::from_secs(600);
+
+pub(super) struct Connection {
+    pub(super) peer: Libp2pPeer,
+    opened: Instant,
+    pub(super) used: Instant,
+    pub(super) received: Option<Instant>,
+    /// When either end began to close it.
+    pub(super) closing_since: Option<Instant>,
+    /// Whether this end is trying to close it.
+    is_evicted: bool,
+    is_foreign: bool,
+    vetoes: u32,
+    kept_until: Instant,
+}
+
+impl Connection {
+    pub(super) fn new(now: Instant, peer: Libp2pPeer) -> Self {
+        Self {
+            peer,
+            opened: now,
+            used: now,
+            received: None,
+            closing_since: None,
+            is_evicted: false,
+            is_foreign: false,
+            vetoes: 0,
+            kept_until: now,
+        }
+    }
+
+    pub(super) fn handle_received(&mut self, now: Instant) {
+        self.used = now;
+        self.received = Some(now);
+        self.is_foreign = false;
+    }
+
+    /// Handles a verdict that keeps the connection.
+    pub(super) fn keep(&mut self, now: Instant, verdict: Verdict) {
+        self.is_evicted = false;
+        self.closing_since = None;
+        self.is_foreign = verdict == Verdict::Foreign;
+        self.kept_until = now + FIRST_VETO_PAUSE * (1 << self.vetoes);
+        self.vetoes = (self.vetoes + 1).min(MAX_VETO_DOUBLINGS);
+    }
+
+    fn belongs_to_others(&self) -> bool {
+        self.is_foreign || self.vetoes >= LASTING_VETOES
+    }
+}
+
+pub(super) struct Pool {
+    pub(super) connections: HashMap<ConnectionId, Connection>,
+    /// The dials of this behaviour, with the start of each that takes a place in the budget.
+    pub(super) dials: HashMap<ConnectionId, Option<Instant>>,
+    budget: Option<usize>,
+    /// The limit at which the swarm has denied a connection, and when it is forgotten.
+    swarm_limit: Option<(usize, Instant)>,
+    /// The unit of all times here. Slow dials, slow closes and busy connections must not delay a probe for longer.
+    probe_interval: Duration,
+}
+
+/// The parts of a budget.
+struct Room {
+    limit: usize,
+    /// Number of connections that leaves the spare ones free.
+    target: usize,
+    max_dials: usize,
+}
+
+impl Pool {
+    pub(super) fn new(budget: Option<usize>, probe_interval: Duration) -> Self {
+        let budget = budget.map(|budget| budget.max(MIN_BUDGET));
+        Self { connections: HashMap::new(), dials: HashMap::new(), budget, swarm_limit: None, probe_interval }
+    }
+
+    pub(super) fn handle_swarm_limit(&mut self, now: Instant, limit: usize) {
+        if limit >= MIN_BUDGET {
+            self.swarm_limit = Some((limit, now + SWARM_LIMIT_LIFETIME));
+        }
+    }
+
+    pub(super) fn is_limited(&self, now: Instant) -> bool {
+        self.limit(now).is_some()
+    }
+
+    pub(super) fn hold_time(&self) -> Duration {
+        self.probe_interval / HOLD_SHARE
+    }
+
+    /// Whether the budget has room for a connection that is about to be established. The swarm enforces its own limit.
+    pub(super) fn admits(&self, now: Instant, connection: ConnectionId) -> bool {
+        let Some(budget) = self.budget else { return true };
+        let reserved = if self.dials.contains_key(&connection) { 0 } else { self.recent_dials(now) };
+        self.connections.len() + reserved < self.room(budget).limit
+    }
+
+    /// Number of dials that may begin now.
+    pub(super) fn free_dials(&self, now: Instant) -> usize {
+        let Some(room) = self.limit(now).map(|limit| self.room(limit)) else { return usize::MAX };
+        let dials = self.recent_dials(now);
+        let free = room.target.saturating_sub(self.connections.len()).min(room.max_dials);
+        // One dial may take a spare place, so that it need not wait for a close.
+        free.max(usize::from(self.connections.len() < room.limit)).saturating_sub(dials)
+    }
+
+    /// Number of connections to close, if `waiting` peers have no room yet.
+    pub(super) fn excess(&self, now: Instant, waiting: usize) -> usize {
+        let Some(room) = self.limit(now).map(|limit| self.room(limit)) else { return 0 };
+        let staying = self.connections.values().filter(|it| !self.closes_soon(now, it)).count();
+        (staying + (self.recent_dials(now) + waiting).min(room.max_dials)).saturating_sub(room.target)
+    }
+
+    /// Whether connections take spare places, even if they are closing.
+    pub(super) fn is_crowded(&self, now: Instant) -> bool {
+        self.limit(now).is_some_and(|limit| self.connections.len() > self.room(limit).target)
+    }
+
+    /// Chooses the least recently used connection that may be closed.
+    pub(super) fn evict(
+        &mut self,
+        now: Instant,
+        has_packets: impl Fn(&Libp2pPeer) -> bool,
+    ) -> Option<(ConnectionId, Libp2pPeer)> {
+        let is_free =
+            |it: &Connection| !it.is_evicted && !it.is_foreign && now >= it.kept_until && !self.closes_soon(now, it);
+        let is_idle = |it: &Connection| now - it.used >= self.hold_time() && !has_packets(&it.peer);
+        let has_had_its_turn = |it: &Connection| now - it.opened >= self.probe_interval / 2;
+        let candidates = self.connections.iter().filter(|(_, it)| is_free(it) && (is_idle(it) || has_had_its_turn(it)));
+        let id = *candidates.min_by_key(|(id, it)| (it.used, **id))?.0;
+
+        let connection = self.connections.get_mut(&id)?;
+        connection.is_evicted = true;
+        connection.closing_since = Some(now);
+        Some((id, connection.peer))
+    }
+
+    fn closes_soon(&self, now: Instant, connection: &Connection) -> bool {
+        !connection.belongs_to_others()
+            && connection.closing_since.is_some_and(|since| now - since < self.probe_interval)
+    }
+
+    fn recent_dials(&self, now: Instant) -> usize {
+        self.dials.values().flatten().filter(|began| now - **began < self.probe_interval / 2).count()
+    }
+
+    fn limit(&self, now: Instant) -> Option<usize> {
+        let swarm_limit = self.swarm_limit.filter(|(_, until)| now < *until).map(|(limit, _)| limit);
+        self.budget.into_iter().chain(swarm_limit).min()
+    }
+
+    fn room(&self, limit: usize) -> Room {
+        let others = self.connections.values().filter(|it| it.belongs_to_others()).count();
+        let own = limit.saturating_sub(others).max(MIN_OWN);
+        let limit = others + own;
+        Room { limit, target: limit - (own / SPARE_SHARE).max(1), max_dials: own.div_ceil(DIAL_SHARE) }
+    }
+}

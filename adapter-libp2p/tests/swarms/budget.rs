@@ -1,0 +1,159 @@
+//! Tests of clusters with more members than each may have connections.
+
+use std::time::{Duration, Instant};
+
+use futures_util::StreamExt as _;
+use futures_util::future::join_all;
+use gossip_adapter_libp2p::Config;
+use libp2p::StreamProtocol;
+
+use super::member::{Member, Settings};
+use crate::loopback::support::{until_counted, within};
+
+fn settings(budget: Option<usize>, limit: Option<u32>) -> Settings {
+    let mut config = Config::new(gossip_core::Config::lan());
+    config.max_connections = budget;
+    Settings { config, limit, ..Settings::default() }
+}
+
+/// Starts members one after the other. All join through the first one.
+async fn cluster(size: usize, settings: impl Fn() -> Settings) -> Vec<Member> {
+    let mut members = vec![settings().start().await];
+    while members.len() < size {
+        let member = settings().start().await;
+        member.join(&members[0].address);
+        member.until_live(members.len() + 1).await;
+        members.push(member);
+    }
+    for member in &members {
+        member.until_live(size).await;
+        member.until_all_have_hints().await;
+    }
+    members
+}
+
+/// Sends a direct message to each of the others at once, and waits for the acks.
+async fn send_to_all(from: &Member, members: &[Member]) {
+    let others = members.iter().filter(|to| to.peer != from.peer);
+    for outcome in join_all(others.map(|to| from.handle.send_to(to.handle.id(), 0, b"hello").unwrap())).await {
+        outcome.unwrap();
+    }
+}
+
+/// Each member broadcasts, and sends to each other one. Returns the most connections that any member has had.
+async fn exchange_messages(members: &[Member]) -> u32 {
+    let mut topics: Vec<_> = members.iter().map(|it| it.handle.topic(b"news").unwrap()).collect();
+    let mut inboxes: Vec<_> = members.iter().map(|it| it.handle.inbox(0, members.len()).unwrap()).collect();
+    for from in members {
+        from.handle.publish(b"news", &from.peer.to_bytes()).unwrap();
+        send_to_all(from, members).await;
+    }
+
+    for ((member, topic), inbox) in members.iter().zip(&mut topics).zip(&mut inboxes) {
+        let mut missing: Vec<_> = members.iter().map(|it| it.peer).filter(|peer| *peer != member.peer).collect();
+        for _ in &missing {
+            within("a direct message", inbox.recv()).await.unwrap();
+        }
+        while !missing.is_empty() {
+            let message = within("a broadcast", topic.recv()).await.unwrap().unwrap();
+            missing.retain(|peer| peer.to_bytes() != message.payload());
+        }
+    }
+    assert_eq!(members.iter().map(|it| it.record().declared_down).sum::<usize>(), 0);
+    members.iter().map(|it| it.record().peak_connections).max().unwrap()
+}
+
+/// The settings for a machine that runs other tests, too.
+fn patient(budget: Option<usize>, limit: Option<u32>) -> Settings {
+    let mut settings = settings(budget, limit);
+    settings.config.node.direct.timeout = Duration::from_secs(30);
+    settings
+}
+
+#[tokio::test]
+async fn all_messages_arrive_within_a_budget() {
+    let members = cluster(8, || patient(Some(5), None)).await;
+    assert!(exchange_messages(&members).await <= 5);
+}
+
+#[tokio::test]
+async fn all_messages_arrive_within_a_budget_and_the_same_limit_of_the_swarm() {
+    exchange_messages(&cluster(8, || patient(Some(5), Some(5))).await).await;
+}
+
+#[tokio::test]
+async fn all_messages_arrive_within_a_limit_of_the_swarm_alone() {
+    exchange_messages(&cluster(8, || patient(None, Some(5))).await).await;
+}
+
+#[tokio::test]
+async fn connections_of_other_behaviours_stay_open_even_if_they_fill_the_budget() {
+    const CHAT: StreamProtocol = StreamProtocol::new("/chat");
+    let mut hub = patient(Some(6), None).start().await;
+    let mut others = Vec::new();
+    for _ in 0..8 {
+        others.push(patient(None, None).start().await);
+    }
+    let connections = |count| until_counted(&hub.handle, "a connection", move |it| it.transport().connections >= count);
+
+    // The application dials one connection at each end, and protects one at each end.
+    let address = others[0].address.clone();
+    hub.command(|swarm| swarm.dial(address).unwrap());
+    let address = hub.address.clone();
+    others[1].command(|swarm| swarm.dial(address).unwrap());
+    connections(2).await;
+    let protected = others[2].peer;
+    hub.command(move |swarm| swarm.behaviour_mut().gossip.set_protected(protected, true));
+    others[3].command(move |swarm| swarm.behaviour_mut().gossip.set_protected(hub.peer, true));
+
+    // Another protocol uses a connection that gossip has dialled.
+    let contact = hub.address.clone().with_p2p(hub.peer).unwrap();
+    others[4].join(&contact);
+    others[4].until_live(2).await;
+    let mut incoming = hub.streams.accept(CHAT).unwrap();
+    let _ends = tokio::join!(incoming.next(), others[4].streams.open_stream(hub.peer, CHAT));
+
+    for (joined, at) in [0, 1, 2, 3, 5, 6, 7].into_iter().enumerate() {
+        others[at].join(&contact);
+        others[at].until_live(joined + 3).await;
+    }
+    let _inboxes: Vec<_> = others.iter().map(|it| it.handle.inbox(0, 8).unwrap()).collect();
+    for _ in 0..4 {
+        send_to_all(&hub, &others).await;
+    }
+    let record = hub.record();
+    assert!(!record.closed.is_empty());
+    for (at, other) in others[..5].iter().enumerate() {
+        assert!(!record.closed.contains(&other.peer), "{at}");
+    }
+}
+
+/// Prints the figures of the README.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: four clusters of 32 members"]
+async fn thirty_two_members_need_twelve_connections_each() {
+    const IDLE_PACKETS: u64 = 60;
+    for (budget, limit) in [(Some(12), None), (Some(12), Some(12)), (None, Some(12)), (None, None)] {
+        let members = cluster(32, || settings(budget, limit)).await;
+        exchange_messages(&members).await;
+
+        let dials = || members.iter().map(|it| it.handle.transport().dialed).sum::<u64>();
+        let packets = || members.iter().map(|it| it.handle.stats().packets_received).sum::<u64>() / 32;
+        let mut dials_per_second = 0.0;
+        // The first round takes the last packets of the exchange.
+        for count in [IDLE_PACKETS, IDLE_PACKETS / 3] {
+            let began = Instant::now();
+            let dials_before = dials();
+            let goal = packets() + count;
+            until_counted(&members[0].handle, "idle traffic", |_| packets() >= goal).await;
+            dials_per_second = (dials() - dials_before) as f64 / 32.0 / began.elapsed().as_secs_f64();
+        }
+
+        let peak = members.iter().map(|it| it.record().peak_connections).max().unwrap();
+        let suspicions: u64 = members.iter().map(|it| it.handle.stats().suspicions).sum();
+        println!("budget {budget:?}, limit {limit:?}: peak {peak}, {suspicions} suspicions, {} dials", dials());
+        println!("  an idle member dials {dials_per_second:.1} times a second");
+        assert_eq!(peak <= 12, budget.is_some() || limit.is_some());
+        assert!(members.iter().all(|it| it.record().declared_down == 0));
+    }
+}
