@@ -41,6 +41,15 @@ impl AddressBook {
         place.and_then(|place| self.entries.remove(place)).is_some()
     }
 
+    /// Removes an address from all peers but one.
+    pub(crate) fn remove_others(&mut self, peer: PeerId, address: &Multiaddr) {
+        self.entries.retain(|(known, at)| *known == peer || at != address);
+    }
+
+    pub(crate) fn peer_at(&self, address: &Multiaddr) -> Option<PeerId> {
+        self.entries.iter().find(|(_, at)| at == address).map(|(peer, _)| *peer)
+    }
+
     pub(crate) fn get(&self, peer: PeerId) -> impl Iterator<Item = Multiaddr> {
         self.entries.iter().filter(move |(known, _)| *known == peer).map(|(_, address)| address.clone())
     }

@@ -8,14 +8,12 @@ use std::time::{Duration, Instant};
 
 use futures_core::Stream;
 use futures_timer::Delay;
-use gossip_core::{Clock, CommandError, Identity, Lane, MemberChange, Node, Transmit};
-use gossip_handle::{Driver, Events, Handle, TransportCounters, Turn};
-use libp2p_core::multiaddr::Protocol;
+use gossip_core::{Clock, CommandError, Identity, Lane, MemberChange, Node};
+use gossip_handle::{Driver, Events, Handle, TransportCounters};
 use libp2p_core::transport::PortUse;
 use libp2p_core::{Endpoint, Multiaddr};
 use libp2p_identity::PeerId;
 use libp2p_swarm::behaviour::{ConnectionClosed, ConnectionEstablished, DialFailure, ListenFailure};
-use libp2p_swarm::dial_opts::DialOpts;
 use libp2p_swarm::{
     ConnectionDenied, ConnectionError, ConnectionId, DialError, ExternalAddresses, FromSwarm, ListenAddresses,
     ListenError, NetworkBehaviour, ToSwarm,
@@ -23,18 +21,17 @@ use libp2p_swarm::{
 
 use crate::addresses::AddressBook;
 use crate::config::{Config, Error};
+use crate::contacts::{Asker, Contacts};
 use crate::event::{Action, Event};
 use crate::handler::{Dialler, Handler, Received, Settings, ToBehaviour};
 use crate::hints;
 use crate::limits::{self, BudgetExceeded};
 use crate::links::{DialFault, Ending, Links};
+use crate::packets::{fill, receive};
 use crate::peer::Libp2pPeer;
 use crate::protocol::Protocols;
+use crate::weights::Weights;
 
-/// Maximum number of packets taken from the node in one turn: datagram lane, stream lane.
-const PER_TURN: [usize; 2] = [32, 8];
-/// Maximum number of contacts being dialled, and of remembered contact addresses. The oldest are dropped first.
-const MAX_CONTACTS: usize = 64;
 /// Maximum number of addresses kept of those that the swarm learns.
 const MAX_LEARNT: usize = 1024;
 /// Number of probe intervals in which a working connection brings a reply, and the limits of that time.
@@ -58,13 +55,11 @@ pub struct Behaviour {
     settings: Arc<Settings>,
     protected: HashSet<PeerId>,
     links: Links,
+    weights: Weights,
     listen: ListenAddresses,
     external: ExternalAddresses,
-    /// The addresses of contacts, which those that the swarm learns must not push out.
-    contacts: AddressBook,
+    contacts: Contacts,
     learnt: AddressBook,
-    /// Contacts without a known PeerId, by the connection that will reveal it.
-    joining: Vec<(ConnectionId, Multiaddr)>,
     /// Received packets for the next turn. `unreached` has peers that the transport could not reach, with the lane.
     received: Vec<Received>,
     unreached: Vec<(Libp2pPeer, Lane)>,
@@ -89,6 +84,9 @@ impl Behaviour {
         let identity = Identity::new(addr.node_id(), config.generation);
         let mut node =
             Node::new(identity, addr, config.node.clone(), config.seed, clock.now()).map_err(Error::Config)?;
+        if let Some(name) = &config.name {
+            node.set_name(clock.now(), name).map_err(Error::Name)?;
+        }
         if let Some(id) = config.cluster_id {
             node.resume_cluster(id);
         }
@@ -102,7 +100,7 @@ impl Behaviour {
     }
 
     /// Runs a node that the application has created with instants of `clock`. Its address must be `me`, and its id
-    /// [`Libp2pPeer::node_id`]. Node, generation, seed and the stored state of the configuration are not used.
+    /// [`Libp2pPeer::node_id`]. Node, name, generation, seed and stored state of the configuration are not used.
     pub fn with_node(me: PeerId, config: &Config, node: Node<Libp2pPeer>, clock: Clock) -> Self {
         let gossip_core::Config { transport, membership, .. } = node.config().clone();
         let (driver, handle) = Driver::new(node, clock);
@@ -110,6 +108,7 @@ impl Behaviour {
             handle.skip_history();
         }
         let counters = driver.transport();
+        let contacts = Contacts::new(handle.clone());
         let settings = Settings {
             protocols: Protocols::new(&config.protocol, transport.stream),
             counters: Arc::clone(&counters),
@@ -123,13 +122,13 @@ impl Behaviour {
             me,
             settings: Arc::new(settings),
             protected: HashSet::new(),
+            weights: Weights::default(),
             links: Links::new(config, &membership, Arc::clone(&counters)),
             counters,
             listen: ListenAddresses::default(),
             external: ExternalAddresses::default(),
-            contacts: AddressBook::new(MAX_CONTACTS),
+            contacts,
             learnt: AddressBook::new(MAX_LEARNT),
-            joining: Vec::new(),
             received: Vec::new(),
             unreached: Vec::new(),
             actions: VecDeque::new(),
@@ -148,19 +147,24 @@ impl Behaviour {
     /// Joins the cluster through the node at an address. If the address does not end in `/p2p/` and a PeerId, it is
     /// dialled first. The outcome is [`gossip_core::Event::Join`] or [`Event::JoinFailed`].
     ///
+    /// The contact is asked again whenever it is no member. For that, the last 64 addresses without a PeerId are added
+    /// to [`Handle::contacts`], which [`Handle::set_contacts`] replaces. Any key may answer at such an address.
+    ///
     /// # Errors
     /// If the node is leaving, there are too many contacts, or the PeerId is not derived from a key.
     pub fn join(&mut self, contact: Multiaddr) -> Result<(), CommandError> {
-        if let Some(Protocol::P2p(peer)) = contact.iter().last() {
-            return self.join_peer(peer, contact);
-        }
-        if self.joining.len() >= MAX_CONTACTS {
-            return Err(CommandError::TooManyContacts { max: MAX_CONTACTS });
-        }
-        let opts = DialOpts::unknown_peer_id().address(contact.clone()).build();
-        self.joining.push((opts.connection_id(), contact));
-        self.links.dial(opts);
-        Ok(())
+        self.contacts.join(&mut self.links, contact)
+    }
+
+    /// Dials an address, and reports the peer there, or none for this node itself. For `gossip-mesh`, which has its own
+    /// contacts.
+    #[doc(hidden)]
+    pub fn look_up(
+        &mut self,
+        address: Multiaddr,
+        report: impl FnOnce(Result<Option<Libp2pPeer>, String>) + Send + Sync + 'static,
+    ) {
+        self.contacts.look_up(&mut self.links, address, Asker::Caller(Box::new(report)));
     }
 
     /// Sets whether the connections to a peer are safe from being closed to make room, at both of their ends.
@@ -173,23 +177,6 @@ impl Behaviour {
         if has_changed && let Ok(peer) = peer.try_into() {
             self.links.set_protected(peer, is_protected);
         }
-    }
-
-    fn join_peer(&mut self, peer: PeerId, contact: Multiaddr) -> Result<(), CommandError> {
-        let addr = Libp2pPeer::try_from(peer).map_err(|_| CommandError::UnknownMember)?;
-        self.handle.with(|node, now| node.join(now, addr))?;
-        self.contacts.add(peer, &contact);
-        self.links.retry(Instant::now(), addr);
-        Ok(())
-    }
-
-    fn take_joining(&mut self, connection: ConnectionId) -> Option<Multiaddr> {
-        let place = self.joining.iter().position(|(dialled, _)| *dialled == connection)?;
-        Some(self.joining.swap_remove(place).1)
-    }
-
-    fn join_failed(&mut self, contact: Multiaddr, reason: String) {
-        self.actions.push_back(ToSwarm::GenerateEvent(Event::JoinFailed { contact, reason }));
     }
 
     fn handler(&self, connection: ConnectionId, peer: PeerId, dialler: Dialler) -> Result<Handler, ConnectionDenied> {
@@ -221,21 +208,19 @@ impl Behaviour {
         let ConnectionEstablished { peer_id, connection_id, endpoint, .. } = established;
         let Ok(peer) = Libp2pPeer::try_from(peer_id) else { return };
         self.counters.connections.count();
+        self.weights.are_stale = true;
         let opened = if endpoint.is_dialer() { &self.counters.dialed } else { &self.counters.accepted };
         opened.count();
         if endpoint.is_dialer() {
             self.learnt.add(peer_id, endpoint.get_remote_address());
         }
         self.links.handle_connected(Instant::now(), peer, connection_id);
-        if let Some(contact) = self.take_joining(connection_id)
-            && let Err(error) = self.join_peer(peer_id, contact.clone())
-        {
-            self.join_failed(contact, error.to_string());
-        }
+        self.contacts.handle_connected(&mut self.links, connection_id, peer_id);
     }
 
     fn on_closed(&mut self, closed: ConnectionClosed<'_>) {
         self.counters.connections.take();
+        self.weights.are_stale = true;
         let ending = match closed.cause {
             Some(ConnectionError::KeepAliveTimeout) => Ending::Idle,
             Some(ConnectionError::IO(_)) => Ending::Remote,
@@ -247,10 +232,8 @@ impl Behaviour {
 
     fn on_dial_failure(&mut self, failure: DialFailure<'_>) {
         let DialFailure { peer_id, error, connection_id } = failure;
-        if let Some(contact) = self.take_joining(connection_id) {
-            self.join_failed(contact, error.to_string());
-        }
-        let peer = peer_id.and_then(|peer| peer.try_into().ok());
+        self.contacts.handle_dial_failure(&mut self.links, failure);
+        let peer = peer_id.and_then(|peer| Libp2pPeer::try_from(peer).ok());
         let fault = match (error, peer) {
             (DialError::DialPeerConditionFalse(_), _) => DialFault::Duplicate,
             (DialError::Denied { cause }, _) if limits::lacks_room(cause) => {
@@ -258,6 +241,7 @@ impl Behaviour {
                 DialFault::Busy
             }
             (DialError::WrongPeerId { address, .. }, Some(peer)) => {
+                self.contacts.handle_wrong_peer(&mut self.links, peer.into());
                 self.forget_address(peer, address);
                 DialFault::Unreachable
             }
@@ -270,7 +254,7 @@ impl Behaviour {
     fn forget_address(&mut self, peer: Libp2pPeer, address: &Multiaddr) {
         self.learnt.remove(peer.into(), address);
         if !self.hinted(peer).is_empty() {
-            self.contacts.remove(peer.into(), address);
+            self.contacts.addresses.remove(peer.into(), address);
         }
     }
 
@@ -285,6 +269,7 @@ impl Behaviour {
     /// Reports the announced addresses of members to the swarm, which shares them with its other behaviours.
     fn note(&mut self, event: &gossip_core::Event<Libp2pPeer>) {
         let gossip_core::Event::Members(changes) = event else { return };
+        self.weights.are_stale = true;
         for change in changes.iter().filter(|of| matches!(of.change, MemberChange::Up | MemberChange::Updated)) {
             self.links.retry(Instant::now(), change.addr);
             let peer_id = PeerId::from(change.addr);
@@ -295,6 +280,9 @@ impl Behaviour {
 
     /// Passes on received packets, runs due timers and takes packets to send.
     fn turn(&mut self) {
+        if self.weights.are_stale {
+            self.weights.update(&self.handle, self.links.preferred(Instant::now()));
+        }
         let Self { driver, received, unreached, links, counters, buffer, .. } = self;
         unreached.extend(links.unreached.drain(..).map(|peer| (peer, Lane::Datagram)));
         let Some(driver) = driver else {
@@ -304,6 +292,7 @@ impl Behaviour {
             return self.wake_by(Instant::now() + IDLE);
         };
 
+        let mut lookups = Vec::new();
         let (more, deadline) = driver.turn(|turn| {
             received.drain(..).for_each(|received| receive(turn, received, counters));
             for (peer, lane) in unreached.drain(..) {
@@ -313,12 +302,16 @@ impl Behaviour {
                 }
             }
             turn.handle_timeout();
+            lookups.extend(std::iter::from_fn(|| turn.poll_lookup()));
             let mut more = false;
             for lane in [Lane::Datagram, Lane::Stream] {
                 more |= fill(turn, lane, links, buffer);
             }
             (more, turn.deadline())
         });
+        for contact in lookups {
+            self.contacts.resolve(&mut self.links, contact);
+        }
         self.wanted = more;
         // Dropping the driver ends all streams. The connections still send the queued packets.
         self.driver.take_if(|driver| !more && driver.has_left());
@@ -334,33 +327,6 @@ impl Behaviour {
             self.timer_at = deadline;
         }
     }
-}
-
-/// Passes a packet to the node, unless its sender is not the peer of the connection.
-fn receive(turn: &mut Turn<'_, Libp2pPeer>, received: Received, counters: &TransportCounters) {
-    let Received { from, id, lane, mut packet } = received;
-    if turn.sender_of(&from, &packet).is_some_and(|sender| sender != id) {
-        counters.wrong_sender.count();
-        return;
-    }
-    // The node counts the packets that it drops.
-    _ = match lane {
-        Lane::Datagram => turn.handle_packet(&from, &mut packet),
-        Lane::Stream => turn.handle_frame(&from, &mut packet),
-    };
-}
-
-/// Takes packets for a lane from the node. Returns whether the node may have more.
-fn fill(turn: &mut Turn<'_, Libp2pPeer>, lane: Lane, links: &mut Links, buffer: &mut [u8]) -> bool {
-    for _ in 0..PER_TURN[lane as usize] {
-        let next = match lane {
-            Lane::Datagram => turn.next_transmit(buffer),
-            Lane::Stream => turn.next_frame(buffer),
-        };
-        let Some(Transmit { to, len }) = next else { return false };
-        links.send(Instant::now(), to, lane, &buffer[..len]);
-    }
-    true
 }
 
 impl NetworkBehaviour for Behaviour {
@@ -388,7 +354,7 @@ impl NetworkBehaviour for Behaviour {
         let hinted = Libp2pPeer::try_from(peer).map(|peer| self.hinted(peer)).unwrap_or_default();
         // Other behaviours have heard of these addresses, too, and have their own rules for them.
         let learnt = self.learnt.get(peer).filter(|_| self.links.is_own_dial(connection));
-        Ok(self.contacts.get(peer).chain(hinted).chain(learnt).collect())
+        Ok(self.contacts.addresses.get(peer).chain(hinted).chain(learnt).collect())
     }
 
     fn handle_established_outbound_connection(
@@ -448,6 +414,9 @@ impl NetworkBehaviour for Behaviour {
         loop {
             if let Some(action) = self.actions.pop_front().or_else(|| self.links.poll_action(Instant::now())) {
                 return Poll::Ready(action);
+            }
+            if let Some(event) = self.contacts.events.pop_front() {
+                return Poll::Ready(ToSwarm::GenerateEvent(event));
             }
             if let Poll::Ready(Some(event)) = Pin::new(&mut self.events).poll_next(cx) {
                 self.note(&event);

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{error, fmt};
 
 use gossip_core::config::TransportConfig;
-use gossip_core::{ConfigError, InvalidPeer, SnapshotError};
+use gossip_core::{CommandError, ConfigError, InvalidPeer, SnapshotError};
 use libp2p_swarm::StreamProtocol;
 
 /// The name of the protocol. The lanes append `/datagram` and `/stream`.
@@ -16,6 +16,9 @@ pub const PROTOCOL_NAME: StreamProtocol = StreamProtocol::new("/gossip-core/1");
 pub struct Config {
     /// Configuration of the node itself.
     pub node: gossip_core::Config,
+    /// Name of the member, which others see in [`LiveMember::name`](crate::LiveMember::name): 1 to 64 bytes of letters,
+    /// digits, `.`, `_` and `-`. The id follows from the PeerId, and not from the name. Default none.
+    pub name: Option<String>,
     /// Generation of the member, which must be higher at each start. Default: the Unix time in milliseconds.
     pub generation: u64,
     /// Seed of the node's random numbers. It must be unpredictable, and different for every node. Default: random.
@@ -41,6 +44,8 @@ pub struct Config {
     /// wait, and inbound connections are denied and counted in `TransportStats::refused_full`. Dials of other
     /// behaviours are never denied. If their connections fill the budget, gossip still gets two.
     /// [`Behaviour::set_protected`](crate::Behaviour::set_protected) tells which connections stay open.
+    ///
+    /// The behaviour then sets the weights of members (`Node::set_weight`), so that gossip prefers connected ones.
     pub max_connections: Option<usize>,
     /// Maximum number of datagrams queued for one peer, at least 1. At the limit, the oldest are dropped and counted in
     /// `TransportStats::datagrams_unqueued`. Default 128.
@@ -63,6 +68,7 @@ impl Config {
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
             node,
+            name: None,
             generation: u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX),
             seed,
             snapshot: None,
@@ -83,6 +89,7 @@ impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Config")
             .field("node", &self.node)
+            .field("name", &self.name)
             .field("generation", &self.generation)
             .field("snapshot_len", &self.snapshot.as_ref().map(Vec::len))
             .field("journal_batches", &self.journal.len())
@@ -114,6 +121,8 @@ pub enum Error {
     },
     /// The local PeerId is not derived from a key.
     Peer(InvalidPeer),
+    /// The name is invalid, or does not fit into the metadata.
+    Name(CommandError),
 }
 
 impl fmt::Display for Error {
@@ -122,6 +131,7 @@ impl fmt::Display for Error {
             Self::Config(error) => error.fmt(f),
             Self::Snapshot(error) => write!(f, "cannot restore the snapshot: {error}"),
             Self::Journal { batch, source } => write!(f, "cannot restore batch {batch} of the journal: {source}"),
+            Self::Name(error) => write!(f, "cannot set the name: {error}"),
             Self::Peer(_) => f.write_str("the local PeerId has more than 44 bytes: make it from a public key"),
         }
     }
@@ -132,6 +142,7 @@ impl error::Error for Error {
         match self {
             Self::Config(error) => Some(error),
             Self::Snapshot(source) | Self::Journal { source, .. } => Some(source),
+            Self::Name(error) => Some(error),
             Self::Peer(error) => Some(error),
         }
     }

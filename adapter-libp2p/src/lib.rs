@@ -7,14 +7,17 @@
 mod addresses;
 mod behaviour;
 mod config;
+mod contacts;
 mod event;
 mod handler;
 mod hints;
 mod limits;
 mod links;
 mod outbox;
+mod packets;
 mod peer;
 mod protocol;
+mod weights;
 
 pub use behaviour::Behaviour;
 pub use config::{Config, Error, PROTOCOL_NAME};
@@ -22,9 +25,11 @@ pub use event::Event;
 pub use gossip_core;
 pub use gossip_core::broadcast::{Class, Message, SendOptions};
 pub use gossip_core::kv::Scope;
+pub use gossip_core::lifecycle::{ContactFault, ContactTrouble};
+pub use gossip_core::watch::{KeyEntry, KeyUpdate, LiveMember, MemberUpdate};
 pub use gossip_core::{Bytes, MemberChange, NodeId, Status};
 pub use gossip_handle::{
-    Attached, Awaited, Events, Handle, Inbox, JoinFailure, Lagged, MemberInfo, Metrics, PortError, SendFailure,
-    Sending, Topic, TransportStats,
+    Attached, Awaited, Events, Handle, Inbox, JoinFailure, KeyWatch, Lagged, MemberInfo, MemberWatch, Metrics,
+    PortError, SendFailure, Sending, Topic, TransportStats,
 };
 pub use peer::Libp2pPeer;

@@ -138,3 +138,4 @@ impl Drop for Node {
 }
 
 gossip_conformance::behaviours!(Libp2p);
+gossip_conformance::lifecycle_behaviours!(Libp2p);

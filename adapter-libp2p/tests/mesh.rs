@@ -108,3 +108,22 @@ async fn a_member_runs_in_the_swarm_of_the_application() {
     };
     tokio::time::timeout(Duration::from_secs(120), test).await.unwrap().unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_data_directory_is_enough_to_find_the_cluster() {
+    let test = async {
+        let folder = tempfile::tempdir()?;
+        let member = |name| <transport::Mesh as transport::OverLibp2p>::builder(name).bind("127.0.0.1:0");
+        let a = member("a").start().await?;
+        let b = member("b").join([a.local_addr()]).data_dir(folder.path()).start().await?;
+        b.members().wait_for("a").await?;
+        b.leave().await;
+        drop(b);
+
+        a.work("upper", 1, |job| async move { Ok(job.input.to_ascii_uppercase()) })?;
+        let b = member("b").data_dir(folder.path()).start().await?;
+        assert_eq!(b.submit("upper", "x").await?.result().await?, "X");
+        Ok::<(), BoxError>(())
+    };
+    tokio::time::timeout(Duration::from_secs(60), test).await.unwrap().unwrap();
+}

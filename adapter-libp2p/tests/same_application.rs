@@ -1,4 +1,4 @@
-//! The service directory is the same application over UDP and on this adapter.
+//! The service discovery is the same application over UDP and on this adapter.
 
 /// The lines of a file without imports, module documentation and empty lines.
 fn without_imports(file: &str) -> Vec<&str> {
@@ -7,10 +7,15 @@ fn without_imports(file: &str) -> Vec<&str> {
 }
 
 #[test]
-fn the_service_directory_differs_in_its_imports_alone_and_has_at_most_60_lines() {
-    let here = include_str!("../examples/directory.rs");
-    let over_udp = include_str!("../../adapter-tokio-udp/examples/directory.rs");
+fn the_service_discovery_differs_in_its_imports_alone_and_has_at_most_60_lines() {
+    let here = include_str!("../examples/discovery.rs");
+    let over_udp = include_str!("../../adapter-tokio-udp/examples/discovery.rs");
     assert_ne!(here, over_udp);
     assert_eq!(without_imports(here), without_imports(over_udp));
     assert!(here.lines().count() <= 60, "{}", here.lines().count());
+}
+
+#[test]
+fn service_discovery_follows_a_start_in_any_order_a_rollout_and_a_mass_failure() {
+    gossip_conformance::discovery::run(&["discovery-libp2p"], |addr| format!("/ip4/{}/tcp/{}", addr.ip(), addr.port()));
 }

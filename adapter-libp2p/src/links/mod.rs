@@ -5,7 +5,7 @@ mod pool;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -133,9 +133,21 @@ impl Links {
         self.pool.dials.contains_key(&connection)
     }
 
+    pub(crate) fn is_connected(&self, peer: Libp2pPeer) -> bool {
+        self.links.get(&peer).is_some_and(|link| !link.connections.is_empty())
+    }
+
     /// Whether packets are waiting for a connection to the peer.
     pub(crate) fn awaits(&self, peer: Libp2pPeer) -> bool {
         self.links.get(&peer).is_some_and(|link| link.connections.is_empty() && link.outbox.has_packets())
+    }
+
+    /// The connected peers, if connections are limited.
+    pub(crate) fn preferred(&self, now: Instant) -> HashSet<Libp2pPeer> {
+        if !self.pool.is_limited(now) {
+            return HashSet::new();
+        }
+        self.pool.connections.values().map(|connection| connection.peer).collect()
     }
 
     pub(crate) fn admits(&self, now: Instant, connection: ConnectionId) -> bool {
@@ -149,8 +161,7 @@ impl Links {
     }
 
     pub(crate) fn handle_connected(&mut self, now: Instant, peer: Libp2pPeer, id: ConnectionId) {
-        self.pool.dials.remove(&id);
-        self.pool.connections.insert(id, Connection::new(now, peer));
+        self.pool.handle_connected(now, peer, id);
         self.plan_at = Some(now);
 
         let link = self.links.entry(peer).or_insert_with(|| Link::new(self.limits));
@@ -293,7 +304,12 @@ impl Links {
         let Some(link) = self.links.get_mut(&peer) else { return };
         if !link.is_waiting && link.dial.is_none() && link.connections.is_empty() && link.outbox.has_packets() {
             link.is_waiting = true;
-            self.waiting.push_back(peer);
+            // A dial that was denied has waited its turn already.
+            if link.backoff.is_some() && !link.is_unreachable {
+                self.waiting.push_front(peer);
+            } else {
+                self.waiting.push_back(peer);
+            }
             self.plan_at = Some(now);
         }
     }

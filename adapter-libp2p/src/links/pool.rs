@@ -18,6 +18,8 @@ const SPARE_SHARE: usize = 4;
 const DIAL_SHARE: usize = 3;
 /// A connection stays for this part of a probe interval after its last packet, since a reply may follow.
 const HOLD_SHARE: u32 = 20;
+/// The shortest turn of a connection, in units of the time of a dial.
+const DIALS_PER_TURN: u32 = 4;
 /// Number of failed attempts to close a connection after which it counts as another behaviour's.
 const LASTING_VETOES: u32 = 4;
 const FIRST_VETO_PAUSE: Duration = Duration::from_millis(50);
@@ -40,7 +42,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(now: Instant, peer: Libp2pPeer) -> Self {
+    fn new(now: Instant, peer: Libp2pPeer) -> Self {
         Self {
             peer,
             opened: now,
@@ -81,8 +83,11 @@ pub(super) struct Pool {
     budget: Option<usize>,
     /// The limit at which the swarm has denied a connection, and when it is forgotten.
     swarm_limit: Option<(usize, Instant)>,
-    /// The unit of all times here. Slow dials, slow closes and busy connections must not delay a probe for longer.
     probe_interval: Duration,
+    /// The smoothed time that a successful dial takes, up to a probe interval.
+    dial_time: Duration,
+    /// When the last dial succeeded.
+    last_dialled: Option<Instant>,
 }
 
 /// The parts of a budget.
@@ -96,7 +101,23 @@ struct Room {
 impl Pool {
     pub(super) fn new(budget: Option<usize>, probe_interval: Duration) -> Self {
         let budget = budget.map(|budget| budget.max(MIN_BUDGET));
-        Self { connections: HashMap::new(), dials: HashMap::new(), budget, swarm_limit: None, probe_interval }
+        Self {
+            connections: HashMap::new(),
+            dials: HashMap::new(),
+            budget,
+            swarm_limit: None,
+            probe_interval,
+            dial_time: Duration::ZERO,
+            last_dialled: None,
+        }
+    }
+
+    pub(super) fn handle_connected(&mut self, now: Instant, peer: Libp2pPeer, id: ConnectionId) {
+        if let Some(began) = self.dials.remove(&id).flatten() {
+            self.last_dialled = Some(now);
+            self.dial_time = (self.dial_time * 3 + (now - began).min(self.probe_interval)) / 4;
+        }
+        self.connections.insert(id, Connection::new(now, peer));
     }
 
     pub(super) fn handle_swarm_limit(&mut self, now: Instant, limit: usize) {
@@ -110,7 +131,13 @@ impl Pool {
     }
 
     pub(super) fn hold_time(&self) -> Duration {
-        self.probe_interval / HOLD_SHARE
+        (self.probe_interval / HOLD_SHARE).max(self.dial_time)
+    }
+
+    /// Time after which a busy connection makes room, and a dial that hangs loses its place. It grows on a slow machine
+    /// or link, where more dials would only slow each other down.
+    fn turn_time(&self) -> Duration {
+        (self.probe_interval / 2).max(self.dial_time * DIALS_PER_TURN)
     }
 
     /// Whether the budget has room for a connection that is about to be established. The swarm enforces its own limit.
@@ -125,8 +152,11 @@ impl Pool {
         let Some(room) = self.limit(now).map(|limit| self.room(limit)) else { return usize::MAX };
         let dials = self.recent_dials(now);
         let free = room.target.saturating_sub(self.connections.len()).min(room.max_dials);
-        // One dial may take a spare place, so that it need not wait for a close.
-        free.max(usize::from(self.connections.len() < room.limit)).saturating_sub(dials)
+        // One dial may take the first spare place, so that it need not wait for a close. It takes a further one only if
+        // inbound connections have crowded out the dials for a turn.
+        let is_starved = self.last_dialled.is_none_or(|at| now - at >= self.turn_time());
+        let places = if is_starved { room.limit } else { room.target + 1 };
+        free.max(usize::from(self.connections.len() < places)).saturating_sub(dials)
     }
 
     /// Number of connections to close, if `waiting` peers have no room yet.
@@ -150,7 +180,7 @@ impl Pool {
         let is_free =
             |it: &Connection| !it.is_evicted && !it.is_foreign && now >= it.kept_until && !self.closes_soon(now, it);
         let is_idle = |it: &Connection| now - it.used >= self.hold_time() && !has_packets(&it.peer);
-        let has_had_its_turn = |it: &Connection| now - it.opened >= self.probe_interval / 2;
+        let has_had_its_turn = |it: &Connection| now - it.opened >= self.turn_time();
         let candidates = self.connections.iter().filter(|(_, it)| is_free(it) && (is_idle(it) || has_had_its_turn(it)));
         let id = *candidates.min_by_key(|(id, it)| (it.used, **id))?.0;
 
@@ -162,11 +192,11 @@ impl Pool {
 
     fn closes_soon(&self, now: Instant, connection: &Connection) -> bool {
         !connection.belongs_to_others()
-            && connection.closing_since.is_some_and(|since| now - since < self.probe_interval)
+            && connection.closing_since.is_some_and(|since| now - since < self.turn_time() * 2)
     }
 
     fn recent_dials(&self, now: Instant) -> usize {
-        self.dials.values().flatten().filter(|began| now - **began < self.probe_interval / 2).count()
+        self.dials.values().flatten().filter(|began| now - **began < self.turn_time()).count()
     }
 
     fn limit(&self, now: Instant) -> Option<usize> {

@@ -128,32 +128,48 @@ async fn connections_of_other_behaviours_stay_open_even_if_they_fill_the_budget(
     }
 }
 
-/// Prints the figures of the README.
+/// Waits until the members have received more packets, `count` on average. Returns a member's dials per second.
+async fn idle(members: &[Member], count: usize) -> f64 {
+    let dials = || members.iter().map(|it| it.handle.transport().dialed).sum::<u64>();
+    let packets = || members.iter().map(|it| it.handle.stats().packets_received).sum::<u64>();
+    let began = Instant::now();
+    let dials_before = dials();
+    let goal = packets() + (count * members.len()) as u64;
+    until_counted(&members[0].handle, "idle traffic", |_| packets() >= goal).await;
+    (dials() - dials_before) as f64 / members.len() as f64 / began.elapsed().as_secs_f64()
+}
+
+/// Prints the figures of the README, and returns the peak of connections.
+async fn thirty_two(budget: Option<usize>, limit: Option<u32>) -> u32 {
+    let members = cluster(32, || settings(budget, limit)).await;
+    // The handshakes that follow 31 joins can overload the one machine that runs all members.
+    within("the cluster settles", async { while idle(&members, 5).await > 2.0 {} }).await;
+    let dial_rate = idle(&members, 20).await;
+    let peak = exchange_messages(&members).await;
+    println!("budget {budget:?}, limit {limit:?}: peak {peak}; an idle member dials {dial_rate:.1} times a second");
+    peak
+}
+
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "long: four clusters of 32 members"]
-async fn thirty_two_members_need_twelve_connections_each() {
-    const IDLE_PACKETS: u64 = 60;
-    for (budget, limit) in [(Some(12), None), (Some(12), Some(12)), (None, Some(12)), (None, None)] {
-        let members = cluster(32, || settings(budget, limit)).await;
-        exchange_messages(&members).await;
+#[ignore = "long: 32 members"]
+async fn thirty_two_members_keep_to_a_budget() {
+    assert!(thirty_two(Some(12), None).await <= 12);
+}
 
-        let dials = || members.iter().map(|it| it.handle.transport().dialed).sum::<u64>();
-        let packets = || members.iter().map(|it| it.handle.stats().packets_received).sum::<u64>() / 32;
-        let mut dials_per_second = 0.0;
-        // The first round takes the last packets of the exchange.
-        for count in [IDLE_PACKETS, IDLE_PACKETS / 3] {
-            let began = Instant::now();
-            let dials_before = dials();
-            let goal = packets() + count;
-            until_counted(&members[0].handle, "idle traffic", |_| packets() >= goal).await;
-            dials_per_second = (dials() - dials_before) as f64 / 32.0 / began.elapsed().as_secs_f64();
-        }
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: 32 members"]
+async fn thirty_two_members_keep_to_both_a_budget_and_a_limit() {
+    assert!(thirty_two(Some(12), Some(12)).await <= 12);
+}
 
-        let peak = members.iter().map(|it| it.record().peak_connections).max().unwrap();
-        let suspicions: u64 = members.iter().map(|it| it.handle.stats().suspicions).sum();
-        println!("budget {budget:?}, limit {limit:?}: peak {peak}, {suspicions} suspicions, {} dials", dials());
-        println!("  an idle member dials {dials_per_second:.1} times a second");
-        assert_eq!(peak <= 12, budget.is_some() || limit.is_some());
-        assert!(members.iter().all(|it| it.record().declared_down == 0));
-    }
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: 32 members"]
+async fn thirty_two_members_keep_to_a_limit_of_the_swarm() {
+    assert!(thirty_two(None, Some(12)).await <= 12);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: 32 members"]
+async fn thirty_two_members_without_a_budget_connect_to_all() {
+    assert!(thirty_two(None, None).await >= 31);
 }

@@ -28,13 +28,36 @@ async fn a_join_by_address_finds_a_contact_that_starts_later() {
 
 #[tokio::test]
 async fn a_join_by_address_finds_a_contact_that_returns_with_a_new_key() {
-    let (a, b) = pair(Settings::default()).await;
-    let again = Settings { address: a.address.clone(), ..Settings::default() };
-    a.handle.leave().await;
-    a.stop().await;
-    let a = again.start().await;
-    a.until_live(2).await;
-    b.until_live(2).await;
+    let (mut a, b) = pair(Settings::default()).await;
+    let c = Member::start().await;
+    c.join(&b.address);
+    a.until_live(3).await;
+    for leaves in [true, false] {
+        let again = Settings { address: a.address.clone(), ..Settings::default() };
+        if leaves {
+            a.handle.leave().await;
+        }
+        a.stop().await;
+        a = again.start().await;
+        a.until_live(3).await;
+    }
+}
+
+#[tokio::test]
+async fn a_contact_without_a_peer_id_may_be_the_own_address() {
+    let a = Member::start().await;
+    a.handle.set_contacts([&a.address]);
+    within("readiness", a.handle.ready()).await.unwrap();
+    assert_eq!(a.handle.contact_troubles(), []);
+}
+
+#[tokio::test]
+async fn a_contact_with_a_peer_id_accepts_no_other_key() {
+    let a = Member::start().await;
+    let b = Member::start().await;
+    b.handle.set_contacts([a.address.clone().with_p2p(libp2p::PeerId::random()).unwrap()]);
+    until_counted(&b.handle, "three failed dials", |_| b.record().failed_dials >= 3).await;
+    assert_eq!(a.handle.stats().packets_received, 0);
 }
 
 #[tokio::test]

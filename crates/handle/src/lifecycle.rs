@@ -26,6 +26,16 @@ impl<P: Peer> Handle<P> {
         self.run(|state, now| state.startup.set_contacts(state.node.node_mut(), now, names));
     }
 
+    /// Changes the list of contacts, while no other call can.
+    #[doc(hidden)]
+    pub fn update_contacts(&self, change: impl FnOnce(&mut Vec<String>)) {
+        self.run(|state, now| {
+            let mut names = state.startup.contacts.names().map(String::from).collect();
+            change(&mut names);
+            state.startup.set_contacts(state.node.node_mut(), now, names);
+        });
+    }
+
     /// Returns the contacts, as they were set.
     pub fn contacts(&self) -> Vec<String> {
         self.shared().read(|state| state.startup.contacts.names().map(String::from).collect())

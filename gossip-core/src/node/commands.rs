@@ -41,7 +41,8 @@ impl<P: Peer> Node<P> {
         self.membership.join(&mut self.shared.cx(now), contact)
     }
 
-    pub(crate) fn join_once(&mut self, now: Instant, contact: P) -> Result<(), CommandError> {
+    #[doc(hidden)]
+    pub fn join_once(&mut self, now: Instant, contact: P) -> Result<(), CommandError> {
         self.membership.join_once(&self.shared.cx(now), contact)
     }
 

@@ -165,7 +165,7 @@ fn open(start: Start, me: PeerId) -> Result<(Ready<Libp2pPeer>, SwarmLink, Behav
     let (node, layers) = start.open(peer, Some(peer.node_id()), config.seed, clock.now())?;
     let node = gossip_adapter_libp2p::Behaviour::with_node(me, &config, node, clock);
     let ready = layers.attach(node.handle());
-    let (link, requests) = SwarmLink::new(me, node.handle().clone(), runtime);
+    let (link, requests) = SwarmLink::new(node.handle().clone(), runtime);
     Ok((ready, link, Behaviour::new(node, requests)))
 }
 

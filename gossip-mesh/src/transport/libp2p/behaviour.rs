@@ -1,21 +1,18 @@
-//! The member as part of a swarm: the adapter's behaviour, and the dials that find the peers at contacts.
+//! The member as part of a swarm: the adapter's behaviour, until the member ends.
 
-use std::collections::HashMap;
 use std::convert::Infallible;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::task::{Context, Poll};
 
-use gossip_adapter_libp2p::{Event, Libp2pPeer};
+use gossip_adapter_libp2p::Event;
 use gossip_mesh::{Error, ErrorKind};
 use libp2p::core::Endpoint;
 use libp2p::core::transport::PortUse;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{
-    ConnectionDenied, ConnectionId, DialError, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
-    THandlerOutEvent, ToSwarm,
+    ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
 };
 use libp2p::{Multiaddr, PeerId};
 
@@ -30,12 +27,11 @@ type Node = Toggle<gossip_adapter_libp2p::Behaviour>;
 pub struct Behaviour {
     node: Node,
     requests: Requests,
-    dialling: HashMap<ConnectionId, Dial>,
 }
 
 impl Behaviour {
     pub(super) fn new(node: gossip_adapter_libp2p::Behaviour, requests: Requests) -> Self {
-        Self { node: Some(node).into(), requests, dialling: HashMap::new() }
+        Self { node: Some(node).into(), requests }
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -44,27 +40,16 @@ impl Behaviour {
 
     fn end(&mut self) {
         self.node = None.into();
-        self.dialling.clear();
         self.requests.dials.close();
         while self.requests.dials.try_recv().is_ok() {}
     }
 
-    fn dial(&mut self, dial: Dial) -> DialOpts {
-        let opts = DialOpts::unknown_peer_id().address(dial.address.clone()).allocate_new_port().build();
-        self.dialling.insert(opts.connection_id(), dial);
-        opts
-    }
-
-    fn handle_connected(&mut self, connection: ConnectionId, peer: PeerId) {
-        let Some(dial) = self.dialling.remove(&connection) else { return };
-        _ = dial.peer.send(Ok(Libp2pPeer::try_from(peer).ok()));
-    }
-
-    fn handle_dial_failure(&mut self, connection: ConnectionId, error: &DialError) {
-        let Some(Dial { address, peer }) = self.dialling.remove(&connection) else { return };
-        _ = peer.send(match error {
-            DialError::LocalPeerId { .. } => Ok(None),
-            _ => Err(Error::new(ErrorKind::Network, format!("cannot join through {address}: {error}"))),
+    fn look_up(&mut self, dial: Dial) {
+        let Dial { address, peer } = dial;
+        let Some(node) = self.node.as_mut() else { return };
+        node.look_up(address.clone(), move |found| {
+            let failure = |reason| Error::new(ErrorKind::Network, format!("cannot join through {address}: {reason}"));
+            _ = peer.send(found.map_err(failure));
         });
     }
 }
@@ -105,13 +90,8 @@ impl NetworkBehaviour for Behaviour {
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
-        match event {
-            FromSwarm::ConnectionEstablished(it) => self.handle_connected(it.connection_id, it.peer_id),
-            FromSwarm::DialFailure(it) => self.handle_dial_failure(it.connection_id, it.error),
-            FromSwarm::NewListenAddr(it) => {
-                self.requests.listens_on.send_modify(|first| *first = first.or(socket_addr(it.addr)));
-            }
-            _ => {}
+        if let FromSwarm::NewListenAddr(it) = event {
+            self.requests.listens_on.send_modify(|first| *first = first.or(socket_addr(it.addr)));
         }
         self.node.on_swarm_event(event);
     }
@@ -121,10 +101,13 @@ impl NetworkBehaviour for Behaviour {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Infallible, THandlerInEvent<Self>>> {
-        match self.requests.dials.poll_recv(cx) {
-            Poll::Ready(Some(dial)) => return Poll::Ready(ToSwarm::Dial { opts: self.dial(dial) }),
-            Poll::Ready(None) => self.end(),
-            Poll::Pending => {}
+        while !self.has_ended()
+            && let Poll::Ready(request) = self.requests.dials.poll_recv(cx)
+        {
+            match request {
+                Some(dial) => self.look_up(dial),
+                None => self.end(),
+            }
         }
         loop {
             match std::task::ready!(self.node.poll(cx)) {

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use gossip_adapter_libp2p::{Handle, Libp2pPeer};
 use gossip_mesh::Result;
 use gossip_mesh::transport::{Contact, Link, Runtime, Work};
-use libp2p::multiaddr::Protocol;
-use libp2p::{Multiaddr, PeerId};
+use libp2p::Multiaddr;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::multiaddr;
@@ -27,7 +26,6 @@ pub(super) struct Requests {
 }
 
 pub(super) struct SwarmLink {
-    me: PeerId,
     /// The address of a swarm that this crate has built.
     pub(super) bound: Option<SocketAddr>,
     listens_on: watch::Receiver<Option<SocketAddr>>,
@@ -37,10 +35,10 @@ pub(super) struct SwarmLink {
 }
 
 impl SwarmLink {
-    pub(super) fn new(me: PeerId, handle: Handle<Libp2pPeer>, runtime: Arc<dyn Runtime>) -> (Self, Requests) {
+    pub(super) fn new(handle: Handle<Libp2pPeer>, runtime: Arc<dyn Runtime>) -> (Self, Requests) {
         let (dials_tx, dials_rx) = mpsc::unbounded_channel();
         let (listens_tx, listens_rx) = watch::channel(None);
-        let link = Self { me, bound: None, listens_on: listens_rx, handle, dials: dials_tx, runtime };
+        let link = Self { bound: None, listens_on: listens_rx, handle, dials: dials_tx, runtime };
         (link, Requests { dials: dials_rx, listens_on: listens_tx })
     }
 }
@@ -52,11 +50,6 @@ impl Link<Libp2pPeer> for SwarmLink {
 
     fn resolve(&self, contact: &str) -> Work<Result<Vec<Libp2pPeer>>> {
         let address = contact.parse::<Multiaddr>().ok();
-        if let Some(peer) = address.as_ref().and_then(bare_peer) {
-            let other = Libp2pPeer::try_from(peer).ok().filter(|_| peer != self.me);
-            return Box::pin(std::future::ready(Ok(Vec::from_iter(other))));
-        }
-
         let contact = contact.to_string();
         let dials = self.dials.downgrade();
         let runtime = Arc::clone(&self.runtime);
@@ -78,15 +71,6 @@ impl Link<Libp2pPeer> for SwarmLink {
             handle.leave().await;
             dials.closed().await;
         })
-    }
-}
-
-/// The peer of an address that is only `/p2p/ID`.
-fn bare_peer(address: &Multiaddr) -> Option<PeerId> {
-    let mut parts = address.iter();
-    match (parts.next(), parts.next()) {
-        (Some(Protocol::P2p(peer)), None) => Some(peer),
-        _ => None,
     }
 }
 

@@ -1,0 +1,198 @@
+//! Finds the peers at the addresses of contacts. The core decides when a contact is looked up, and asked.
+
+use std::collections::{HashMap, VecDeque};
+use std::time::Instant;
+
+use gossip_core::CommandError;
+use gossip_handle::Handle;
+use libp2p_core::Multiaddr;
+use libp2p_core::multiaddr::Protocol;
+use libp2p_identity::PeerId;
+use libp2p_swarm::dial_opts::DialOpts;
+use libp2p_swarm::{ConnectionId, DialError, DialFailure};
+
+use crate::addresses::AddressBook;
+use crate::event::Event;
+use crate::limits;
+use crate::links::Links;
+use crate::peer::Libp2pPeer;
+
+/// Maximum number of joins without a PeerId that are being dialled, and that are repeated.
+const MAX_JOINS: usize = 64;
+/// Maximum number of remembered addresses of contacts.
+const MAX_ADDRESSES: usize = 256;
+
+/// The peer at an address, or none if that is this node.
+pub(crate) type Found = Result<Option<Libp2pPeer>, String>;
+
+/// Who waits for a look-up.
+pub(crate) enum Asker {
+    Join,
+    /// The core, for the contact with this text.
+    Core(String),
+    Caller(Box<dyn FnOnce(Found) + Send + Sync>),
+}
+
+struct Lookup {
+    address: Multiaddr,
+    askers: Vec<Asker>,
+}
+
+pub(crate) struct Contacts {
+    handle: Handle<Libp2pPeer>,
+    /// A book of their own, since addresses that the swarm learns must not push them out.
+    pub(crate) addresses: AddressBook,
+    /// The running look-ups, by the connection that will reveal the peer.
+    lookups: HashMap<ConnectionId, Lookup>,
+    /// The contacts that joins have added to the handle's list, oldest first.
+    joined: VecDeque<String>,
+    pub(crate) events: VecDeque<Event>,
+}
+
+impl Contacts {
+    pub(crate) fn new(handle: Handle<Libp2pPeer>) -> Self {
+        let addresses = AddressBook::new(MAX_ADDRESSES);
+        Self { handle, addresses, lookups: HashMap::new(), joined: VecDeque::new(), events: VecDeque::new() }
+    }
+
+    pub(crate) fn join(&mut self, links: &mut Links, address: Multiaddr) -> Result<(), CommandError> {
+        if let Some(peer) = named_peer(&address) {
+            let peer = Libp2pPeer::try_from(peer).map_err(|_| CommandError::UnknownMember)?;
+            self.handle.start_join(&peer)?;
+            self.addresses.add(peer.into(), &address);
+            links.retry(Instant::now(), peer);
+            return Ok(());
+        }
+
+        let askers = self.lookups.values().flat_map(|lookup| &lookup.askers);
+        if askers.filter(|asker| matches!(asker, Asker::Join)).count() >= MAX_JOINS {
+            return Err(CommandError::TooManyContacts { max: MAX_JOINS });
+        }
+        let text = address.to_string();
+        self.handle.update_contacts(|contacts| {
+            if contacts.contains(&text) {
+                return;
+            }
+            self.joined.retain(|joined| contacts.contains(joined));
+            if self.joined.len() == MAX_JOINS
+                && let Some(oldest) = self.joined.pop_front()
+            {
+                contacts.retain(|contact| *contact != oldest);
+            }
+            self.joined.push_back(text.clone());
+            contacts.push(text);
+        });
+        self.look_up(links, address, Asker::Join);
+        Ok(())
+    }
+
+    /// Resolves a contact for the core.
+    pub(crate) fn resolve(&mut self, links: &mut Links, text: String) {
+        let address = match text.parse::<Multiaddr>() {
+            Ok(address) => address,
+            Err(error) => {
+                let reason = format!("it is no multiaddr such as /ip4/192.0.2.7/tcp/7946: {error}");
+                return self.handle.handle_resolved(&text, Err(reason));
+            }
+        };
+        let is_member = |peer| self.handle.inspect(|node, _| node.members().at(&peer).is_some());
+        let is_present =
+            |peer: &PeerId| (*peer).try_into().is_ok_and(|peer| links.is_connected(peer) || is_member(peer));
+        match named_peer(&address).or_else(|| self.addresses.peer_at(&address).filter(is_present)) {
+            Some(peer) => self.finish(links, Lookup { address, askers: vec![Asker::Core(text)] }, &self.identify(peer)),
+            None => self.look_up(links, address, Asker::Core(text)),
+        }
+    }
+
+    /// Dials an address to learn its peer.
+    pub(crate) fn look_up(&mut self, links: &mut Links, address: Multiaddr, asker: Asker) {
+        if let Some(peer) = named_peer(&address).filter(|_| address.iter().count() == 1) {
+            self.finish(links, Lookup { address, askers: vec![asker] }, &self.identify(peer));
+        } else if let Some(running) = self.lookups.values_mut().find(|lookup| lookup.address == address) {
+            running.askers.push(asker);
+        } else {
+            // The address may be this node's own, which its listening port cannot dial.
+            let opts = DialOpts::unknown_peer_id().address(address.clone()).allocate_new_port().build();
+            self.lookups.insert(opts.connection_id(), Lookup { address, askers: vec![asker] });
+            links.dial(opts);
+        }
+    }
+
+    /// Looks the contacts of a peer up again, because another key has answered in its place.
+    pub(crate) fn handle_wrong_peer(&mut self, links: &mut Links, expected: PeerId) {
+        for text in self.handle.contacts() {
+            if let Ok(address) = text.parse()
+                && self.addresses.peer_at(&address) == Some(expected)
+            {
+                self.look_up(links, address, Asker::Core(text));
+            }
+        }
+    }
+
+    pub(crate) fn handle_connected(&mut self, links: &mut Links, connection: ConnectionId, peer: PeerId) {
+        if let Some(lookup) = self.lookups.remove(&connection) {
+            self.finish(links, lookup, &self.identify(peer));
+        }
+    }
+
+    pub(crate) fn handle_dial_failure(&mut self, links: &mut Links, failure: DialFailure<'_>) {
+        let Some(lookup) = self.lookups.remove(&failure.connection_id) else { return };
+        let found = match (failure.error, failure.peer_id) {
+            // The swarm removes its own listen addresses from a dial.
+            (DialError::LocalPeerId { .. } | DialError::NoAddresses, _) => Ok(None),
+            (DialError::Denied { cause }, Some(peer)) if limits::lacks_room(cause) => self.identify(peer),
+            (error, _) => Err(error.to_string()),
+        };
+        self.finish(links, lookup, &found);
+    }
+
+    fn identify(&self, peer: PeerId) -> Found {
+        let peer = Libp2pPeer::try_from(peer).map_err(|_| "its PeerId is not derived from a key")?;
+        Ok((peer.node_id() != self.handle.id()).then_some(peer))
+    }
+
+    fn finish(&mut self, links: &mut Links, lookup: Lookup, found: &Found) {
+        let Lookup { address, askers } = lookup;
+        let mut new_key = None;
+        if let Ok(Some(peer)) = *found
+            && self.addresses.add(peer.into(), &address)
+        {
+            links.retry(Instant::now(), peer);
+            if named_peer(&address).is_none() {
+                self.addresses.remove_others(peer.into(), &address);
+                new_key = Some(peer);
+            }
+        }
+
+        for asker in askers {
+            match asker {
+                Asker::Join => {
+                    let joined = found.clone().and_then(|peer| self.ask(peer.ok_or("it is this node's own address")?));
+                    self.events
+                        .extend(joined.err().map(|reason| Event::JoinFailed { contact: address.clone(), reason }));
+                }
+                Asker::Core(text) => {
+                    // The core would take a new key for a foreign member, but this contact names no key.
+                    if let Some(peer) = new_key
+                        && self.handle.contacts().contains(&text)
+                        && self.ask(peer).is_err()
+                    {
+                        // The next look-up tries again.
+                        self.addresses.remove(peer.into(), &address);
+                    }
+                    self.handle.handle_resolved(&text, found.clone().map(Vec::from_iter));
+                }
+                Asker::Caller(report) => report(found.clone()),
+            }
+        }
+    }
+
+    fn ask(&self, peer: Libp2pPeer) -> Result<(), String> {
+        self.handle.with(|node, now| node.join_once(now, peer)).map_err(|error| error.to_string())
+    }
+}
+
+/// The PeerId at the end of an address.
+fn named_peer(address: &Multiaddr) -> Option<PeerId> {
+    if let Some(Protocol::P2p(peer)) = address.iter().last() { Some(peer) } else { None }
+}

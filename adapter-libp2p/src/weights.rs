@@ -1,0 +1,36 @@
+//! Makes the node gossip with connected members while connections are limited. Each other choice costs a handshake.
+
+use std::collections::HashSet;
+
+use gossip_handle::Handle;
+
+use crate::peer::Libp2pPeer;
+
+/// The core's default weight.
+const UNCONNECTED: u16 = 100;
+/// The core allows no higher ratio.
+const CONNECTED: u16 = 16 * UNCONNECTED;
+
+#[derive(Default)]
+pub(crate) struct Weights {
+    raised: HashSet<Libp2pPeer>,
+    /// Whether connections or members have changed since the last update.
+    pub(crate) are_stale: bool,
+}
+
+impl Weights {
+    pub(crate) fn update(&mut self, handle: &Handle<Libp2pPeer>, mut preferred: HashSet<Libp2pPeer>) {
+        self.are_stale = false;
+        if preferred == self.raised {
+            return;
+        }
+        // The node refuses only the weight of a peer that is no member.
+        handle.with(|node, _| {
+            for peer in self.raised.difference(&preferred) {
+                _ = node.set_weight(peer.node_id(), UNCONNECTED);
+            }
+            preferred.retain(|peer| self.raised.contains(peer) || node.set_weight(peer.node_id(), CONNECTED).is_ok());
+        });
+        self.raised = preferred;
+    }
+}
