@@ -380,7 +380,7 @@ impl NetworkBehaviour for Behaviour {
             FromSwarm::ConnectionClosed(closed) => self.on_closed(closed),
             FromSwarm::DialFailure(failure) => self.on_dial_failure(failure),
             FromSwarm::ListenFailure(ListenFailure { error: ListenError::Denied { cause }, .. }) => {
-                self.on_denied(cause)
+                self.on_denied(cause);
             }
             FromSwarm::NewExternalAddrOfPeer(learnt) => self.on_address(learnt.peer_id, learnt.addr),
             _ => {}

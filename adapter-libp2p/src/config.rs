@@ -40,7 +40,7 @@ pub struct Config {
     pub idle_timeout: Duration,
     /// Budget for the established connections of the swarm. A value below 4 counts as 4. Default none.
     ///
-    /// Gossip closes its least recently used connections to keep a quarter of the budget free. At the limit its dials
+    /// Gossip closes its connections with little traffic to keep a quarter of the budget free. At the limit its dials
     /// wait, and inbound connections are denied and counted in `TransportStats::refused_full`. Dials of other
     /// behaviours are never denied. If their connections fill the budget, gossip still gets two.
     /// [`Behaviour::set_protected`](crate::Behaviour::set_protected) tells which connections stay open.

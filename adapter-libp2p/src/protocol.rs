@@ -22,6 +22,7 @@ pub(crate) type Substream = Framed<Stream, UviBytes<Bytes>>;
 /// What a substream is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(unreachable_pub, reason = "part of the interface of the handler")]
+#[non_exhaustive]
 pub enum Purpose {
     Packets(Lane),
     /// A request to close the connection.

@@ -20,6 +20,7 @@ const CLOSE: &[u8] = &[1];
 /// The result of an attempt to close a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(unreachable_pub, reason = "part of the interface of the handler")]
+#[non_exhaustive]
 pub enum Verdict {
     Close,
     /// Another behaviour uses the connection, at one of its ends.

@@ -39,6 +39,7 @@ const LANES: [Lane; 2] = [Lane::Datagram, Lane::Stream];
 /// Messages from the behaviour to a connection.
 #[derive(Debug)]
 #[allow(unreachable_pub, reason = "part of the interface of the handler")]
+#[non_exhaustive]
 pub enum Command {
     /// Send these packets, until the outbox is assigned to another connection.
     Send(Arc<Outbox>),
@@ -308,7 +309,7 @@ impl ConnectionHandler for Handler {
                 self.handle_negotiated(info, Ok(named.duplex(stream)));
             }
             ConnectionEvent::DialUpgradeError(DialUpgradeError { info, error }) => {
-                self.handle_negotiated(info, Err(error))
+                self.handle_negotiated(info, Err(error));
             }
             _ => {}
         }

@@ -15,7 +15,7 @@ pub(super) enum Request {
     Unsent,
     /// The swarm limits the time of the negotiation.
     Opening,
-    Open(Substream, Delay),
+    Open(Box<Substream>, Delay),
     Failed(Failure),
 }
 
@@ -37,14 +37,14 @@ impl Request {
     }
 
     pub(super) fn handle_negotiated(&mut self, result: Result<Substream, Failure>, timeout: Duration) {
-        *self = result.map_or_else(Self::Failed, |substream| Self::Open(substream, Delay::new(timeout)));
+        *self = result.map_or_else(Self::Failed, |substream| Self::Open(Box::new(substream), Delay::new(timeout)));
     }
 
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(BytesMut, Substream), Failure>> {
         match mem::replace(self, Self::Failed(Failure::Refused)) {
             Self::Failed(failure) => return Poll::Ready(Err(failure)),
-            Self::Open(mut substream, mut timer) => match Pin::new(&mut substream).poll_next(cx) {
-                Poll::Ready(Some(Ok(reply))) => return Poll::Ready(Ok((reply, substream))),
+            Self::Open(mut substream, mut timer) => match Pin::new(&mut *substream).poll_next(cx) {
+                Poll::Ready(Some(Ok(reply))) => return Poll::Ready(Ok((reply, *substream))),
                 Poll::Ready(_) => return Poll::Ready(Err(Failure::Refused)),
                 Poll::Pending if Pin::new(&mut timer).poll(cx).is_ready() => {
                     return Poll::Ready(Err(Failure::TimedOut));

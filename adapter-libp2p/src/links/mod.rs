@@ -285,11 +285,14 @@ impl Links {
 
     fn back_off(&mut self, now: Instant, peer: Libp2pPeer, fault: DialFault) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let backoff = Backoff::after(link.backoff, now, self.max_pause);
+        // A lack of room passes quickly, so only failures in close succession add up.
+        let busy_timeout = self.probe_interval * BUSY_INTERVALS;
+        let previous = link.backoff.filter(|it| fault == DialFault::Unreachable || now < it.until + busy_timeout);
+        let backoff = Backoff::after(previous, now, self.max_pause);
         link.backoff = Some(backoff);
         link.is_unreachable = match fault {
             DialFault::Duplicate => false,
-            DialFault::Busy => now - backoff.since >= self.probe_interval * BUSY_INTERVALS,
+            DialFault::Busy => now - backoff.since >= busy_timeout,
             DialFault::Unreachable => true,
         };
         if link.is_unreachable {

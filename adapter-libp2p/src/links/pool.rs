@@ -1,5 +1,6 @@
 //! All connections of the swarm, and the budget that decides when one is opened or closed.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
@@ -20,6 +21,8 @@ const DIAL_SHARE: usize = 3;
 const HOLD_SHARE: u32 = 20;
 /// The shortest turn of a connection, in units of the time of a dial.
 const DIALS_PER_TURN: u32 = 4;
+/// Number of probe intervals in which regular traffic, such as the pings of an observer, uses a connection again.
+const REGULAR_INTERVALS: u32 = 7;
 /// Number of failed attempts to close a connection after which it counts as another behaviour's.
 const LASTING_VETOES: u32 = 4;
 const FIRST_VETO_PAUSE: Duration = Duration::from_millis(50);
@@ -86,8 +89,22 @@ pub(super) struct Pool {
     probe_interval: Duration,
     /// The smoothed time that a successful dial takes, up to a probe interval.
     dial_time: Duration,
-    /// When the last dial succeeded.
-    last_dialled: Option<Instant>,
+}
+
+/// The order in which connections are closed.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Worth {
+    Unused {
+        used: Instant,
+    },
+    /// Pings go round in a cycle, so the least recently used connection would be needed next. Both ends keep their
+    /// oldest connections instead.
+    Resting {
+        opened: Reverse<Instant>,
+    },
+    Active {
+        used: Instant,
+    },
 }
 
 /// The parts of a budget.
@@ -108,13 +125,11 @@ impl Pool {
             swarm_limit: None,
             probe_interval,
             dial_time: Duration::ZERO,
-            last_dialled: None,
         }
     }
 
     pub(super) fn handle_connected(&mut self, now: Instant, peer: Libp2pPeer, id: ConnectionId) {
         if let Some(began) = self.dials.remove(&id).flatten() {
-            self.last_dialled = Some(now);
             self.dial_time = (self.dial_time * 3 + (now - began).min(self.probe_interval)) / 4;
         }
         self.connections.insert(id, Connection::new(now, peer));
@@ -152,11 +167,8 @@ impl Pool {
         let Some(room) = self.limit(now).map(|limit| self.room(limit)) else { return usize::MAX };
         let dials = self.recent_dials(now);
         let free = room.target.saturating_sub(self.connections.len()).min(room.max_dials);
-        // One dial may take the first spare place, so that it need not wait for a close. It takes a further one only if
-        // inbound connections have crowded out the dials for a turn.
-        let is_starved = self.last_dialled.is_none_or(|at| now - at >= self.turn_time());
-        let places = if is_starved { room.limit } else { room.target + 1 };
-        free.max(usize::from(self.connections.len() < places)).saturating_sub(dials)
+        // One dial may take a spare place, so that it need not wait for a close.
+        free.max(usize::from(self.connections.len() < room.limit)).saturating_sub(dials)
     }
 
     /// Number of connections to close, if `waiting` peers have no room yet.
@@ -171,7 +183,7 @@ impl Pool {
         self.limit(now).is_some_and(|limit| self.connections.len() > self.room(limit).target)
     }
 
-    /// Chooses the least recently used connection that may be closed.
+    /// Chooses a connection to close.
     pub(super) fn evict(
         &mut self,
         now: Instant,
@@ -182,12 +194,21 @@ impl Pool {
         let is_idle = |it: &Connection| now - it.used >= self.hold_time() && !has_packets(&it.peer);
         let has_had_its_turn = |it: &Connection| now - it.opened >= self.turn_time();
         let candidates = self.connections.iter().filter(|(_, it)| is_free(it) && (is_idle(it) || has_had_its_turn(it)));
-        let id = *candidates.min_by_key(|(id, it)| (it.used, **id))?.0;
+        let id = *candidates.min_by_key(|(id, it)| (self.worth(now, it), **id))?.0;
 
         let connection = self.connections.get_mut(&id)?;
         connection.is_evicted = true;
         connection.closing_since = Some(now);
         Some((id, connection.peer))
+    }
+
+    fn worth(&self, now: Instant, connection: &Connection) -> Worth {
+        let Connection { used, opened, .. } = *connection;
+        match now - used {
+            pause if pause > self.probe_interval * REGULAR_INTERVALS => Worth::Unused { used },
+            pause if pause > self.probe_interval => Worth::Resting { opened: Reverse(opened) },
+            _ => Worth::Active { used },
+        }
     }
 
     fn closes_soon(&self, now: Instant, connection: &Connection) -> bool {

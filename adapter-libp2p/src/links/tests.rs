@@ -36,7 +36,7 @@ impl Bench {
         Self { links: Links::new(&config, &config.node.membership, Arc::default()), now: Instant::now() }
     }
 
-    /// Connects one peer after the other, and lets a second pass.
+    /// Connects one peer after the other, and lets ten seconds pass.
     fn with_peers(budget: Option<usize>, count: u8) -> Self {
         let mut bench = Self::new(budget);
         for number in 0..count {
@@ -45,7 +45,7 @@ impl Bench {
             bench.now += MS;
         }
         bench.steps();
-        bench.now += SECOND;
+        bench.now += 10 * SECOND;
         bench
     }
 
@@ -153,6 +153,14 @@ fn packets_wait_a_few_seconds_for_a_peer_without_room() {
     }
     assert_eq!((bench.now - began).as_secs(), 3);
     assert_eq!(bench.links.counters.read().datagrams_unsent, 1);
+
+    // A later denial begins anew.
+    bench.now += 20 * SECOND;
+    bench.send(0);
+    let dial = bench.dial().unwrap();
+    bench.links.handle_dial_failure(bench.now, Some(peer(0)), dial, DialFault::Busy);
+    bench.now += 50 * MS;
+    assert!(bench.dial().is_some());
 }
 
 #[test]
@@ -169,6 +177,16 @@ fn the_least_recently_used_connection_makes_room_unless_it_is_shared() {
     bench.send(2);
     bench.links.handle_closed(bench.now, id(2), Ending::Local);
     assert!(bench.dial().is_some() && bench.links.unreached.is_empty());
+}
+
+#[test]
+fn the_oldest_connections_with_regular_traffic_stay() {
+    let mut bench = Bench::with_peers(Some(4), 4);
+    for number in 0..4 {
+        bench.now += 2 * SECOND;
+        bench.links.handle_received(bench.now, id(number));
+    }
+    assert_eq!(bench.steps(), [Step::Evict(id(2))]);
 }
 
 #[test]

@@ -16,18 +16,17 @@ fn settings(budget: Option<usize>, limit: Option<u32>) -> Settings {
     Settings { config, limit, ..Settings::default() }
 }
 
-/// Starts members one after the other. All join through the first one.
+/// Starts each member when the others know the one before. All join through the first one.
 async fn cluster(size: usize, settings: impl Fn() -> Settings) -> Vec<Member> {
     let mut members = vec![settings().start().await];
     while members.len() < size {
         let member = settings().start().await;
         member.join(&members[0].address);
-        member.until_live(members.len() + 1).await;
         members.push(member);
-    }
-    for member in &members {
-        member.until_live(size).await;
-        member.until_all_have_hints().await;
+        for member in &members {
+            member.until_live(members.len()).await;
+            member.until_all_have_hints().await;
+        }
     }
     members
 }
