@@ -84,6 +84,7 @@ impl Behaviour {
         let identity = Identity::new(addr.node_id(), config.generation);
         let mut node =
             Node::new(identity, addr, config.node.clone(), config.seed, clock.now()).map_err(Error::Config)?;
+        node.set_extra(&config.extra).map_err(Error::Config)?;
         if let Some(name) = &config.name {
             node.set_name(clock.now(), name).map_err(Error::Name)?;
         }

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{error, fmt};
 
 use gossip_core::config::TransportConfig;
-use gossip_core::{CommandError, ConfigError, InvalidPeer, SnapshotError};
+use gossip_core::{CommandError, ConfigError, ExtraConfig, InvalidPeer, SnapshotError};
 use libp2p_swarm::StreamProtocol;
 
 /// The name of the protocol. The lanes append `/datagram` and `/stream`.
@@ -16,6 +16,8 @@ pub const PROTOCOL_NAME: StreamProtocol = StreamProtocol::new("/gossip-core/1");
 pub struct Config {
     /// Configuration of the node itself.
     pub node: gossip_core::Config,
+    /// Further settings of the node, such as its memory budget.
+    pub extra: ExtraConfig,
     /// Name of the member, which others see in [`LiveMember::name`](crate::LiveMember::name): 1 to 64 bytes of letters,
     /// digits, `.`, `_` and `-`. The id follows from the PeerId, and not from the name. Default none.
     pub name: Option<String>,
@@ -68,6 +70,7 @@ impl Config {
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
             node,
+            extra: ExtraConfig::default(),
             name: None,
             generation: u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX),
             seed,
@@ -89,6 +92,7 @@ impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Config")
             .field("node", &self.node)
+            .field("extra", &self.extra)
             .field("name", &self.name)
             .field("generation", &self.generation)
             .field("snapshot_len", &self.snapshot.as_ref().map(Vec::len))

@@ -105,7 +105,7 @@ fn a_copy_that_follows_a_view_equals_the_store_whatever_events_are_lost() {
         for update in view.refresh(&node.kv()) {
             match update {
                 KeyUpdate::Set(entry) => {
-                    assert_ne!(copy.insert((entry.scope, entry.key.clone()), entry.clone()), Some(entry))
+                    assert_ne!(copy.insert((entry.scope, entry.key.clone()), entry.clone()), Some(entry));
                 }
                 KeyUpdate::Deleted { scope, key } => assert!(copy.remove(&(scope, key)).is_some()),
             }

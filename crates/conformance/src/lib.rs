@@ -115,6 +115,7 @@ macro_rules! lifecycle_behaviours {
             a_contact_that_starts_late_is_met,
             an_invalid_contact_is_reported_and_the_own_one_is_skipped,
             a_ready_member_has_the_keys_and_the_metadata,
+            a_refused_value_does_not_hold_up_readiness,
             a_watch_of_members_has_names_and_metadata,
             a_slow_watch_of_keys_gets_the_newest_state,
             a_saved_node_finds_its_cluster_again,

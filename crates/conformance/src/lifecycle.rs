@@ -118,6 +118,23 @@ pub fn a_ready_member_has_the_keys_and_the_metadata<A: Adapter>(adapter: &A) {
     });
 }
 
+/// A member gets ready without a value that exceeds its limit, and with all others.
+pub fn a_refused_value_does_not_hold_up_readiness<A: Adapter>(adapter: &A) {
+    run(adapter, "a refused value does not hold up readiness", async |lab| {
+        let a = lab.start("a").await;
+        lab.expect(lab.handle(&a).set(Scope::Shared, b"long", &[7; 20_000]));
+        lab.expect(lab.handle(&a).set(Scope::Shared, b"short", b"v"));
+
+        lab.config.kv.max_value = 256;
+        lab.config.membership.suspicion.patience = Duration::from_secs(4);
+        let b = lab.start("b").await;
+        lab.handle(&b).set_contacts([lab.place(&a)]);
+        lab.ready(&b).await;
+        let keys: Vec<_> = lab.handle(&b).keys(None, b"").into_iter().map(|entry| entry.key).collect();
+        assert_eq!(keys, [b"short"], "{}", lab.title());
+    });
+}
+
 /// A watch begins with the present members. A new one comes with its name and metadata.
 pub fn a_watch_of_members_has_names_and_metadata<A: Adapter>(adapter: &A) {
     run(adapter, "a watch of members has names and metadata", async |lab| {

@@ -7,9 +7,6 @@ use gossip_core::{Instant, Node};
 use crate::error::BindError;
 use crate::options::Options;
 
-/// Maximum length of a name, in bytes.
-const MAX_NAME: usize = 64;
-
 pub(crate) fn create_node(options: Options, addr: SocketAddr, now: Instant) -> Result<Node<SocketAddr>, BindError> {
     let mut node = Node::new(options.identity, addr, options.config, options.seed, now).map_err(BindError::Config)?;
     node.set_extra(&options.extra).map_err(BindError::Config)?;
@@ -35,12 +32,7 @@ pub(crate) fn create_node(options: Options, addr: SocketAddr, now: Instant) -> R
         }
     }
     if let Some(name) = options.name {
-        let is_valid =
-            (1..=MAX_NAME).contains(&name.len()) && name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
-        // The metadata of an agent without tags. A valid name needs no escapes in JSON.
-        if !is_valid || node.set_metadata(now, format!(r#"{{"v":1,"n":"{name}"}}"#).as_bytes()).is_err() {
-            return Err(BindError::Name { name });
-        }
+        node.set_name(now, &name).map_err(|_| BindError::Name { name })?;
     }
     Ok(node)
 }

@@ -16,7 +16,7 @@ pub struct Options {
     /// The node's identity. Its generation must be higher at each start. Otherwise other members take the node's new
     /// messages for repetitions, and drop them.
     pub identity: Identity,
-    /// The name under which agents show the node: up to 64 bytes of letters, digits, `.`, `_` and `-`. It takes the node's
+    /// The name under which agents show the node: up to 64 bytes of letters, digits, `.`, `_` and `-`. It takes a part of the
     /// metadata. A node with a name also [ignores the questions of agents](crate::Handle::ignore_agents).
     pub name: Option<String>,
     /// Whether the application gets no broadcast messages that were sent before the node started. See

@@ -65,6 +65,9 @@ struct Source {
     id: NodeId,
     answered_at: Instant,
     is_copied: bool,
+    /// The highest number of keys in this node's store so far, and when it was reached.
+    keys: usize,
+    grown_at: Instant,
 }
 
 impl Arrival {
@@ -175,7 +178,8 @@ impl Copying {
             return has_keys;
         };
         self.source.take_if(|source| source.id != id);
-        let source = self.source.get_or_insert(Source { id, answered_at: now, is_copied: false });
+        let source =
+            self.source.get_or_insert(Source { id, answered_at: now, is_copied: false, keys: 0, grown_at: now });
         match node.catch_up(now, id) {
             CatchUp::Done => source.is_copied = true,
             CatchUp::Joining => {
@@ -187,10 +191,17 @@ impl Copying {
             _ => {}
         }
 
-        if source.is_copied || is_full(node) {
+        if node.kv().len() > source.keys {
+            source.keys = node.kv().len();
+            source.grown_at = now;
+        }
+        // Values above this node's limits never arrive, so the two stores never become equal.
+        let patience = node.config().membership.suspicion.patience;
+        let has_all_that_fits = node.stats().kv_dropped > 0 && source.answered_at >= source.grown_at + patience;
+        if source.is_copied || is_full(node) || has_all_that_fits {
             return true;
         }
-        if now >= source.answered_at + node.config().membership.suspicion.patience {
+        if now >= source.answered_at + patience {
             self.silent.insert(id);
             self.source = None;
         }
@@ -222,7 +233,7 @@ pub(super) fn pause_after<P: Peer>(node: &Node<P>, waited: Duration) -> Duration
 
 /// A full store takes no more keys. That is a problem of its own.
 pub(super) fn is_full<P: Peer>(node: &Node<P>) -> bool {
-    node.has_refused_keys() || node.kv().len() + node.kv().tombstones() >= node.config().kv.max_entries
+    node.lacks_memory_for_keys() || node.kv().len() + node.kv().tombstones() >= node.config().kv.max_entries
 }
 
 /// Milliseconds by which a member has started before this one.

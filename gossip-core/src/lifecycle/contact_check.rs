@@ -182,7 +182,8 @@ impl Copying {
         for source in sources {
             if !self.copied.contains(source) && !matches!(node.catch_up(now, *source), CatchUp::Done | CatchUp::Joining)
             {
-                return is_full(node);
+                let is_overdue = now >= self.began + node.config().membership.join_timeout;
+                return is_full(node) || node.stats().kv_dropped > 0 && is_overdue;
             }
             self.copied.insert(*source);
         }

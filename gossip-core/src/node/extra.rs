@@ -58,7 +58,7 @@ impl<P: Peer> Node<P> {
 
     /// Whether the node has a memory budget, and has refused a key of another member.
     #[cfg(feature = "kv")]
-    pub(crate) fn has_refused_keys(&self) -> bool {
+    fn has_refused_keys(&self) -> bool {
         self.shared.budget.is_set() && self.shared.stats.kv_dropped > 0
     }
 
