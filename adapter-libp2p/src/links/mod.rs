@@ -358,8 +358,9 @@ impl Links {
     fn dial_peer(&mut self, now: Instant, peer: Libp2pPeer) -> bool {
         let Some(link) = self.links.get_mut(&peer) else { return false };
         let mut opts = DialOpts::peer_id(peer.into()).condition(PeerCondition::NotDialing);
-        if self.pool.is_limited(now) {
+        if self.pool.is_limited(now) || link.backoff.is_some() {
             // Two dials that cross between the same TCP ports become one connection, whose handshake fails.
+            // Both ends then pause equally long, and would cross again.
             opts = opts.allocate_new_port();
         }
         let opts = opts.build();
