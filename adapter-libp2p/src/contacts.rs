@@ -25,7 +25,7 @@ const MAX_ADDRESSES: usize = 256;
 /// The peer at an address, or none if that is this node.
 pub(crate) type Found = Result<Option<Libp2pPeer>, String>;
 
-/// Who waits for a look-up.
+/// The caller that waits for a look-up.
 pub(crate) enum Asker {
     Join,
     /// The core, for the contact with this text.

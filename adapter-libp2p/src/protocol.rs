@@ -19,7 +19,7 @@ const WRITE_BUFFER: usize = 8 << 10;
 pub(crate) type Inbound = FramedRead<Stream, UviBytes>;
 pub(crate) type Substream = Framed<Stream, UviBytes<Bytes>>;
 
-/// What a substream is for.
+/// The purpose of a substream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(unreachable_pub, reason = "part of the interface of the handler")]
 #[non_exhaustive]

@@ -14,7 +14,7 @@ use futures_timer::Delay;
 /// Time to wait for the end of short exchanges and of negotiations.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Who has opened a connection.
+/// The party that has opened a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialler {
     ThisBehaviour,

@@ -242,7 +242,9 @@ mod tests {
 
     #[test]
     fn a_waiting_reader_is_woken_once_and_reads_the_event() {
-        let (mut hub, count, mut woken) = (hub(), Arc::new(Count::default()), Vec::new());
+        let mut hub = hub();
+        let count = Arc::new(Count::default());
+        let mut woken = Vec::new();
         let queue = hub.subscribe(8, all);
         let waker = Waker::from(Arc::clone(&count));
         let cx = Context::from_waker(&waker);
