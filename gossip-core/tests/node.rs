@@ -45,6 +45,7 @@ mod overlay_hostile;
 mod own_keys;
 mod partition;
 mod paths;
+mod readiness;
 mod repairs_end;
 mod restart;
 mod restarted_sender;

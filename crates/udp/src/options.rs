@@ -60,6 +60,7 @@ impl Options {
     /// Options for a node that may restart and needs no disk. The id follows from the name, and the generation is the Unix
     /// time in milliseconds, so the system's clock must not go back between two starts. Agents show the [name](Self::name),
     /// and [old messages are skipped](Self::skip_history). All else is as in [`Options::new`].
+    /// No two running nodes may have the same name.
     ///
     /// # Panics
     /// As [`Options::new`].

@@ -34,6 +34,8 @@ pub(super) struct Arrival {
     /// Whether the disk remembers other members.
     had_company: bool,
     has_fixed_address: bool,
+    /// Time for which a node that is its own only contact waits for others.
+    pub(super) sole_contact_wait: Duration,
     /// Whether the application has joined through an address that is not among the contacts.
     pub(super) awaits_join: bool,
     /// Number of live members that a contact has reported.
@@ -77,6 +79,7 @@ impl Arrival {
             started: now,
             had_company,
             has_fixed_address,
+            sole_contact_wait: time_to_be_found(node),
             awaits_join: false,
             expected_members: 0,
             step: Step::Meeting,
@@ -132,7 +135,9 @@ impl Arrival {
         let retry = node.config().membership.join_retry;
         let wait = if self.had_company {
             retry * SILENCE_WAITS
-        } else if self.has_fixed_address || contacts.names().next().is_some() {
+        } else if contacts.names().next().is_some() {
+            self.sole_contact_wait
+        } else if self.has_fixed_address {
             time_to_be_found(node)
         } else {
             Duration::ZERO

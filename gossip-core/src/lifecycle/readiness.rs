@@ -25,7 +25,10 @@ impl<P: Peer> Readiness<P> {
     /// Begins the wait. Restore the node first.
     pub fn new(node: &Node<P>, now: Instant) -> Self {
         let mut readiness = Self::for_member(node, true, now);
-        readiness.contact_check.patience = node.config().membership.join_timeout;
+        let config = &node.config().membership;
+        readiness.contact_check.patience = config.join_timeout;
+        // After a quick restart nobody misses the contact. Its cluster finds it by a probe, and then compares the members.
+        readiness.arrival.sole_contact_wait = (config.probe_interval + config.sync_pause()) * 2;
         readiness
     }
 

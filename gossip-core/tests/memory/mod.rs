@@ -163,6 +163,28 @@ fn tombstones_that_all_have_seen_make_room_for_keys() {
 }
 
 #[test]
+fn a_store_that_was_too_small_catches_up_after_deletions() {
+    for seed in 1..=size(2, 20) {
+        let mut net = Net::new(3, &Config::lan(), SMALL, seed);
+        (1..3).for_each(|at| net.with(at, |node, now| node.join(now, 0)).unwrap());
+        net.run(3);
+        net.loss_permille = 50;
+        (0..200).for_each(|key| set(&mut net, 1, key).unwrap());
+        set(&mut net, SUBJECT, 1000).unwrap();
+        net.run(10);
+
+        delete(&mut net, SUBJECT, 1000);
+        (0..195).for_each(|key| delete(&mut net, 1, key));
+        net.run(60);
+
+        for node in &net.nodes {
+            let keys: Vec<_> = node.kv().iter().map(|entry| entry.key).collect();
+            assert_eq!(keys, [b"195", b"196", b"197", b"198", b"199"], "seed {seed}");
+        }
+    }
+}
+
+#[test]
 fn a_snapshot_is_restored_whole_whatever_the_budget() {
     let mut large = node(Config::lan());
     large.kv_mut(Instant::ZERO).set(Scope::Shared, b"k", &[7; 60_000]).unwrap();

@@ -116,8 +116,8 @@ impl<P: Peer> KvState<P> {
             return JoinOutcome::Exceeds(Limit::Size);
         }
         let has_room = claim.is_none_or(|claim| self.make_room(cx, claim, self.store.growth(key, &after)));
-        let removes_value = after.is_deletion() && !before.is_deletion();
-        if !has_room && !removes_value {
+        let is_new_deletion = after.is_deletion() && !(was_stored && before.is_deletion());
+        if !has_room && !is_new_deletion {
             return JoinOutcome::Exceeds(Limit::Entries);
         }
 

@@ -40,12 +40,15 @@ impl<P: Peer> KvState<P> {
         bytes == 0 || self.store.bytes() + bytes <= budget.keys / 8 * claim as usize
     }
 
-    /// As [`Self::has_room`], but first forgets old tombstones that all members have seen, as many as needed.
+    /// As [`Self::has_room`], but first forgets the oldest tombstones, as many as needed.
+    ///
+    /// No write after a refused one becomes stable. So the deletions of others do not wait for that. Their writers
+    /// spread them, and the context keeps the deleted values from coming back.
     pub(in crate::kv) fn make_room(&mut self, cx: &Cx<'_, P>, claim: Claim, bytes: usize) -> bool {
         while !self.has_room(cx.budget, claim, bytes) {
             self.record_fingerprint();
             self.update_stability(cx);
-            if !self.store.forget_oldest(&|head| self.stability.is_stable(head)) {
+            if !self.store.forget_oldest(cx.now, &|head| head.writer.id != cx.me.id || self.stability.is_stable(head)) {
                 return false;
             }
         }

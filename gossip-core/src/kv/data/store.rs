@@ -313,24 +313,24 @@ impl Store {
     /// Forgets tombstones whose time is over and that all members have seen. The others are checked again at `later`.
     pub(crate) fn forget(&mut self, now: Instant, later: Instant, is_stable: impl Fn(&Dot<Identity>) -> bool) {
         for _ in 0..self.tombstones.len() {
-            let Some((_, number)) = self.tombstones.front().copied().filter(|(at, _)| *at <= now) else { return };
-            if !self.forget_oldest(&is_stable) {
-                self.tombstones.pop_front();
-                self.tombstones.push_back((later, number));
+            if self.next_tombstone().is_none_or(|at| at > now) {
+                return;
             }
+            self.forget_oldest(later, &is_stable);
         }
     }
 
-    /// Forgets the first tombstone of the queue, unless some member may not have seen it. Returns whether the queue shrank.
-    pub(crate) fn forget_oldest(&mut self, is_stable: &dyn Fn(&Dot<Identity>) -> bool) -> bool {
-        let Some((at, number)) = self.tombstones.front().copied() else { return false };
+    /// Forgets the first tombstone of the queue if `may_go` accepts its heads, and returns true. Otherwise the tombstone
+    /// moves to the end, and stays at least until `later`.
+    pub(crate) fn forget_oldest(&mut self, later: Instant, may_go: &dyn Fn(&Dot<Identity>) -> bool) -> bool {
+        let Some((at, number)) = self.tombstones.pop_front() else { return false };
         if let Some((key, item)) = self.deletions.get(&number) {
-            if !item.heads().iter().all(is_stable) {
+            if !item.heads().iter().all(may_go) {
+                self.tombstones.push_back((at.max(later), number));
                 return false;
             }
             self.put(&key.clone(), Item::default(), at);
         }
-        self.tombstones.pop_front();
         true
     }
 

@@ -150,7 +150,9 @@ impl<P: Peer> KvState<P> {
             }
         }
         self.hear(cx, from, page);
-        if lacking == 0 && ranges.is_empty() && page.after.is_none() && !page.cut {
+        // A node at its memory budget lacks writes for good.
+        let has_all_that_fits = lacking == 0 || cx.budget.is_set() && cx.stats.kv_dropped > 0;
+        if has_all_that_fits && ranges.is_empty() && page.after.is_none() && !page.cut {
             self.stability.has_all(from.sender);
         }
         if !ranges.is_empty() {
@@ -204,6 +206,10 @@ impl<P: Peer> KvState<P> {
         self.hear(cx, from, page);
         let max = max_writers(cx.config, cx.budget);
         for seen in page.writers.iter() {
+            if !self.context.has_room_for_writer(max, seen.writer) {
+                cx.stats.kv_dropped += 1;
+                continue;
+            }
             for (first, last) in seen.runs() {
                 cx.stats.kv_postponed += u64::from(!self.context.add(cx.hashes, max, seen.writer, first, last));
             }

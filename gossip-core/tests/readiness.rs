@@ -1,0 +1,66 @@
+//! A node is ready once it has all that it can get of its cluster, and no earlier.
+#![cfg(feature = "kv")]
+
+use std::time::Duration;
+
+use gossip_core::kv::Scope;
+use gossip_core::lifecycle::{Contacts, Readiness};
+use gossip_core::{Config, ExtraConfig};
+
+use crate::cluster::Cluster;
+
+fn write(cluster: &mut Cluster, at: u64) {
+    let now = cluster.now;
+    cluster.node(at).kv_mut(now).set(Scope::Shared, b"k", b"v").unwrap();
+    cluster.run(3);
+}
+
+/// Runs the cluster until the node at `at` is ready. Its contact is the node at 1.
+fn await_ready(cluster: &mut Cluster, at: u64) {
+    let now = cluster.now;
+    let mut contacts = Contacts::new(vec!["seed".into()], now);
+    let mut readiness = Readiness::new(cluster.node(at), now);
+    contacts.handle_resolved(cluster.node(at), now, "seed", Ok(vec![1]));
+    while !readiness.is_ready() {
+        assert!(cluster.now.since(now).as_secs() < 60, "the node is not ready");
+        cluster.run_for(Duration::from_millis(10));
+        let now = cluster.now;
+        contacts.handle_timeout(cluster.node(at), now);
+        readiness.advance(cluster.node(at), &contacts, now);
+    }
+}
+
+#[test]
+fn the_only_contact_is_not_ready_before_its_cluster_has_found_it_again() {
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    write(&mut cluster, 2);
+    for generation in 2..8 {
+        cluster.run(10 + generation);
+        cluster.crash(1);
+        cluster.start(1, generation, Config::lan());
+        await_ready(&mut cluster, 1);
+        assert_eq!(cluster.node(1).kv().len(), 1, "generation {generation}");
+    }
+}
+
+#[test]
+fn a_node_gets_ready_in_a_cluster_with_more_writers_than_it_can_hold() {
+    let mut config = Config::lan();
+    config.kv.tombstone_ttl = Duration::from_secs(60);
+    let mut cluster = Cluster::joined(2, &config);
+    for generation in 2..30 {
+        cluster.crash(2);
+        cluster.start(2, generation, config.clone());
+        let now = cluster.now;
+        cluster.node(2).join(now, 1).unwrap();
+        write(&mut cluster, 2);
+    }
+    let now = cluster.now;
+    cluster.node(1).kv_mut(now).delete(Scope::Shared, b"k").unwrap();
+    cluster.run(90);
+
+    cluster.start(7, 1, config);
+    cluster.node(7).set_extra(&ExtraConfig::default().with_memory(128_000)).unwrap();
+    await_ready(&mut cluster, 7);
+    assert_ne!(cluster.node(7).stats().kv_dropped, 0);
+}
