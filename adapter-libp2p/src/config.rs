@@ -47,7 +47,7 @@ pub struct Config {
     /// behaviours are never denied. If their connections fill the budget, gossip still gets two.
     /// [`Behaviour::set_protected`](crate::Behaviour::set_protected) tells which connections stay open.
     ///
-    /// The behaviour then sets the weights of members (`Node::set_weight`), so that gossip prefers connected ones.
+    /// The behaviour then raises the weights of connected members (`Node::set_weight`), unless the application has set them.
     pub max_connections: Option<usize>,
     /// Maximum number of datagrams queued for one peer, at least 1. At the limit, the oldest are dropped and counted in
     /// `TransportStats::datagrams_unqueued`. Default 128.

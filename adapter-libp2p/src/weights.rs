@@ -24,12 +24,15 @@ impl Weights {
         if preferred == self.raised {
             return;
         }
-        // The node refuses only the weight of a peer that is no member.
         handle.with(|node, _| {
+            // A weight that the application has set stays.
+            let mut replace = |peer: &Libp2pPeer, old, new| {
+                node.weight(peer.node_id()) == Some(old) && node.set_weight(peer.node_id(), new).is_ok()
+            };
             for peer in self.raised.difference(&preferred) {
-                _ = node.set_weight(peer.node_id(), UNCONNECTED);
+                replace(peer, CONNECTED, UNCONNECTED);
             }
-            preferred.retain(|peer| self.raised.contains(peer) || node.set_weight(peer.node_id(), CONNECTED).is_ok());
+            preferred.retain(|peer| self.raised.contains(peer) || replace(peer, UNCONNECTED, CONNECTED));
         });
         self.raised = preferred;
     }

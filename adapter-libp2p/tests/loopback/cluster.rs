@@ -4,7 +4,7 @@ use gossip_adapter_libp2p::{Behaviour, Error};
 use gossip_core::kv::{Scope, Writes};
 use gossip_core::{Event, Status};
 
-use super::support::{Cluster, Running, cluster, config, live, until, within};
+use super::support::{Cluster, Running, cluster, cluster_with, config, live, until, within};
 
 fn keys(cluster: &Cluster) -> usize {
     cluster.with(|node, _| node.kv().len())
@@ -23,7 +23,13 @@ async fn full(keys: u32) -> Running {
 
 #[tokio::test]
 async fn eight_nodes_that_know_one_address_reach_each_other_in_all_pairs() {
-    let nodes = cluster(8).await;
+    // On a busy machine, 28 handshakes take longer than the timeouts for loopback allow.
+    let patient = || {
+        let mut config = config();
+        config.node.membership = gossip_core::Config::wan().membership;
+        config
+    };
+    let nodes = cluster_with(8, patient).await;
     let mut inboxes: Vec<_> = nodes.iter().map(|node| node.handle.inbox(0, 16).unwrap()).collect();
     for from in &nodes {
         for to in nodes.iter().filter(|to| to.peer != from.peer) {

@@ -133,9 +133,13 @@ impl Drop for Running {
 
 /// Starts `size` nodes that join through the first one, and waits until all know each other.
 pub(crate) async fn cluster(size: usize) -> Vec<Running> {
-    let mut nodes = vec![Running::start().await];
+    cluster_with(size, config).await
+}
+
+pub(crate) async fn cluster_with(size: usize, config: fn() -> Config) -> Vec<Running> {
+    let mut nodes = vec![Running::with(config()).await];
     for _ in 1..size {
-        let node = Running::start().await;
+        let node = Running::with(config()).await;
         node.join(nodes[0].addr_with_peer());
         nodes.push(node);
     }

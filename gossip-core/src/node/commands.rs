@@ -201,6 +201,11 @@ impl<P: Peer> Node<P> {
         self.shared.table.set_weight(id, weight)
     }
 
+    /// Returns a member's weight: see [`Node::set_weight`].
+    pub fn weight(&self, id: NodeId) -> Option<u16> {
+        self.shared.table.weight(id)
+    }
+
     /// Sends a message to one member, which receives it at most once. [`crate::Event::Sent`] reports the outcome within
     /// `direct.timeout`, unless the node leaves before.
     ///

@@ -34,6 +34,10 @@ impl<P: Peer> Table<P> {
         Ok(())
     }
 
+    pub(crate) fn weight(&self, id: NodeId) -> Option<u16> {
+        self.find(id).map(|index| self.notes(index).weight)
+    }
+
     /// Picks up to `count` different live members to gossip with, never this node.
     pub(crate) fn pick(&self, rng: &mut Rng, count: usize, fits: impl Fn(MemberIndex) -> bool) -> Sample {
         let zone = self.notes(ME).zone();

@@ -121,7 +121,7 @@ impl Profiles {
         }
         let subject = *asked.first()?;
         self.turn = asked.last().copied();
-        let anybody = table.sample(rng, 1, |_| true).first().copied();
+        let anybody = table.pick(rng, 1, |_| true).first().copied();
         let peer = if rng.below(2) == 0 { anybody.unwrap_or(subject) } else { subject };
         Some((table.get(contact.unwrap_or(peer))?.addr.clone(), asked))
     }
