@@ -9,11 +9,9 @@ use alloc::vec::Vec;
 use gossip_core::{Identity, NodeId};
 
 use crate::replica::placement::{Candidate, Choice, Site, choose};
-use crate::task::Skill;
+use crate::task::{MAX_SKILLS, Skill};
 use crate::worker::slots::Seat;
 
-/// Maximum number of skills that a task needs.
-pub(crate) const MAX_SKILLS: usize = 16;
 /// Maximum number of skills in an advert, and of its sets. Versions up to 0.1.2 read only [`MAX_SKILLS`] of them.
 pub(crate) const MAX_ADVERTISED: usize = 256;
 /// Maximum number of origins whose keepers are remembered.

@@ -17,13 +17,13 @@ use core::time::Duration;
 
 use gossip_core::{Identity, Instant, NodeId};
 
-use crate::cluster::MAX_SKILLS;
 use crate::extras::Extras;
-use crate::replica::copies::Missing;
-use crate::replica::holders::Holders;
-use crate::store::memory::{LARGE, accounted_bytes};
+use crate::replica::holders::{Holders, Missing};
+use crate::size::{LARGE, accounted_bytes};
 use crate::trust::Verdict;
 
+/// Maximum number of skills that a task needs.
+pub(crate) const MAX_SKILLS: usize = 16;
 /// Maximum length of the text about a task's progress, in bytes.
 pub(crate) const MAX_PROGRESS_LEN: usize = 200;
 /// The approximate memory of a record without its input and result.

@@ -7,7 +7,7 @@ use alloc::vec;
 use gossip_core::{Node, NodeId, Peer, StreamHealth};
 
 use crate::links::outbox::Sent;
-use crate::store::memory::LARGE;
+use crate::size::LARGE;
 use crate::tasks::PORT;
 use crate::tasks::Tasks;
 use crate::wire::PROBE;

@@ -17,7 +17,7 @@ use gossip_core::direct::DirectId;
 use gossip_core::{Instant, NodeId};
 
 use crate::links::long::Piece;
-use crate::store::memory::{LARGE, accounted_bytes};
+use crate::size::{LARGE, accounted_bytes};
 use crate::task::{Skill, TaskId};
 use crate::wire::{Report, ReportKind};
 

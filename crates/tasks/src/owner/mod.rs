@@ -40,7 +40,7 @@ use self::routing::Routing;
 use crate::links::outbox::Sent;
 use crate::news::News;
 use crate::owner::evidence::RunOutcome;
-use crate::store::memory::accounted_bytes;
+use crate::size::accounted_bytes;
 use crate::task::{Moment, Outcome, Permit, Record, Skill, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;

@@ -12,7 +12,7 @@ use crate::cluster::Advert;
 use crate::links::outbox::Sent;
 use crate::news::{News, Why};
 use crate::owner::evidence::{Evidence, RunOutcome};
-use crate::store::memory::LARGE;
+use crate::size::LARGE;
 use crate::task::{Outcome, Permit, Record, Skill, State, Task, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{GIVE_HEADER, Given, Message, given_len};

@@ -4,6 +4,7 @@
 
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
+use crate::replica::holders::Missing;
 use crate::replica::placement::KEEPERS;
 use crate::task::{Record, TaskId};
 use crate::tasks::Tasks;
@@ -23,16 +24,6 @@ impl Copies {
     pub fn is_short(&self) -> bool {
         self.held < self.promised
     }
-}
-
-/// A keeper that is not known to hold its copy of a task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Missing {
-    pub(crate) keeper: NodeId,
-    /// When the copy was first found missing.
-    pub(crate) since: Instant,
-    /// Whether the keeper refused the last copy. Otherwise a copy is in flight.
-    pub(crate) is_refused: bool,
 }
 
 /// Why a keeper does not hold its copy of a task.

@@ -1,6 +1,6 @@
-//! The other keepers that are known to have a record.
+//! The other keepers that are known to have a record, or to lack it.
 
-use gossip_core::Identity;
+use gossip_core::{Identity, Instant, NodeId};
 
 /// A set of places in [`OriginLog::other_keepers`](crate::store::OriginLog::told), which has four at most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,4 +26,14 @@ impl Holders {
         }
         holders
     }
+}
+
+/// A keeper that is not known to hold its copy of a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Missing {
+    pub(crate) keeper: NodeId,
+    /// When the copy was first found missing.
+    pub(crate) since: Instant,
+    /// Whether the keeper refused the last copy. Otherwise a copy is in flight.
+    pub(crate) is_refused: bool,
 }

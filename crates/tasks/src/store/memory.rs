@@ -3,20 +3,12 @@
 
 use core::time::Duration;
 
+use crate::size::{LARGE, WEIGHT, accounted_bytes};
 use crate::task::TaskId;
 use crate::tasks::Tasks;
 
-/// An input or result above this length in bytes is large. It is the limit of the versions up to 0.1.1.
-pub const LARGE: usize = 60_000;
-/// Large data counts this many times, because it is copied on its way to the disk and to clients.
-const WEIGHT: usize = 3;
 /// Time for which the origin keeps a result although large data needs its room, so that the submitter can take it.
 const FRESH: Duration = Duration::from_secs(2);
-
-/// The memory that an input or result counts for.
-pub(crate) fn accounted_bytes(len: usize) -> usize {
-    if len > LARGE { len.saturating_mul(WEIGHT) } else { len }
-}
 
 impl Tasks {
     /// The longest input or result that fits into a quarter of the memory.

@@ -18,7 +18,7 @@ use core::time::Duration;
 use gossip_core::{Instant, Node, Peer};
 
 use super::ends::Mark;
-use crate::store::memory::LARGE;
+use crate::size::LARGE;
 use crate::task::{Moment, Record, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Reader, SavedEntry, Writer};

@@ -8,8 +8,8 @@ use gossip_collections::varint;
 use gossip_core::{Identity, Instant};
 
 use super::{BEGIN, Begin, CHOOSE_BEST, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Report, ReportKind, SAVED_WITHOUT_INPUT};
+use crate::size::LARGE;
 use crate::store::ends::Mark;
-use crate::store::memory::LARGE;
 use crate::task::{Outcome, Record, State, Task, TaskId};
 
 /// Writes the parts of a message.

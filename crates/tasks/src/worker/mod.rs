@@ -32,7 +32,7 @@ use self::slots::{NextRequest, Offer, Slots};
 use crate::links::outbox::Sent;
 use crate::news::News;
 use crate::retry::{self, Retry};
-use crate::store::memory::{LARGE, accounted_bytes};
+use crate::size::{LARGE, accounted_bytes};
 use crate::task::{MAX_PROGRESS_LEN, Skill, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Given, Message, Report, ReportKind};

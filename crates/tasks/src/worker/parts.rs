@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
 use crate::links::outbox::Sent;
-use crate::store::memory::accounted_bytes;
+use crate::size::accounted_bytes;
 use crate::task::TaskId;
 use crate::tasks::Tasks;
 use crate::wire::{Message, PART_HEADER};

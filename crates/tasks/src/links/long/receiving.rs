@@ -10,7 +10,7 @@ use gossip_core::{Identity, Instant, NodeId};
 
 use super::Transfers;
 use crate::links::outbox::Sent;
-use crate::store::memory::{LARGE, accounted_bytes};
+use crate::size::{LARGE, accounted_bytes};
 use crate::task::{State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Begin, Message, Reply, digest};

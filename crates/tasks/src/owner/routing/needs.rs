@@ -5,9 +5,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::cluster::MAX_SKILLS;
 use crate::extras::Extras;
-use crate::task::Skill;
+use crate::task::{MAX_SKILLS, Skill};
 
 /// Tag of the extras for the needs without the key: the share, the least trust in thousandths, and the other skills.
 /// Keys and values of tags follow, each behind a [`SEPARATOR`].
