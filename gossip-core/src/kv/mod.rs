@@ -131,7 +131,7 @@ pub(crate) struct KvState<P> {
     context: Context,
     /// The keys whose remaining lifetime was shortened by the time that this node was off, measured by its wall clock.
     /// That clock may be wrong, so their expiry here must not delete other members' writes elsewhere.
-    wall_clock_expiries: gossip_collections::BTreeSet<data::key::Key>,
+    wall_clock_expiries: data::by_date::ByDate,
     /// The hybrid logical clock whose timestamps decide between concurrent values.
     clock: Clock,
     /// Time of the last `ClockSkew` event.
@@ -187,7 +187,7 @@ impl<P: Peer> KvState<P> {
             store: Store::new(hashes, config.max_entries),
             context: Context::default(),
             clock: Clock::new(u64::try_from(config.max_clock_drift.as_millis()).unwrap_or(u64::MAX)),
-            wall_clock_expiries: gossip_collections::BTreeSet::new(),
+            wall_clock_expiries: data::by_date::ByDate::default(),
             skew_reported_at: None,
             writer_salt,
             last_write: Dot::new(placeholder_writer, 0),

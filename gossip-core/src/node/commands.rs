@@ -122,6 +122,11 @@ impl<P: Peer> Node<P> {
         self.membership.is_in_minority(&self.shared.table)
     }
 
+    /// Whether this node hears more than half of the members, counted as in [`Node::is_in_minority`].
+    pub fn has_majority(&self) -> bool {
+        self.membership.has_majority(&self.shared.table)
+    }
+
     /// Announces a new address of this node.
     pub fn set_address(&mut self, now: Instant, addr: P) {
         self.membership.set_address(&mut self.shared.cx(now), addr);

@@ -19,15 +19,22 @@ impl<P: Peer> KvState<P> {
             }
             // The writes stay in the context, and there is no value: every member treats that as gone.
             self.store_item(cx, &key, Item::default());
-            if self.wall_clock_expiries.remove(&key) {
-                // But one member's date deletes nothing of others. If it was wrong, their writes arrive again.
-                for dot in before.dots().iter().filter(|dot| dot.writer.id != cx.me.id) {
+            if self.wall_clock_expiries.keys.remove(&key) {
+                // But one member's date deletes nothing at the others. If it was wrong, the writes arrive again.
+                let writer = self.writer_identity(*cx.me);
+                for dot in before.dots().iter().filter(|dot| dot.writer != writer) {
                     self.context.forget(cx.hashes, dot);
+                    if dot.writer.id == cx.me.id {
+                        self.wall_clock_expiries.own_writes.push(*dot);
+                    }
                 }
             }
         }
-        if !self.store.has_expiring() {
-            self.wall_clock_expiries = Default::default();
+        // All members may have forgotten those writes. Their writer closes the gaps.
+        if cx.now >= self.wall_clock_expiries.certain_at {
+            for dot in &core::mem::take(&mut self.wall_clock_expiries).own_writes {
+                self.mark_seen(cx, dot);
+            }
         }
     }
 
@@ -44,7 +51,8 @@ impl<P: Peer> KvState<P> {
     /// Counts the time for which the node was off. Only the date tells it, and that may be wrong.
     pub(in crate::kv) fn count_absence(&mut self, cx: &mut Cx<'_, P>, time: Duration) {
         if !time.is_zero() {
-            self.wall_clock_expiries.extend(self.store.expiring_keys());
+            self.wall_clock_expiries.keys.extend(self.store.expiring_keys());
+            self.wall_clock_expiries.certain_at = self.store.last_expiry().unwrap_or(cx.now);
             self.count_sleep(cx, time);
         }
     }

@@ -1,5 +1,6 @@
 //! The state of a replica: keys, their contents, the causal context, and the merge of received entries.
 
+pub(in crate::kv) mod by_date;
 pub(super) mod content;
 pub(super) mod context;
 mod expiry;

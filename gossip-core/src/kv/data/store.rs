@@ -246,6 +246,10 @@ impl Store {
         !self.expiring.is_empty()
     }
 
+    pub(crate) fn last_expiry(&self) -> Option<Instant> {
+        self.expiring.iter().last().map(|(at, _)| *at)
+    }
+
     /// Returns the keys that will expire.
     pub(crate) fn expiring_keys(&self) -> Vec<Key> {
         self.expiring.iter().map(|(_, key)| key.clone()).collect()

@@ -231,11 +231,11 @@ impl<P: Peer> KvState<P> {
         }
         self.store.track_changes();
         self.context.track_changes();
+        self.note_ahead(cx, &mut replay);
+        self.trusting(cx, |state, cx| state.pass_former_lives(cx));
         if cx.wall.1 > 0 {
             self.count_absence(cx, replay.absence(cx.unix_ms()));
         }
-        self.note_ahead(cx, &mut replay);
-        self.trusting(cx, |state, cx| state.pass_former_lives(cx));
         self.tracking = Some(Tracking { position: replay.position, began: cx.now, members });
     }
 }

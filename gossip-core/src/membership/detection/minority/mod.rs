@@ -24,8 +24,17 @@ const FRESH_PATIENCES: u32 = 2;
 impl<P: Peer> Membership<P> {
     /// Whether this node is in a minority. It takes constant time.
     pub(crate) fn is_in_minority(&self, table: &Table<P>) -> bool {
+        2 * table.alive() < self.cluster_size(table)
+    }
+
+    pub(crate) fn has_majority(&self, table: &Table<P>) -> bool {
+        2 * table.alive() > self.cluster_size(table)
+    }
+
+    /// Number of known members that have not left.
+    fn cluster_size(&self, table: &Table<P>) -> usize {
         let missing_since_restart = self.former.missing() + self.absent.unnamed(table.len());
-        2 * table.alive() < table.live().len() + table.down().len() + missing_since_restart
+        table.live().len() + table.down().len() + missing_since_restart
     }
 
     /// Makes all verdicts so far tentative, if this node is in a minority.
