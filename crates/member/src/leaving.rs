@@ -7,8 +7,6 @@ use gossip_tasks::Tasks;
 
 use crate::output::Output;
 
-/// Maximum time for the tasks that run here to end. After that they start elsewhere.
-const DRAIN_TIME: Duration = Duration::from_secs(5);
 /// Maximum time to tell other members about the tasks that did not end.
 const REPORT_TIME: Duration = Duration::from_secs(1);
 
@@ -28,9 +26,9 @@ pub(crate) enum Leaving {
 }
 
 impl Leaving {
-    pub(crate) fn begin<P: Peer>(tasks: &mut Tasks, node: &mut Node<P>, now: Instant) -> Self {
+    pub(crate) fn begin<P: Peer>(tasks: &mut Tasks, node: &mut Node<P>, now: Instant, drain_time: Duration) -> Self {
         tasks.leave(node, now);
-        Self::Draining(now + DRAIN_TIME)
+        Self::Draining(now + drain_time)
     }
 
     pub(crate) fn poll_timeout(self) -> Option<Instant> {

@@ -354,6 +354,7 @@ fn open_tasks<P: Peer>(
 ) -> Result<Tasks, OpenError> {
     let mut tasks = Tasks::new(node, config);
     tasks.shorten_horizons(horizon_divisor);
+    tasks.support_claims();
     if let Some((disk, stored)) = disk {
         disk.tasks = TaskFiles::open(&mut tasks, node, now, &stored).map_err(|_| OpenError::Tasks)?;
     }

@@ -3,7 +3,7 @@
 /// Limits of what a member keeps. The defaults suit a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TasksConfig {
-    /// Maximum number of unfinished tasks from this member. Further ones are refused. Default 10 000.
+    /// Maximum number of unfinished tasks from this member, without delayed ones. Further ones are refused. Default 10 000.
     pub max_tasks: usize,
     /// Maximum memory for tasks in bytes, results and copies for other members included. At the limit the member
     /// forgets its oldest results, and then refuses tasks. Default 256 MiB.

@@ -60,7 +60,7 @@ impl Extras {
         }
     }
 
-    fn without(&self, tag: u8) -> Self {
+    pub(crate) fn without(&self, tag: u8) -> Self {
         let mut extras = Self::default();
         self.entries().filter(|(other, _)| *other != tag).for_each(|(tag, value)| extras.set(tag, value));
         extras
@@ -93,12 +93,12 @@ impl Extras {
         self.0.as_deref().unwrap_or_default()
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(bytes: &[u8], max_len: usize) -> Option<Self> {
         let mut rest = bytes;
         while !rest.is_empty() {
             take_entry(&mut rest)?;
         }
-        (1..=MAX_EXTRAS_LEN).contains(&bytes.len()).then(|| Self(Some(bytes.into())))
+        (1..=max_len).contains(&bytes.len()).then(|| Self(Some(bytes.into())))
     }
 
     fn entries(&self) -> impl Iterator<Item = (u8, &[u8])> {

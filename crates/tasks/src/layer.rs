@@ -12,6 +12,7 @@ use gossip_core::kv::Scope;
 use gossip_core::{Event, Identity, Instant, Layer, MemberChange, MemberEvent, Node, NodeId, Peer};
 
 use crate::replica::copies::CopyResponse;
+use crate::rules::authority::View;
 use crate::store::OriginLog;
 use crate::store::ends::Mark;
 use crate::task::State;
@@ -169,6 +170,7 @@ impl Tasks {
             Message::Hello { asks: false } => self.handle_plain_greeting(from),
             Message::Version(version) => self.handle_version(from, version),
             Message::Unstarted(id) => self.handle_unstarted(from.id, id),
+            Message::Claims { is_response, tasks } => self.handle_claims(from.id, is_response, tasks),
             Message::Probe => (),
             Message::Want(id) if self.store.get(id).is_some() => self.outbox.queue_copies(from.id, [id]),
             Message::Want(id) => match self.mark_of(id) {
@@ -196,6 +198,7 @@ impl Tasks {
                 MemberChange::Down => self.cluster.down(member.id),
                 MemberChange::Left => {
                     left.insert(member.id);
+                    self.stop_waiting_for(member.id);
                     self.cluster.down(member.id)
                 }
                 _ => false,
@@ -239,7 +242,13 @@ impl Tasks {
     #[inline(never)]
     pub(crate) fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         self.now = now;
-        self.owner.doubt.observe(node, now);
+        let view = View {
+            is_joining: self.is_joining(),
+            is_in_minority: node.is_in_minority(),
+            has_majority: node.has_majority(),
+            has_suspects: node.members().suspects() > 0,
+        };
+        self.owner.authority.observe(now, view);
         let slept = node.slept().saturating_sub(core::mem::replace(&mut self.slept, node.slept()));
         if !slept.is_zero() {
             self.store.advance_expiries(slept);

@@ -19,6 +19,7 @@ mod news;
 mod owner;
 mod replica;
 mod retry;
+mod rules;
 mod size;
 mod store;
 mod task;
@@ -38,6 +39,8 @@ pub use owner::routing::{InvalidNeeds, Load, Needs, rank_for_key};
 pub use replica::copies::Copies;
 pub use replica::placement::Site;
 pub use retry::Retry;
+#[doc(hidden)]
+pub use rules::claims::Claim;
 pub use size::LARGE;
 pub use store::save::{Age, Damaged};
 pub use task::{InvalidSkill, Outcome, Record, Skill, State, Task, TaskId};

@@ -69,6 +69,16 @@ pub enum SubmitError {
         /// The limit in bytes.
         max: usize,
     },
+    /// This many tasks from this member wait for their delay: [`crate::Tasks::set_max_delayed`].
+    TooManyDelayed {
+        /// The limit.
+        max: usize,
+    },
+    /// A task of another skill has the same idempotency key.
+    KeyInUse {
+        /// That task.
+        by: TaskId,
+    },
 }
 
 impl fmt::Display for SubmitError {
@@ -76,6 +86,8 @@ impl fmt::Display for SubmitError {
         match self {
             Self::TooLarge { max } => write!(f, "the task's input is longer than {max} bytes"),
             Self::TooMany { max } => write!(f, "{max} tasks from this member have not ended yet"),
+            Self::TooManyDelayed { max } => write!(f, "{max} tasks from this member wait for their delay"),
+            Self::KeyInUse { by } => write!(f, "the idempotency key belongs to the task {by}, which has another skill"),
             Self::Full { max } => write!(f, "unfinished tasks take {max} bytes of memory"),
         }
     }

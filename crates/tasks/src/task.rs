@@ -9,7 +9,6 @@ use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::borrow::Borrow;
-use core::cmp::Reverse;
 use core::fmt;
 use core::ops::Deref;
 use core::str::FromStr;
@@ -19,6 +18,7 @@ use gossip_core::{Identity, Instant, NodeId};
 
 use crate::extras::Extras;
 use crate::replica::holders::{Holders, Missing};
+use crate::rules::claims::{Claim, Claims};
 use crate::size::{LARGE, accounted_bytes};
 use crate::trust::Verdict;
 
@@ -184,6 +184,11 @@ impl Task {
             needs_permit: false,
         }
     }
+
+    /// Whether any owner may start the task again on its own.
+    pub(crate) fn is_repeatable(&self) -> bool {
+        self.retries > 0 && !self.needs_permit
+    }
 }
 
 /// How a task ended.
@@ -191,7 +196,7 @@ impl Task {
 pub enum Outcome {
     /// A worker completed it.
     Done,
-    /// Its last run failed, and it is not retried.
+    /// Its last run failed, and it is not retried. The result of another run replaces this outcome.
     Failed,
     /// Its worker or its owner disappeared, and it may not start again. A result that arrives later replaces this
     /// outcome.
@@ -243,8 +248,7 @@ pub struct Record {
     pub progress: Option<String>,
     /// This member's rating of the result: see [`crate::Tasks::rate`].
     pub verdict: Option<Verdict>,
-    /// Whether the origin itself decided the outcome. Such an outcome wins a conflict with one from a later owner,
-    /// unless it is `Lost`.
+    /// Whether the origin itself decided the outcome. Its result wins over one with the same outcome.
     pub(crate) is_decided_by_origin: bool,
     /// The worker at which the task last failed, or that it did not reach. The next start prefers any other worker.
     pub(crate) last_failed_worker: Option<NodeId>,
@@ -256,9 +260,16 @@ pub struct Record {
     pub(crate) missing_copies: Vec<Missing>,
     /// The keepers that have sent or acknowledged the record since its last change, and so need no copy.
     pub(crate) holders: Holders,
-    /// Whether this member is sure that the task has not started. Set only for tasks with neither retries nor permits,
-    /// which a new owner would otherwise have to declare lost.
-    pub(crate) is_unstarted: bool,
+    /// The claims on a task without retries. `None` if an owner may have started it without a claim.
+    pub(crate) claims: Option<Claims>,
+    /// This member's latest claim. It is neither saved nor replicated.
+    pub(crate) own_claim: Option<Claim>,
+    /// Number of starts that were given back, and so have used no try.
+    pub(crate) returned_starts: u32,
+    /// Whether the record stems from some member's disk, and has met no copy of a member that stayed up.
+    pub(crate) is_unconfirmed: bool,
+    /// Whether a member that is no keeper in this member's view may have a copy.
+    pub(crate) may_have_other_owner: bool,
     /// How long before this member's clock started the task was submitted. Zero unless `submitted` is zero.
     pub(crate) submitted_before: Duration,
     /// How long before this member's clock started the task ended. Zero unless `since` is zero.
@@ -292,7 +303,8 @@ impl Moment {
     }
 }
 
-/// The state of the permit that a task with [`Task::needs_permit`] must get before each start.
+/// The state of the permit that a task with [`Task::needs_permit`] must get before each start. For a task
+/// that [records its start](Record::records_its_start), the keepers and the disk give the permit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Permit {
     /// The owner has not asked for a permit yet.
@@ -322,7 +334,11 @@ impl Record {
             is_from_disk: false,
             missing_copies: Vec::new(),
             holders: Holders::NONE,
-            is_unstarted: false,
+            claims: None,
+            own_claim: None,
+            returned_starts: 0,
+            is_unconfirmed: false,
+            may_have_other_owner: true,
             submitted_before: Duration::ZERO,
             ended_before: Duration::ZERO,
             is_hidden_from_legacy_peers: false,
@@ -379,31 +395,35 @@ impl Record {
         self.starts <= u32::from(self.task.retries)
     }
 
-    /// Whether a new owner must declare the task lost if the previous owner may have started it. Such a task allows no
-    /// retry, and has no permit that would rule out a second start.
-    pub(crate) fn is_lost_if_maybe_started(&self) -> bool {
+    /// Whether the keepers must have a claim before the task starts. Nothing else would rule out a second start.
+    pub(crate) fn records_its_start(&self) -> bool {
         self.task.retries == 0 && !self.task.needs_permit
+    }
+
+    /// Whether such a task has certainly not started.
+    pub(crate) fn is_unstarted(&self) -> bool {
+        let is_unclaimed = |claims: &Claims| claims.open().next().is_none();
+        self.records_its_start() && self.state == State::Waiting && self.claims.as_ref().is_some_and(is_unclaimed)
+    }
+
+    /// This member's claim, while it is open.
+    pub(crate) fn open_own_claim(&self) -> Option<Claim> {
+        self.claims.as_ref()?.open().find(|claim| Some(*claim) == self.own_claim)
+    }
+
+    /// Takes back the last start, so that it uses no try.
+    pub(crate) fn return_start(&mut self) {
+        self.starts = self.starts.saturating_sub(1);
+        self.returned_starts = self.returned_starts.saturating_add(1);
+        if let Some(claim) = self.open_own_claim().or_else(|| self.claims.as_ref()?.sole_open()) {
+            self.claims.get_or_insert_default().withdraw(claim);
+            self.permit = Permit::Missing;
+        }
     }
 
     /// Whether the next start needs a permit that has not been granted yet.
     pub(crate) fn lacks_permit(&self) -> bool {
-        self.task.needs_permit && self.permit != Permit::Granted(self.starts.saturating_add(1))
-    }
-
-    /// Returns a key that resolves conflicting outcomes of one task: each member keeps the outcome with the greater
-    /// key. `None` if the task has not ended.
-    ///
-    /// Any other outcome beats `Lost`. Next, an outcome that the origin decided wins. The remaining fields only break
-    /// ties.
-    pub(crate) fn end_rank(&self) -> Option<impl Ord + use<>> {
-        let State::Ended { outcome, by, result } = &self.state else { return None };
-        Some((
-            *outcome != Outcome::Lost,
-            self.is_decided_by_origin,
-            Reverse(*by),
-            Reverse(*outcome as u8),
-            Arc::clone(result),
-        ))
+        !self.task.is_repeatable() && self.permit != Permit::Granted(self.starts.saturating_add(1))
     }
 
     fn result_len(&self) -> usize {

@@ -198,9 +198,13 @@ impl Tasks {
     /// Returns a pseudo-random number in `0..bound`. The sequence depends only on this member's identity. `bound` must
     /// not be zero.
     pub(crate) fn random_below(&mut self, bound: usize) -> usize {
+        ((u128::from(self.random()) * bound as u128) >> 64) as usize
+    }
+
+    pub(crate) fn random(&mut self) -> u64 {
         self.random_draw_count += 1;
         let mut hasher = SipHasher13::new_with_keys(self.me.generation, self.random_draw_count);
         hasher.write(self.me.id.as_bytes());
-        ((u128::from(hasher.finish()) * bound as u128) >> 64) as usize
+        hasher.finish()
     }
 }

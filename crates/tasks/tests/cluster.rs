@@ -77,6 +77,26 @@ impl Cluster {
         cluster
     }
 
+    /// Members with disks and without workers.
+    pub fn with_disks(seed: u64, members: usize) -> Self {
+        let mut cluster = Self::empty(seed);
+        for member in 0..members {
+            cluster.world.replace_disk(member, Some(Stored::default()));
+            cluster.start(member, 0);
+        }
+        cluster.run(10 * S);
+        cluster
+    }
+
+    /// Stops members in good order, all at once.
+    pub fn stop(&mut self, members: &[usize]) {
+        members.iter().for_each(|member| self.world.stop(*member));
+        while members.iter().any(|member| self.world.is_running(*member)) {
+            self.run(100 * MS);
+        }
+        self.runs.retain(|member, _| !members.contains(member));
+    }
+
     pub fn empty(seed: u64) -> Self {
         Self {
             world: World::new(seed),

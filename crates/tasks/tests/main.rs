@@ -2,11 +2,16 @@
 
 mod cluster;
 
+mod budgets;
+mod claims;
 mod delays;
 mod draining;
 mod fetching;
 mod health;
 mod large;
+mod old_copies;
+mod permits;
+mod processes;
 mod reserving;
 mod restarts;
 mod retries;

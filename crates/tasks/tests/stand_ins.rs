@@ -5,7 +5,7 @@ use gossip_tasks::{Outcome, Task};
 
 use crate::cluster::{Cluster, S, skill};
 
-fn work(cluster: &mut Cluster, member: usize) {
+pub(crate) fn work(cluster: &mut Cluster, member: usize) {
     cluster.with(member, |tasks, node, now| tasks.work(node, now, &[skill()], 4)).expect("the map has room");
 }
 
@@ -14,17 +14,17 @@ fn cut_off_member_2(cluster: &mut Cluster) {
     cluster.world.network.reaches = Box::new(|a, b| (a == 2) == (b == 2));
 }
 
-fn heal(cluster: &mut Cluster) {
+pub(crate) fn heal(cluster: &mut Cluster) {
     cluster.world.network.reaches = Box::new(|_, _| true);
     cluster.run(20 * S);
 }
 
-fn outcome_at(cluster: &mut Cluster, member: usize, job: usize) -> Option<Outcome> {
+pub(crate) fn outcome_at(cluster: &mut Cluster, member: usize, job: usize) -> Option<Outcome> {
     let id = cluster.id(job);
     cluster.with(member, |tasks, _, _| tasks.get(id).expect("it keeps the task").outcome())
 }
 
-fn without_retries() -> Task {
+pub(crate) fn without_retries() -> Task {
     Task { retries: 0, ..Task::new(skill(), b"x") }
 }
 
@@ -65,13 +65,45 @@ fn a_sole_survivor_decides_once_the_dead_are_removed() {
     let mut cluster = Cluster::new(1, 3, 0);
     let job = cluster.submit_task(0, S, without_retries());
     cluster.run(S);
-    let origin = cluster.world.id(0);
     cluster.crash(0);
     cluster.crash(1);
+    work(&mut cluster, 2);
     cluster.run(60 * S);
-    assert_eq!(outcome_at(&mut cluster, 2, job), None);
+    assert_eq!(cluster.jobs[job].starts, []);
 
-    cluster.with(2, |_, node, now| node.force_leave(now, origin)).expect("it is down");
+    for dead in [0, 1].map(|member| cluster.world.id(member)) {
+        cluster.with(2, |_, node, now| node.force_leave(now, dead)).expect("it is down");
+    }
     cluster.run(10 * S);
-    assert_eq!(outcome_at(&mut cluster, 2, job), Some(Outcome::Lost));
+    assert_eq!(outcome_at(&mut cluster, 2, job), Some(Outcome::Done));
+}
+
+#[test]
+fn a_result_outranks_the_failure_of_an_origin_that_was_cut_off() {
+    let mut cluster = Cluster::new(1, 3, 0);
+    let job = cluster.submit(2, S);
+    cut_off_member_2(&mut cluster);
+    cluster.broken.insert(2);
+    (0..3).for_each(|member| work(&mut cluster, member));
+    cluster.run(30 * S);
+    assert_eq!(outcome_at(&mut cluster, 2, job), Some(Outcome::Failed));
+
+    heal(&mut cluster);
+    assert_eq!([0, 1, 2].map(|member| outcome_at(&mut cluster, member, job)), [Some(Outcome::Done); 3]);
+}
+
+#[test]
+fn a_worker_keeps_its_result_for_as_long_as_it_is_cut_off() {
+    let mut cluster = Cluster::new(1, 5, 0);
+    let job = cluster.submit_task(0, 10 * S, without_retries());
+    cluster.run(S);
+    let id = cluster.id(job);
+    let worker = (1..5).find(|member| cluster.with(*member, |tasks, _, _| tasks.get(id).is_none())).unwrap();
+    work(&mut cluster, worker);
+    cluster.run(3 * S);
+    cluster.world.split_off([worker]);
+    cluster.run(90 * S);
+
+    heal(&mut cluster);
+    assert_eq!(outcome_at(&mut cluster, 0, job), Some(Outcome::Done));
 }

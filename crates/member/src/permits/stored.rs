@@ -3,13 +3,17 @@
 //! | key after the prefix | value |
 //! |---|---|
 //! | `ORIGIN.tNUMBER/START` | a permit: `MEMBER.GENERATION REQUEST DECIDED_MS UNIX_S`; up to 0.1.2 the first and the last |
+//! | the same | a reservation, `reserved/DECIDED_MS`: the task has had no permit, whatever the marks say. It is `unchecked/…` at first |
+//! | `HASH.HASH.key` | `TASK/DECIDED_MS`: the only task with this skill and idempotency key that may start |
 //! | `ORIGIN` | a mark, `NUMBER/DECIDED_MS`: the permits of the origin's tasks up to this number may be deleted |
 //! | `floor` | `GENERATION/DECIDED_MS`: the marks of origins up to this generation may be deleted |
 //!
-//! Versions up to 0.1.2 delete a key by the number after its last space. So a mark has no space.
+//! A `REQUEST` is a serial number, then `:CLAIM` if it has one, and then `:reserved` if it has replaced a reservation.
+//!
+//! Versions up to 0.1.2 delete a key by the number after its last space. So only permits have a space.
 
 use gossip_core::reserved::agreed::PERMITS;
-use gossip_tasks::TaskId;
+use gossip_tasks::{Claim, TaskId};
 
 /// The two clocks by which a key ages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +33,54 @@ pub(super) fn mark_key(id: TaskId) -> String {
 
 pub(super) fn floor_key() -> String {
     format!("{PERMITS}floor")
+}
+
+/// The hash is split like the origin of a task, so that released members hide the key too.
+pub(super) fn idempotency_key(hash: u128) -> String {
+    format!("{PERMITS}{:08x}.{}.key", hash >> 96, hash as u64)
+}
+
+pub(super) fn is_idempotency_key(key: &str) -> bool {
+    crate::internal::is_permit(key) && key.split('.').nth(2) == Some("key")
+}
+
+pub(super) const RESERVED: &str = "reserved";
+pub(super) const UNCHECKED: &str = "unchecked";
+
+/// A reservation, or the task of an idempotency key.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Dated<'a> {
+    pub(super) text: &'a str,
+    pub(super) decided_ms: u64,
+}
+
+impl<'a> Dated<'a> {
+    pub(super) fn value(self) -> Vec<u8> {
+        format!("{}/{}", self.text, self.decided_ms).into_bytes()
+    }
+
+    pub(super) fn read(value: &'a [u8]) -> Option<Self> {
+        let (text, decided_ms) = std::str::from_utf8(value).ok()?.split_once('/')?;
+        Some(Self { text, decided_ms: decided_ms.parse().ok()? })
+    }
+}
+
+pub(crate) fn is_reservation(value: &[u8]) -> bool {
+    Dated::read(value).is_some_and(|it| [RESERVED, UNCHECKED].contains(&it.text))
+}
+
+/// Whether a value is a checked reservation, or a permit that stems from one.
+pub(super) fn is_exempt_from_marks(value: &[u8]) -> bool {
+    Dated::read(value).is_some_and(|it| it.text == RESERVED) || request_parts(value).any(|part| part == RESERVED)
+}
+
+/// The claim under which a permit was given.
+pub(super) fn claim(value: &[u8]) -> Option<Claim> {
+    request_parts(value).find_map(Claim::parse)
+}
+
+fn request_parts(value: &[u8]) -> impl Iterator<Item = &str> {
+    std::str::from_utf8(value).ok().and_then(|text| text.split(' ').nth(1)).unwrap_or_default().split(':')
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -89,7 +141,7 @@ mod tests {
         assert_eq!(Permit::read(&key, &Permit::value("ab.17 3 ", given)), Some(Permit { task, given }));
         assert_eq!(Permit::read(&key, b"ab.17 9").unwrap().given, Time { decided_ms: 0, unix_s: 9 });
         assert_eq!(Mark::generation(&mark_key(task)), Some(17));
-        assert!([key, mark_key(task), floor_key()].iter().all(|key| is_internal(key)));
+        assert!([key, mark_key(task), floor_key(), idempotency_key(7)].iter().all(|key| is_internal(key)));
         assert!(!is_internal("started/backup"));
     }
 }

@@ -1,7 +1,8 @@
 //! Deletes old permits, and leaves evidence of them.
 //!
 //! A permit goes only after the mark of its origin has passed its number, and a mark only after the floor has passed its
-//! generation. A task below a mark never gets a permit again. So clocks only decide when memory is freed.
+//! generation. A task below a mark gets a permit only by its [reservation](super::reservations). So clocks only decide
+//! when memory is freed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -13,13 +14,16 @@ use gossip_core::reserved::agreed::PERMITS;
 use gossip_core::{Instant, Peer};
 use gossip_tasks::TaskId;
 
-use super::Cx;
-use super::stored::{Mark, Permit, Time, floor_key, mark_key};
+use super::stored::{Dated, Mark, Permit, Time, floor_key, is_idempotency_key, is_reservation, mark_key};
+use super::{Cx, reservations};
+use crate::internal::is_permit;
 
 /// Time for which a permit stays at least. Versions up to 0.1.2 read no marks, and rely on that.
 const LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// Number of lifetimes after which a permit goes although an earlier task of its origin waits, and a mark goes.
+/// Number of lifetimes after which a permit goes without the word of its owner. A mark or a reservation goes then too.
 const LONG: u32 = 7;
+/// Number of lifetimes after which a waiting task gets a reservation, and after which that is renewed.
+const RENEWAL: u32 = 2;
 /// Number of sweeps in a lifetime.
 const SWEEPS: u32 = 24;
 /// Time from the start to the first sweep. By then this member has its tasks back.
@@ -38,14 +42,18 @@ pub(super) struct Sweep {
     asked: BTreeSet<Ticket>,
     /// Whether one of those has changed the page.
     has_changed: bool,
+    /// The tasks that may still need a reservation before the first page. `None` between two sweeps.
+    to_reserve: Option<Vec<(TaskId, String)>>,
+    /// See [`reservations::first_unreserved`]. It is read once in a sweep.
+    first_unreserved: Option<BTreeMap<String, u64>>,
 }
 
 /// A key that is old enough to go, and the mark that has to cover it first.
 struct Old {
     key: String,
     version: u64,
-    mark: String,
-    through: u64,
+    /// The key of that mark, and the number that it must reach.
+    cover: Option<(String, u64)>,
 }
 
 fn mark(keys: &Keys, key: &str) -> Option<Mark> {
@@ -67,6 +75,8 @@ impl Sweep {
             next_page: None,
             asked: BTreeSet::new(),
             has_changed: false,
+            to_reserve: None,
+            first_unreserved: None,
         }
     }
 
@@ -88,12 +98,41 @@ impl Sweep {
             return;
         }
         self.next_page = None;
-        if has_asked || cx.committee.committee().has_vote() {
-            for command in self.plan(cx).iter().take(COMMANDS) {
-                self.asked.extend(cx.committee.ask(cx.node, cx.now, command));
-            }
+        let mut commands = self.plan_reservations(cx);
+        if !commands.is_empty() {
+            self.next_page = Some(PERMITS.into());
+        } else if has_asked || cx.committee.committee().has_vote() {
+            commands = self.plan(cx);
+        }
+        for command in commands.iter().take(COMMANDS) {
+            self.asked.extend(cx.committee.ask(cx.node, cx.now, command));
         }
         self.plan_next_step(cx.now);
+    }
+
+    /// The commands for the next tasks that this member owns and that have waited long.
+    fn plan_reservations<P: Peer>(&mut self, cx: &Cx<'_, P>) -> Vec<Command> {
+        let renewal = RENEWAL * self.lifetime;
+        let mut tasks = self.to_reserve.take().unwrap_or_else(|| {
+            let is_due = |id| cx.tasks.age(cx.now, id) > Some(renewal) && cx.tasks.copies(cx.node, id).is_some();
+            reservations::waiting(cx).filter(|(id, _)| is_due(*id)).collect()
+        });
+        // A member without the committee's state learns the marks with its first answer.
+        let has_state = cx.committee.committee().machine().is_some();
+        let mut commands = Vec::new();
+        let mut unfinished = Vec::new();
+        while commands.len() < COMMANDS
+            && let Some(task) = tasks.pop()
+        {
+            let is_marked = has_state && self.may_have_deleted(cx, task.0);
+            if let Some(command) = reservations::next_command(cx, &task, renewal, is_marked) {
+                commands.push(command);
+                unfinished.push(task);
+            }
+        }
+        tasks.append(&mut unfinished);
+        self.to_reserve = Some(tasks);
+        commands
     }
 
     /// Handles the answer to a command. Returns false if it was not one of the sweep.
@@ -119,7 +158,11 @@ impl Sweep {
         if std::mem::take(&mut self.has_changed) {
             return;
         }
+        // Reservations that the committee has refused wait for the next sweep.
+        self.to_reserve = Some(Vec::new());
         self.page = self.next_page.take().unwrap_or_else(|| {
+            self.to_reserve = None;
+            self.first_unreserved = None;
             self.step_at = Some(now + self.lifetime / SWEEPS);
             PERMITS.into()
         });
@@ -131,12 +174,14 @@ impl Sweep {
         let Some(registry) = cx.committee.committee().machine() else { return Vec::new() };
         let mut raised: BTreeMap<String, u64> = BTreeMap::new();
         let mut commands = Vec::new();
-        for Old { key, version, mark: mark_key, through } in old {
-            if mark(&registry.keys, &mark_key).is_some_and(|mark| mark.through >= through) {
-                commands.push(Command::Write { key, value: None, condition: Condition::Version(version) });
-            } else {
+        let is_missing =
+            |(key, through): &(String, u64)| mark(&registry.keys, key).is_none_or(|it| it.through < *through);
+        for Old { key, version, cover } in old {
+            if let Some((mark_key, through)) = cover.filter(is_missing) {
                 let highest = raised.entry(mark_key).or_default();
                 *highest = through.max(*highest);
+            } else {
+                commands.push(Command::Write { key, value: None, condition: Condition::Version(version) });
             }
         }
         for (key, through) in raised {
@@ -154,10 +199,18 @@ impl Sweep {
         let mut used_below: BTreeMap<String, Option<u64>> = BTreeMap::new();
         let mut old = Vec::new();
         for (key, agreed) in keys.by_ref().take(PAGE) {
-            let mut add = |mark, through| old.push(Old { key: key.into(), version: agreed.version, mark, through });
+            let mut add = |cover| old.push(Old { key: key.into(), version: agreed.version, cover });
+            if is_idempotency_key(key) || is_permit(key) && is_reservation(&agreed.value) {
+                let time = if is_idempotency_key(key) { self.lifetime } else { LONG * self.lifetime };
+                let written = Dated::read(&agreed.value).map(|it| Time { decided_ms: it.decided_ms, unix_s: u64::MAX });
+                if written.is_some_and(|written| has_passed(time, written, now)) {
+                    add(None);
+                }
+                continue;
+            }
             if let Some((generation, mark)) = Mark::generation(key).zip(Mark::read(&agreed.value)) {
                 if has_passed(LONG * self.lifetime, Time { decided_ms: mark.decided_ms, unix_s: u64::MAX }, now) {
-                    add(floor_key(), generation);
+                    add(Some((floor_key(), generation)));
                 }
                 continue;
             }
@@ -165,12 +218,16 @@ impl Sweep {
             if !has_passed(self.lifetime, given, now) {
                 continue;
             }
-            // Only the owner knows whether a mark would pass a task that still waits.
+            let unreserved = self.first_unreserved.get_or_insert_with(|| reservations::first_unreserved(cx));
+            if unreserved.get(&mark_key(task)).is_some_and(|first| *first <= task.number) {
+                continue;
+            }
+            // Only the owner knows all open tasks. The others give it time for its reservations.
             let first_open = *used_below.entry(mark_key(task)).or_insert_with(|| {
                 cx.tasks.find(cx.node, &task.to_string()).and_then(|id| cx.tasks.permits_used_below(id.origin))
             });
             if first_open.is_some_and(|first| task.number < first) || has_passed(LONG * self.lifetime, given, now) {
-                add(mark_key(task), task.number);
+                add(Some((mark_key(task), task.number)));
             }
         }
         self.next_page = keys.next().map(|(key, _)| key.to_owned());

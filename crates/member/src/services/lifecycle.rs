@@ -12,8 +12,10 @@ use crate::lifecycle::{Awaited, InboxPart, NodePart, Owed, Part, Phase};
 use crate::output::Output;
 use crate::profile::{Metadata, Profile, ProfileError};
 
-/// Maximum time for tasks, requests and the seat to end or move.
-const WORK_TIMEOUT: Duration = Duration::from_secs(8);
+/// The default of [`Services::set_drain_time`].
+pub(super) const DRAIN_TIME: Duration = Duration::from_secs(5);
+/// Maximum further time for tasks, requests and the seat to end or move.
+const MOVE_TIME: Duration = Duration::from_secs(3);
 /// Maximum time after that for the others to get the writes and messages.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The part of that time for which a member that has just started waits for its first contact.
@@ -89,8 +91,13 @@ impl<P: Peer> Services<P> {
         problems
     }
 
+    /// Sets the time that running tasks get to end after [`Self::leave`]. Default 5 s.
+    pub fn set_drain_time(&mut self, time: Duration) {
+        self.drain_time = time;
+    }
+
     /// Begins to drain: the member finishes or hands over all that it has accepted. [`Output::HandedOver`] follows
-    /// within 20 s, and [`Self::owed`] then tells what is left.
+    /// within 20 s, or 15 s after a longer drain time, and [`Self::owed`] then tells what is left.
     pub fn leave(&mut self, node: &mut Node<P>, now: Instant) {
         if self.phase() >= Phase::Draining {
             return;
@@ -160,7 +167,7 @@ impl<P: Peer> Services<P> {
     }
 
     fn finish_work(&mut self, node: &mut Node<P>, since: Instant, now: Instant) {
-        let work_until = since + WORK_TIMEOUT;
+        let work_until = since + self.drain_time.max(DRAIN_TIME) + MOVE_TIME;
         if self.is_busy(node) && now < work_until {
             if now >= since + ANNOUNCE_DELAY && !self.placement.is_draining {
                 self.placement.is_draining = true;

@@ -10,6 +10,7 @@ mod locks;
 mod tasks;
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 #[cfg(feature = "committee")]
 use gossip_committee::registry::Client;
@@ -49,6 +50,7 @@ pub use locks::TIME_TO_STOP;
 pub struct Services<P: Peer> {
     started: Instant,
     step: Step,
+    drain_time: Duration,
     /// When the parts are asked again whether the member may take the next step.
     check_at: Option<Instant>,
     placement: Placement,
@@ -99,6 +101,7 @@ impl<P: Peer> Services<P> {
         Self {
             started: now,
             step: Step::Joining,
+            drain_time: lifecycle::DRAIN_TIME,
             check_at: None,
             placement,
             readiness,
@@ -206,6 +209,7 @@ impl<P: Peer> Services<P> {
             File::Tasks => {
                 let held = disk.tasks.handle_appended(now, &result);
                 held.into_iter().for_each(|news| self.handle_task_news(node, now, news));
+                self.report_saved_tasks(node, now);
             }
             #[cfg(feature = "tasks")]
             File::TaskSnapshot => disk.tasks.handle_snapshot(now, &result),
@@ -283,6 +287,8 @@ impl<P: Peer> Services<P> {
         for news in disk.tasks.release_if_hung() {
             self.handle_task_news(node, now, news);
         }
+        #[cfg(feature = "tasks")]
+        self.report_saved_tasks(node, now);
     }
 
     fn layers(&mut self) -> impl Iterator<Item = &mut dyn Layer<P>> {

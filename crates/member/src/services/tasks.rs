@@ -58,7 +58,7 @@ impl<P: Peer> Services<P> {
 
     pub(super) fn drain_tasks(&mut self, node: &mut Node<P>, now: Instant) {
         self.reputation.write(&mut self.tasks, node, now);
-        self.leaving = Leaving::begin(&mut self.tasks, node, now);
+        self.leaving = Leaving::begin(&mut self.tasks, node, now, self.drain_time);
     }
 
     pub(super) fn poll_leaving(&mut self, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
@@ -72,6 +72,13 @@ impl<P: Peer> Services<P> {
     /// Whether no change of the tasks is on its way to the disk.
     pub(super) fn are_tasks_saved(&self) -> bool {
         self.disk.as_ref().is_none_or(|disk| !disk.tasks.is_writing())
+    }
+
+    /// Releases the claims that have waited for the disk.
+    pub(super) fn report_saved_tasks(&mut self, node: &mut Node<P>, now: Instant) {
+        if let Some(disk) = self.disk.as_ref().filter(|disk| !disk.tasks.is_writing()) {
+            self.tasks.handle_saved(node, now, disk.tasks.refusal().is_none());
+        }
     }
 
     /// Handles one piece of news of the tasks, whose changes must be saved. Returns whether there was any.

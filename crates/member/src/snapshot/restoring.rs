@@ -109,6 +109,12 @@ impl SavedCommittee {
                 keys.insert(name.into(), permit.clone());
             }
         }
+        // A reservation may have been used since, and its permit deleted.
+        #[cfg(feature = "tasks")]
+        keys.retain(|name, agreed| {
+            let is_current = present.machine().is_some_and(|registry| registry.keys.get(name).is_some());
+            is_current || !present.exists() || !is_permit(name) || !crate::permits::is_reservation(&agreed.value)
+        });
         let me = node.identity().id;
         let mut seats = match intent {
             Intent::Members(named) => named,

@@ -13,8 +13,9 @@ use crate::task::TaskId;
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
-/// Version of the protocol. Version 2 has extras, long messages and parts of results.
-pub(crate) const VERSION: u8 = 2;
+/// Version of the protocol. Version 2 has extras, long messages and parts of results. Version 3 has claims, and ranks
+/// ends by their outcome.
+pub(crate) const VERSION: u8 = 3;
 /// Added to the version by a member that drains. Version 0.1.2 reads the sum as a later version.
 const DRAINS: u8 = 0x80;
 /// Time to return a greeting.
@@ -53,6 +54,11 @@ impl Greetings {
 
     pub(crate) fn is_version_1(&self, member: NodeId) -> bool {
         self.versions.get(&member) == Some(&1)
+    }
+
+    /// Whether a member is known to have a version without claims.
+    pub(crate) fn is_legacy(&self, member: NodeId) -> bool {
+        self.versions.get(&member).is_some_and(|version| *version < 3)
     }
 
     pub(crate) fn holds_copies(&self) -> bool {

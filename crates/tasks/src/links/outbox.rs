@@ -169,6 +169,13 @@ impl Outbox {
         }
     }
 
+    /// Drops the report that a task was declined. It must not be taken for one about the task's next run.
+    pub(crate) fn drop_declined(&mut self, key: ReportKey) {
+        if self.get_report(key).is_some_and(|report| report.kind == ReportKind::Declined) {
+            self.reports.remove(&key);
+        }
+    }
+
     /// Schedules a report to be sent again at the time `at`, unless a newer one has replaced it.
     pub(crate) fn retry_report(&mut self, at: Instant, key: ReportKey, number: u64, has_timed_out: bool) {
         if let Some(waiting) = self.reports.get_mut(&key).filter(|waiting| waiting.number == number) {

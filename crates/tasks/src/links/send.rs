@@ -73,13 +73,16 @@ impl Tasks {
             self.request_tasks();
             self.ask_keepers();
             self.queue_reports();
+            self.close_queues_if_drained();
+            let has_freed_slots = self.advance_starts();
             self.drop_previews();
             self.send_parts();
             self.send_copies(node);
             self.send_long(node);
             self.choose_lanes(node);
             let failed = self.send_queued(node);
-            if failed.is_empty() && !self.owner.has_planned_offers() && !core::mem::take(&mut self.transfers.has_new) {
+            let has_more = has_freed_slots || !failed.is_empty() || self.owner.has_planned_offers();
+            if !has_more && !core::mem::take(&mut self.transfers.has_new) {
                 break;
             }
             for (to, sent, failure) in failed {
@@ -131,7 +134,9 @@ impl Tasks {
                 let report = self.outbox.get_report(key).cloned();
                 self.outbox.on_report_acked(key, number);
                 if let Some(mut report) = report {
-                    report.hops = report.hops.saturating_add(1);
+                    // The true owner may be beyond a partition. The report then waits for as long as that lasts.
+                    let has_arrived = !self.owner.authority.is_in_doubt() || report.kind == ReportKind::Cancel;
+                    report.hops = report.hops.saturating_add(has_arrived.into());
                     self.route_report(report);
                 }
                 continue;
@@ -275,7 +280,9 @@ impl Tasks {
         }
 
         // Every protocol version can read a record without extras.
-        let version = if self.store.get(id)?.extras.as_bytes().is_empty() { Some(1) } else { self.version(to) };
+        let record = self.store.get(id)?;
+        let version =
+            if record.extras.as_bytes().is_empty() && !record.has_notes() { Some(1) } else { self.version(to) };
 
         // Releases up to 0.1.2 may have forgotten that the task of an old copy is done, and would run it again.
         let is_legacy_peer = !self.cluster.has_site(to);
@@ -290,7 +297,8 @@ impl Tasks {
         match version {
             None => self.greetings.hold_copy(to, id),
             Some(1) if record.extras.are_required() => self.on_copy_response(to, id, CopyResponse::Refused),
-            Some(1) => return Some(Record { extras: Extras::default(), ..record.clone() }),
+            Some(1) => return Some(Record { extras: Extras::default(), ..record.without_notes() }),
+            Some(2) => return Some(record.without_notes()),
             Some(_) => return Some(record.clone()),
         }
         None

@@ -47,7 +47,7 @@ impl Tasks {
             bids.retain(|(worker, _)| self.cluster.is_live_generation(*worker));
             for (worker, slots) in bids {
                 if worker == self.me {
-                    self.start_local_task(&skill);
+                    self.request_local_tasks(&skill, 1);
                 } else {
                     self.give_tasks(worker, skill.clone(), slots);
                 }

@@ -1,9 +1,12 @@
 //! Counts and times of each worker's runs for this member, and its rests after failures.
 
+use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use gossip_collections::backoff;
-use gossip_core::Instant;
+use gossip_core::{Instant, NodeId};
+
+use crate::task::Skill;
 
 /// Older experience counts half as much after this time.
 const HALF_LIFE: Duration = Duration::from_secs(600);
@@ -11,6 +14,8 @@ const HALF_LIFE: Duration = Duration::from_secs(600);
 const STREAK: u32 = 3;
 /// The first rest. Each further failure doubles it, up to about a minute.
 const REST: Duration = Duration::from_secs(1);
+/// Maximum number of skills whose failures are counted.
+pub(crate) const MAX_COUNTED_SKILLS: usize = 1024;
 /// One task, in the units in which tasks are counted.
 const ONE: u32 = 1 << 10;
 
@@ -30,7 +35,6 @@ pub struct Evidence {
     failed: u32,
     lost: u32,
     took: Duration,
-    streak: u32,
     backoff_until: Instant,
     faded: Instant,
 }
@@ -56,7 +60,7 @@ impl Evidence {
         self.took
     }
 
-    /// Until when the worker gets no tasks from this member.
+    /// Until when the worker gets no tasks of some skill from this member.
     pub fn rests_until(&self) -> Instant {
         self.backoff_until
     }
@@ -72,26 +76,60 @@ impl Evidence {
         }
         let count = match outcome {
             RunOutcome::Done(took) => {
-                self.streak = 0;
                 self.took = if self.took.is_zero() { took } else { (self.took * 4 + took) / 5 };
                 &mut self.done
             }
-            RunOutcome::Failed => {
-                self.streak = self.streak.saturating_add(1);
-                &mut self.failed
-            }
+            RunOutcome::Failed => &mut self.failed,
             RunOutcome::Lost => &mut self.lost,
         };
         *count = count.saturating_add(ONE);
     }
 
-    /// Whether the worker has failed several tasks in a row.
-    pub(crate) fn is_failing(&self) -> bool {
-        self.streak >= STREAK
+    pub(crate) fn note_rest(&mut self, until: Instant) {
+        self.backoff_until = self.backoff_until.max(until);
+    }
+}
+
+/// The last runs of one skill at one worker.
+#[derive(Debug, Default)]
+struct Streak {
+    has_succeeded: bool,
+    failures: u32,
+    rests_until: Instant,
+}
+
+/// The rests of the workers, for each skill.
+#[derive(Debug, Default)]
+pub(crate) struct Rests(BTreeMap<Skill, BTreeMap<NodeId, Streak>>);
+
+impl Rests {
+    pub(crate) fn until(&self, worker: NodeId, skill: &str) -> Instant {
+        self.0.get(skill).and_then(|streaks| streaks.get(&worker)).map_or(Instant::ZERO, |streak| streak.rests_until)
     }
 
-    pub(crate) fn rest(&mut self, now: Instant) {
-        self.backoff_until = now + failure_backoff(self.streak);
+    pub(crate) fn learn(&mut self, now: Instant, worker: NodeId, skill: &Skill, outcome: RunOutcome) {
+        if outcome == RunOutcome::Lost {
+            return;
+        }
+        if self.0.len() > MAX_COUNTED_SKILLS {
+            self.0.clear();
+        }
+        let streaks = self.0.entry(skill.clone()).or_default();
+        // If all workers fail, the fault is in the tasks.
+        let does_better =
+            |(other, it): (&NodeId, &Streak)| *other != worker && it.has_succeeded && it.failures < STREAK;
+        let is_to_blame = outcome == RunOutcome::Failed && streaks.iter().any(does_better);
+
+        let streak = streaks.entry(worker).or_default();
+        streak.failures = if outcome == RunOutcome::Failed { streak.failures.saturating_add(1) } else { 0 };
+        streak.has_succeeded |= streak.failures == 0;
+        if is_to_blame && streak.failures >= STREAK {
+            streak.rests_until = now + failure_backoff(streak.failures);
+        }
+    }
+
+    pub(crate) fn forget(&mut self, worker: NodeId) {
+        self.0.values_mut().for_each(|streaks| _ = streaks.remove(&worker));
     }
 }
 
@@ -127,15 +165,20 @@ mod tests {
 
     #[test]
     fn a_rest_grows_with_the_failures_and_ends_with_a_success() {
-        let mut evidence = Evidence::default();
-        let mut rests = [0; 10].map(|_| {
-            evidence.learn(Instant::ZERO, RunOutcome::Failed);
-            evidence.rest(Instant::ZERO);
-            evidence.rests_until().as_micros() / 1_000_000
+        let [good, bad] = ["good", "bad"].map(NodeId::from_name);
+        let skill: Skill = "mail".parse().unwrap();
+        let mut rests = Rests::default();
+        rests.learn(Instant::ZERO, good, &skill, RunOutcome::Done(REST));
+        let seconds = [0; 10].map(|_| {
+            rests.learn(Instant::ZERO, bad, &skill, RunOutcome::Failed);
+            rests.until(bad, &skill).as_micros() / 1_000_000
         });
-        assert_eq!(rests, [0, 0, 1, 2, 4, 8, 16, 32, 64, 64]);
-        evidence.learn(Instant::ZERO, RunOutcome::Done(REST));
-        rests[0] = u64::from(evidence.is_failing());
-        assert_eq!(rests[0], 0);
+        assert_eq!(seconds, [0, 0, 1, 2, 4, 8, 16, 32, 64, 64]);
+        assert_eq!(rests.until(bad, "other"), Instant::ZERO);
+
+        let later = Instant::ZERO + HALF_LIFE;
+        rests.learn(later, bad, &skill, RunOutcome::Done(REST));
+        rests.learn(later, bad, &skill, RunOutcome::Failed);
+        assert!(rests.until(bad, &skill) < later);
     }
 }

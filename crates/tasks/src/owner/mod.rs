@@ -9,8 +9,11 @@
 
 mod auction;
 mod checks;
-mod doubt;
+mod claiming;
 pub(crate) mod evidence;
+mod holding;
+mod pending;
+mod permits;
 mod previews;
 mod probes;
 mod queue;
@@ -18,7 +21,6 @@ pub(crate) mod recovery;
 mod reports;
 mod retries;
 pub(crate) mod routing;
-mod stand_in;
 pub(crate) mod starts;
 mod submitting;
 
@@ -31,8 +33,8 @@ use gossip_core::{Instant, NodeId};
 
 use self::auction::Auction;
 use self::checks::Checks;
-use self::doubt::Doubt;
-use self::evidence::Evidence;
+use self::evidence::{Evidence, Rests};
+use self::pending::PendingStarts;
 use self::queue::Queue;
 use self::recovery::Recovery;
 use self::retries::Retries;
@@ -40,8 +42,9 @@ use self::routing::Routing;
 use crate::links::outbox::Sent;
 use crate::news::News;
 use crate::owner::evidence::RunOutcome;
+use crate::rules::authority::Authority;
 use crate::size::accounted_bytes;
-use crate::task::{Moment, Outcome, Permit, Record, Skill, State, TaskId};
+use crate::task::{Moment, Outcome, Record, Skill, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
@@ -52,7 +55,19 @@ pub(crate) enum Handover {
     Orderly,
     /// It failed, or nothing is known about it. It may have started a task that is recorded as waiting.
     Abrupt,
+    /// Its copy has only just arrived. It may still start the task, or withdraw its claim.
+    Late,
 }
+
+/// The step that an owner has put off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hold {
+    Start,
+    Guess { not_before: Instant },
+}
+
+/// Time in which another owner withdraws its claim, or its worker reports the run.
+const CLAIM_TIME: Duration = Duration::from_secs(5);
 
 /// The state of this member in its role as the owner of tasks.
 #[derive(Debug, Default)]
@@ -77,12 +92,18 @@ pub(crate) struct Owner {
     checks: Checks,
     /// The tasks that were restored from disk, and the queries to their replicas.
     recovery: Recovery,
-    /// The tasks of other origins that this member leaves undecided while it may be cut off.
-    held: BTreeSet<TaskId>,
+    /// The tasks that this member leaves undecided while it may be cut off.
+    held: BTreeMap<TaskId, Hold>,
+    /// When the held tasks are checked again.
+    review_at: Option<Instant>,
     /// The number of failed runs of each task that count only at this member.
     failures_in_doubt: BTreeMap<TaskId, u32>,
-    pub(crate) doubt: Doubt,
-    /// The statistics of each worker's runs, and its backoff after failures.
+    pub(crate) authority: Authority,
+    pub(crate) starts: PendingStarts,
+    /// The limit of [`Tasks::set_max_delayed`], if it was called.
+    max_delayed: Option<usize>,
+    rests: Rests,
+    /// The statistics of each worker's runs.
     evidence: BTreeMap<NodeId, Evidence>,
     /// The live workers that do not acknowledge messages, and since when.
     unreachable: BTreeMap<NodeId, Instant>,
@@ -146,17 +167,14 @@ impl Owner {
     /// Drops the queries and offers to a peer that has failed or restarted.
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.recovery.forget(member);
+        self.starts.forget(member);
+        self.rests.forget(member);
         self.unreachable.remove(&member);
         self.forget_offers(member);
     }
 
     pub(crate) fn mark_reachable(&mut self, worker: NodeId) {
         self.unreachable.remove(&worker);
-    }
-
-    /// Schedules an early query to the worker of a run that this member knows of only from another keeper's record.
-    pub(crate) fn schedule_run_check(&mut self, now: Instant, id: TaskId) {
-        self.checks.schedule_inherited(now, id);
     }
 
     pub(crate) fn recovery(&mut self) -> &mut Recovery {
@@ -175,7 +193,8 @@ impl Owner {
             self.checks.poll_timeout(),
             self.retries.poll_timeout(),
             self.recovery.deadline,
-            self.doubt.review_at,
+            self.review_at,
+            self.starts.review_at,
             self.next_probe_at,
         ];
         offer_rounds.chain(auction_ends).chain(others.into_iter().flatten()).min()
@@ -193,14 +212,14 @@ impl Tasks {
     /// Sets a task's state to waiting. Returns false if it must not be queued, because it is deferred or has expired.
     pub(crate) fn begin_waiting(&mut self, id: TaskId) -> bool {
         let now = self.now;
+        self.owner.held.remove(&id);
         let has_expired = self.store.change(id, |record| {
             record.state = State::Waiting;
             record.since = now;
-            if record.permit == Permit::Asked {
-                record.permit = Permit::Missing;
-            }
             record.progress = None;
-            record.is_unstarted = record.is_lost_if_maybe_started();
+            if record.records_its_start() {
+                record.claims.get_or_insert_default();
+            }
             record.expiry.is_some_and(|expiry| expiry <= now)
         });
         self.replicate_if_draining(id);
@@ -229,7 +248,7 @@ impl Tasks {
     /// Handles a run that has disappeared with its worker. The task is queued again if it has a retry left, and ends as
     /// lost otherwise.
     pub(crate) fn handle_lost_run(&mut self, id: TaskId, worker: NodeId) {
-        self.record_run_outcome(worker, RunOutcome::Lost);
+        self.record_run_outcome(id, worker, RunOutcome::Lost);
         if self.store.get(id).is_some_and(|record| record.has_tries_left()) {
             self.counters.again += 1;
             self.wait_for_worker(id);
@@ -309,14 +328,21 @@ impl Tasks {
     /// Begins to act as the owner of a task that came from a previous owner or from disk.
     pub(crate) fn take_over(&mut self, id: TaskId, handover: Handover) {
         self.owner.held.remove(&id);
+        self.abandon_start(id);
         if self.defer_if_restored(id) {
             return;
         }
         let Some(record) = self.store.get(id) else { return };
-        let may_have_started =
-            handover == Handover::Abrupt && !record.is_unstarted && record.delay_left(self.now).is_zero();
+        let may_have_started = match record.claims {
+            _ if !record.records_its_start() => false,
+            Some(_) => !record.is_unstarted(),
+            None => handover != Handover::Orderly && record.delay_left(self.now).is_zero(),
+        };
         match record.state {
-            State::Waiting if record.is_lost_if_maybe_started() && may_have_started => {
+            State::Waiting if may_have_started && handover == Handover::Late => {
+                self.hold(id, Hold::Guess { not_before: self.now + CLAIM_TIME });
+            }
+            State::Waiting if may_have_started => {
                 self.end_by_guess(id, Outcome::Lost, self.me.id, b"its owner disappeared, and it may have started");
             }
             State::Waiting => self.wait_for_worker(id),

@@ -9,6 +9,7 @@ use gossip_core::{Instant, NodeId};
 
 use crate::links::outbox::Sent;
 use crate::owner::Handover;
+use crate::replica::TAKEOVER_DELAY;
 use crate::task::{Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
@@ -53,6 +54,14 @@ impl Recovery {
     pub(crate) fn begin(&mut self, now: Instant, id: TaskId) {
         self.tasks.insert(id, Restored::default());
         self.joins_until = Some(now + JOIN_WAIT);
+    }
+
+    /// A keeper that stayed up has answered, so this member has joined. Workers still need time to report their runs.
+    fn shorten_join_wait(&mut self, end: Instant) {
+        if self.joins_until.is_some_and(|until| until > end) {
+            self.joins_until = Some(end);
+            self.deadline = Some(end);
+        }
     }
 
     /// Notes that the record of a task is current.
@@ -128,6 +137,9 @@ impl Tasks {
         }
         let Some(restored) = self.owner.recovery.tasks.get_mut(&id) else { return };
         restored.answered.insert(from);
+        if self.store.get(id).is_some_and(|record| !record.is_unconfirmed) {
+            self.owner.recovery.shorten_join_wait(self.now + TAKEOVER_DELAY);
+        }
         if self.cluster.replica_set(id.origin.id).first().is_some_and(|owner| owner.id == from) {
             self.owner.recovery.end(id);
         } else {

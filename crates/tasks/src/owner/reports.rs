@@ -80,7 +80,7 @@ impl Tasks {
             ReportKind::Done(result) => {
                 if is_current_run {
                     let run_time = self.now.since(record.since);
-                    self.record_run_outcome(worker.id, RunOutcome::Done(run_time));
+                    self.record_run_outcome(id, worker.id, RunOutcome::Done(run_time));
                 }
                 self.handle_result(id, worker.id, result);
             }
@@ -102,10 +102,12 @@ impl Tasks {
     /// Handles a worker's report that it is running a task.
     fn handle_running_report(&mut self, id: TaskId, start: u32, worker: Identity, progress: String) {
         let Some(record) = self.store.get(id) else { return };
+        let lacks_live_worker = record.worker().is_none_or(|assigned| !self.cluster.is_live_generation(assigned));
         match record.state {
             // This member did not know of the run, for example because it has just become the owner. Record the run, so
             // that the task does not start a second time.
-            State::Waiting if self.cluster.is_live_generation(worker) => {
+            State::Waiting | State::Running(_) if lacks_live_worker && self.cluster.is_live_generation(worker) => {
+                self.owner.held.remove(&id);
                 self.dequeue(id);
                 let now = self.now;
                 self.store.change(id, |record| {
@@ -131,14 +133,16 @@ impl Tasks {
         }
     }
 
-    /// Ends a task with the result of a run, even an outdated run. If the task has already ended, the result is
-    /// dropped, unless the task had ended as lost.
+    /// Ends a task with the result of a run, even an outdated run. The result is dropped if the task is done or
+    /// cancelled.
     fn handle_result(&mut self, id: TaskId, worker: NodeId, result: Arc<[u8]>) {
         let Some(record) = self.store.get(id) else { return };
         match record.outcome() {
-            None | Some(Outcome::Lost) => self.end_task(id, Outcome::Done, worker, result),
+            None | Some(Outcome::Lost | Outcome::Failed | Outcome::Expired) => {
+                self.end_task(id, Outcome::Done, worker, result)
+            }
             Some(Outcome::Done) => self.counters.second_results += 1,
-            Some(Outcome::Failed | Outcome::Cancelled | Outcome::Expired) => {}
+            Some(Outcome::Cancelled) => {}
         }
     }
 
@@ -152,14 +156,14 @@ impl Tasks {
             None => (text, None),
         };
 
-        if self.is_failure_in_doubt(id) {
+        if self.store.get(id).is_some_and(|record| !self.owner.authority.counts_failure(self.title(id), record)) {
             self.store.change(id, |record| record.last_failed_worker = Some(worker));
             return self.handle_failure_in_doubt(id, instruction);
         }
 
         // A failure with a retry instruction is deliberate, so it does not lower the owner's trust in the worker.
         if instruction.is_none() {
-            self.record_run_outcome(worker, RunOutcome::Failed);
+            self.record_run_outcome(id, worker, RunOutcome::Failed);
             self.store.change(id, |record| record.last_failed_worker = Some(worker));
         }
 

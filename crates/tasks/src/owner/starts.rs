@@ -2,20 +2,24 @@
 //!
 //! A task's *owner* is the member that queues it. A worker requests tasks with a `Take` message, and the owner responds
 //! with a `Give` message. Each assignment is a *start*, and counts as one of the task's tries. Some tasks need a
-//! *permit* from the application before each start, which lets a consensus protocol rule out a second start.
+//! [permit](super::permits) first.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
-use gossip_core::{Identity, Instant, Node, NodeId, Peer};
+use gossip_core::{Identity, NodeId};
 
+use super::pending::Request;
+use super::{Handover, Hold};
 use crate::cluster::Advert;
 use crate::links::outbox::Sent;
-use crate::news::{News, Why};
+use crate::news::Why;
 use crate::owner::evidence::{Evidence, RunOutcome};
 use crate::size::LARGE;
-use crate::task::{Outcome, Permit, Record, Skill, State, Task, TaskId};
+use crate::task::{Permit, Record, Skill, State, Task, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{GIVE_HEADER, Given, Message, given_len};
+use crate::worker::slots::Offer;
 
 /// The known state of a worker after a task could not be handed to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,86 +31,117 @@ pub(crate) enum GiveFailure {
 }
 
 impl Tasks {
-    /// Takes the next task for `worker` out of its queue, and records that it runs there.
-    pub(crate) fn assign_next_task(&mut self, worker: Identity, skill: &Skill) -> Option<Given> {
-        if self.is_backed_off(worker.id) {
-            return None;
-        }
-        self.update_eligible_workers();
-
-        let mut has_asked_for_permit = false;
-        let id = loop {
-            let is_assignable = |record: &Record| {
-                self.can_receive_input(worker.id, record) && !(has_asked_for_permit && record.lacks_permit())
-            };
-            let id = self.next_eligible_task(worker.id, skill, is_assignable)?;
-            self.dequeue(id);
-            if !self.ask_for_permit(id) {
-                break id;
-            }
-            // Ask for only one permit for each free slot. A task is lost if its owner fails with an unused permit.
-            has_asked_for_permit = true;
-        };
-
-        self.record_task_start(id, worker.id, skill);
-        self.owner.checks.schedule_regular(self.now);
-        self.owner.recovery.end(id);
-        self.notify_changed(id);
-        self.replicate_if_draining(id);
-
-        let now = self.now;
-        self.store.change(id, |record| {
-            record.starts = record.starts.saturating_add(1);
-            record.state = State::Running(worker);
-            record.since = now;
-            Given { id, start: record.starts, task: Task { skill: skill.clone(), ..record.task.clone() } }
-        })
-    }
-
-    /// Asks the application for a permit, if the task's next start lacks one. Returns whether it has asked, in which
-    /// case the task has to wait for the decision.
-    fn ask_for_permit(&mut self, id: TaskId) -> bool {
-        let Some(record) = self.store.get(id).filter(|record| record.lacks_permit()) else { return false };
-        self.news.push_back(News::MayStart { id, start: record.starts.saturating_add(1) });
-        self.store.change(id, |record| record.permit = Permit::Asked);
-        true
-    }
-
-    /// Handles the application's decision on a permit. Returns false if this member has not used the permit and will
-    /// not use it, so that it must be given back.
-    pub(crate) fn handle_permit(&mut self, id: TaskId, start: u32, is_granted: bool) -> bool {
-        let Some(record) = self.store.get(id) else { return true };
-        if !self.store.owns(id.origin) || record.state != State::Waiting || record.permit != Permit::Asked {
-            return record.starts >= start || record.permit == Permit::Granted(start);
-        }
-        if is_granted {
-            self.store.change(id, |record| record.permit = Permit::Granted(start));
-            self.enqueue(id);
-        } else {
-            self.end_by_guess(id, Outcome::Lost, self.me.id, b"another member may have started it");
-        }
-        true
-    }
-
-    /// Responds to a worker's request with up to `slots` tasks, as many as fit into one message.
+    /// Takes up to `slots` tasks for a worker's request, and responds once they have their permits.
     pub(crate) fn give_tasks(&mut self, worker: Identity, skill: Skill, slots: u8) {
         // An input that needs fragments can go only to a worker whose protocol version is known, so ask for that.
         if self.next_eligible_task(worker.id, &skill, |record| !self.can_receive_input(worker.id, record)).is_some() {
             self.version(worker.id);
         }
+        // A worker has one request at a time, so it has given up the earlier one.
+        for id in self.owner.starts.requests.remove(&worker.id).into_iter().flat_map(|request| request.tasks) {
+            if self.is_waiting_here(id) && !self.owner.starts.is_awaited(id) {
+                self.enqueue(id);
+            }
+        }
 
+        let tasks = self.take_tasks(worker.id, &skill, slots);
+        let request = Request { worker, skill, tasks, since: self.now };
+        if request.tasks.iter().any(|id| self.owner.starts.is_awaited(*id)) {
+            self.owner.starts.requests.insert(worker.id, request);
+        } else {
+            self.respond(request);
+        }
+    }
+
+    /// Takes tasks out of their queue, as many as fit into one message, and asks for their permits.
+    fn take_tasks(&mut self, worker: NodeId, skill: &Skill, slots: u8) -> Vec<TaskId> {
         let mut tasks = Vec::new();
-        let mut free_bytes = self.lanes.room(worker.id).saturating_sub(GIVE_HEADER);
+        if self.is_backed_off(worker, skill) {
+            return tasks;
+        }
+        self.update_eligible_workers();
+
+        let room = if worker == self.me.id { usize::MAX } else { self.lanes.room(worker) };
+        let mut free_bytes = room.saturating_sub(GIVE_HEADER);
+        let mut may_ask = true;
         while tasks.len() < usize::from(slots) {
-            // Add a further task only if each one that could be next fits into the message.
-            let is_too_long = |record: &Record| given_len(&record.task) + skill.len() > free_bytes;
-            if !tasks.is_empty() && self.next_eligible_task(worker.id, &skill, is_too_long).is_some() {
-                self.want_frames(worker.id);
+            let is_assignable =
+                |record: &Record| self.can_receive_input(worker, record) && (may_ask || !record.lacks_permit());
+            let Some(id) = self.next_eligible_task(worker, skill, is_assignable) else { break };
+            let Some(record) = self.store.get(id) else { break };
+            let len = given_len(&record.task) + skill.len();
+            if !tasks.is_empty() && len > free_bytes {
+                self.want_frames(worker);
                 break;
             }
-            let Some(given) = self.assign_next_task(worker, &skill) else { break };
-            free_bytes = free_bytes.saturating_sub(given_len(&given.task));
-            tasks.push(given);
+            if !self.may_start(id) {
+                self.hold(id, Hold::Start);
+                continue;
+            }
+
+            let lacks_permit = record.lacks_permit();
+            let is_slow = lacks_permit && self.are_permits_overdue_for(record);
+            self.dequeue(id);
+            if lacks_permit {
+                self.ask_for_permit(id);
+            }
+            if is_slow {
+                // The worker gets other tasks meanwhile. This one returns to the queue with its permit.
+                may_ask = false;
+                continue;
+            }
+            self.record_task_start(id, worker, skill);
+            free_bytes = free_bytes.saturating_sub(len);
+            tasks.push(id);
+        }
+        tasks
+    }
+
+    fn are_permits_overdue_for(&self, record: &Record) -> bool {
+        let mut overdue = self.owner.starts.overdue(self.now).filter_map(|id| self.store.get(id));
+        overdue.any(|other| other.task.needs_permit == record.task.needs_permit)
+    }
+
+    /// Records that a task runs at the worker of a request. If that is no longer possible, it returns to its queue.
+    fn assign(&mut self, id: TaskId, request: &Request) -> Option<Given> {
+        if !self.is_waiting_here(id) || self.owner.starts.is_awaited(id) {
+            return None;
+        }
+        let Request { worker, skill, .. } = request;
+        let has_worker = self.cluster.is_live_generation(*worker) && self.cluster.stays(worker.id);
+        let has_waited = request.since < self.now;
+        if self.store.get(id)?.lacks_permit() || has_waited && !has_worker {
+            self.enqueue_after(id, Duration::ZERO);
+            return None;
+        }
+
+        self.dequeue(id);
+        self.owner.starts.by_task.remove(&id);
+        self.owner.checks.schedule_regular(self.now);
+        self.owner.recovery.end(id);
+        self.notify_changed(id);
+        // If a local run crashes this member, the next owner must still count it against the task's retry limit.
+        if *worker == self.me || self.cluster.is_draining {
+            self.replicate(id);
+        }
+
+        let now = self.now;
+        self.store.change(id, |record| {
+            record.starts = record.starts.saturating_add(1);
+            record.state = State::Running(*worker);
+            record.since = now;
+            record.is_unconfirmed = false;
+            Given { id, start: record.starts, task: Task { skill: skill.clone(), ..record.task.clone() } }
+        })
+    }
+
+    /// Gives a worker those tasks of its request that may start now.
+    pub(super) fn respond(&mut self, request: Request) {
+        let tasks: Vec<Given> = request.tasks.iter().filter_map(|id| self.assign(*id, &request)).collect();
+        let has_found_tasks = !request.tasks.is_empty();
+        let Request { worker, skill, .. } = request;
+        if worker.id == self.me.id {
+            return self.handle_give(worker, &skill, Offer::from_flag(has_found_tasks), tasks);
         }
 
         let has_waiting_tasks = self.next_eligible_task(worker.id, &skill, |_| true).is_some();
@@ -120,7 +155,7 @@ impl Tasks {
             }
         }
 
-        let more = has_waiting_tasks && !tasks.is_empty();
+        let more = has_waiting_tasks && has_found_tasks;
         let sent = Sent::Give(skill.clone(), tasks.iter().map(|given| (given.id, given.start)).collect());
         match &tasks[..] {
             [given] if given.task.payload.len() > LARGE => {
@@ -140,27 +175,18 @@ impl Tasks {
         self.store.change(id, |record| record.last_failed_worker = Some(worker));
         match failure {
             GiveFailure::NotStarted => {
-                self.store.change(id, |record| record.starts = record.starts.saturating_sub(1));
-                self.wait_for_worker(id);
+                self.store.change(id, Record::return_start);
+                self.replicate(id);
+                if self.store.owns(id.origin) && self.store.get(id).is_some_and(|record| record.claims.is_some()) {
+                    // Another owner may have a claim too.
+                    self.store.change(id, |record| record.state = State::Waiting);
+                    self.take_over(id, Handover::Late);
+                } else {
+                    self.wait_for_worker(id);
+                }
             }
             GiveFailure::MaybeStarted => self.handle_lost_run(id, worker),
         }
-    }
-
-    /// Responds to [`News::MayStart`]. If the permit is denied because another member has it, the task ends here as
-    /// [`crate::Outcome::Lost`], until that member reports its result.
-    ///
-    /// Returns false if this member no longer needs the permit. The caller must then give it back, because another
-    /// owner may ask for it.
-    pub fn permit<P: Peer>(
-        &mut self,
-        node: &mut Node<P>,
-        now: Instant,
-        id: TaskId,
-        start: u32,
-        is_granted: bool,
-    ) -> bool {
-        self.run_command(node, now, |tasks| tasks.handle_permit(id, start, is_granted))
     }
 
     /// Whether `worker` can receive a task's input: it fits into one message, or the worker is local or supports
@@ -181,9 +207,10 @@ impl Tasks {
     pub fn why(&mut self, id: TaskId) -> Option<Why> {
         let record = self.store.get(id).filter(|record| record.state == State::Waiting)?;
         let candidates = self.candidates(id);
-        let backed_off_count = candidates.iter().filter(|worker| self.is_backed_off(**worker)).count();
+        let backed_off_count =
+            candidates.iter().filter(|worker| self.is_backed_off(**worker, &record.task.skill)).count();
         let why = match candidates.len() {
-            _ if record.permit == Permit::Asked => Why::NoPermit,
+            _ if record.permit == Permit::Asked && record.task.needs_permit => Why::NoPermit,
             0 => Why::NoWorker,
             workers if workers == backed_off_count => Why::Resting { workers },
             workers => Why::Busy { workers },
@@ -205,22 +232,19 @@ impl Tasks {
         self.cluster.workers().map(move |(id, advert)| (id, advert, evidence(id)))
     }
 
-    /// Whether this member gives `worker` no tasks at the moment, because its last runs have failed.
-    pub(crate) fn is_backed_off(&self, worker: NodeId) -> bool {
-        self.owner.evidence.get(&worker).is_some_and(|evidence| evidence.rests_until() > self.now)
+    /// Whether this member gives `worker` no tasks of a skill at the moment, because its last runs of it have failed.
+    pub(crate) fn is_backed_off(&self, worker: NodeId, skill: &Skill) -> bool {
+        skill.parts().any(|part| self.owner.rests.until(worker, part) > self.now)
     }
 
     /// Updates a worker's trust score and statistics after a run, and backs off from the worker if it keeps failing.
-    pub(crate) fn record_run_outcome(&mut self, worker: NodeId, outcome: RunOutcome) {
+    pub(crate) fn record_run_outcome(&mut self, id: TaskId, worker: NodeId, outcome: RunOutcome) {
         self.trust.add_run(self.now, worker, matches!(outcome, RunOutcome::Done(_)));
         let evidence = self.owner.evidence.entry(worker).or_default();
         evidence.learn(self.now, outcome);
-        // Back off only if another worker succeeds. If all workers fail, the fault is in the tasks.
-        if outcome == RunOutcome::Failed && evidence.is_failing() {
-            let mut others = self.owner.evidence.iter().filter(|(other, _)| **other != worker);
-            if others.any(|(_, other)| other.done() > 0 && !other.is_failing()) {
-                self.owner.evidence.entry(worker).and_modify(|evidence| evidence.rest(self.now));
-            }
+        if let Some(Task { skill, .. }) = self.store.get(id).map(|record| &record.task) {
+            self.owner.rests.learn(self.now, worker, skill, outcome);
+            evidence.note_rest(self.owner.rests.until(worker, skill));
         }
     }
 }

@@ -17,13 +17,18 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use gossip_core::{Identity, Instant, Node, NodeId, Peer};
+use siphasher::sip128::SipHasher24;
 
+use crate::config::TasksConfig;
 use crate::extras::{Extras, MAX_EXTRAS_LEN};
 use crate::news::{News, SubmitError};
 use crate::replica::copies::{CopyResponse, MissingReason};
 use crate::store::{OriginLog, Role};
 use crate::task::{Record, Task, TaskId};
 use crate::tasks::Tasks;
+
+/// The default of [`Tasks::set_max_delayed`].
+const MAX_DELAYED: usize = 100_000;
 
 impl Tasks {
     /// Submits a task. The event [`News::Kept`] follows once its replicas have responded, and [`News::Ended`] once it
@@ -37,7 +42,7 @@ impl Tasks {
 
     /// As [`Tasks::submit`], with optional settings in `extras`.
     ///
-    /// If this member still has a task that was submitted here with the same idempotency key, no task is created. The
+    /// If this member has an [earlier task](Tasks::earlier_task) with the same idempotency key, no task is created. The
     /// call returns the id of the earlier task, and emits that task's past `Kept` and `Ended` events again.
     ///
     /// # Errors
@@ -49,7 +54,10 @@ impl Tasks {
         task: Task,
         extras: Extras,
     ) -> Result<TaskId, SubmitError> {
-        if let Some(id) = self.duplicate_of(&extras) {
+        if let Some(id) = self.earlier_task(&task, &extras) {
+            if self.store.get(id).is_some_and(|earlier| earlier.task.skill != task.skill) {
+                return Err(SubmitError::KeyInUse { by: id });
+            }
             self.repeat_past_events(id);
             return Ok(id);
         }
@@ -60,11 +68,36 @@ impl Tasks {
         if task.payload.len() > self.max_payload() {
             return Err(SubmitError::TooLarge { max: self.max_payload() });
         }
-        if self.store.unfinished_count(self.me.id) >= self.config.max_tasks {
-            return Err(SubmitError::TooMany { max: self.config.max_tasks });
-        }
+        self.check_budgets(now, &extras)?;
 
         self.run_command(node, now, |tasks| tasks.create_task(now, task, extras))
+    }
+
+    /// Sets the maximum number of this member's tasks that wait for their delay. They do not count towards
+    /// [`max_tasks`](crate::TasksConfig::max_tasks). The default is 100 000, or `max_tasks` if that is higher.
+    pub fn set_max_delayed(&mut self, max: usize) {
+        self.owner.max_delayed = Some(max);
+    }
+
+    fn check_budgets(&mut self, now: Instant, extras: &Extras) -> Result<(), SubmitError> {
+        let TasksConfig { max_tasks, max_bytes, .. } = self.config;
+        let delayed = self.store.delayed_count(self.me.id, now);
+        if self.store.unfinished_count(self.me.id) - delayed >= max_tasks {
+            return Err(SubmitError::TooMany { max: max_tasks });
+        }
+        if extras.delay().is_zero() {
+            return Ok(());
+        }
+
+        let max = self.owner.max_delayed.unwrap_or(MAX_DELAYED.max(max_tasks));
+        if delayed >= max {
+            return Err(SubmitError::TooManyDelayed { max });
+        }
+        // The larger budget must not take the memory of tasks for now.
+        if delayed >= max_tasks && self.store.bytes() - self.store.ended_bytes() > max_bytes / 2 {
+            return Err(SubmitError::Full { max: max_bytes / 2 });
+        }
+        Ok(())
     }
 
     /// Emits the past `Kept` and `Ended` events of a task again, for a caller that has submitted a duplicate of it.
@@ -86,7 +119,7 @@ impl Tasks {
         self.ensure_local_log();
 
         // A task expires if it waits too long for a worker. That wait counts from the end of its start delay.
-        let mut record = Record { extras, ..Record::new(task, now) };
+        let mut record = Record { extras, may_have_other_owner: false, ..Record::new(task, now) };
         record.expiry = record.expiry.map(|expiry| expiry + record.extras.delay());
 
         let keepers = self.cluster.replica_set(self.me.id);
@@ -150,6 +183,24 @@ impl Tasks {
         self.store.find_by_idempotency_key(self.me.id, extras.idempotency_key()?)
     }
 
+    /// Returns the task that a submission would repeat. That is [`Tasks::duplicate_of`]. For a task that must start once in
+    /// the cluster, it may also be this member's copy of a task from another origin.
+    pub fn earlier_task(&self, task: &Task, extras: &Extras) -> Option<TaskId> {
+        self.duplicate_of(extras).or_else(|| {
+            let key = cluster_key(task, extras)?;
+            let with_key = self.store.all_with_idempotency_key(extras.idempotency_key()?);
+            // One of several may have been refused as a repetition.
+            let same = with_key.filter(|id| self.cluster_key(*id) == Some(key));
+            same.min_by_key(|id| self.store.get(*id).is_some_and(|record| record.has_ended() && record.starts == 0))
+        })
+    }
+
+    /// The hash of a task's skill and idempotency key, if that key holds in the whole cluster.
+    #[doc(hidden)]
+    pub fn cluster_key(&self, id: TaskId) -> Option<u128> {
+        self.store.get(id).and_then(|record| cluster_key(&record.task, &record.extras))
+    }
+
     /// Creates the log for the tasks that are submitted here, unless it exists. This member is their owner.
     fn ensure_local_log(&mut self) {
         let me = self.me;
@@ -202,4 +253,9 @@ impl Tasks {
         }
         self.news.push_back(News::Kept(id));
     }
+}
+
+fn cluster_key(task: &Task, extras: &Extras) -> Option<u128> {
+    let key = extras.idempotency_key().filter(|_| task.needs_permit && task.retries == 0)?;
+    Some(SipHasher24::new_with_key(&key).hash(task.skill.as_bytes()).as_u128())
 }

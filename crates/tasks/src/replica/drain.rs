@@ -23,7 +23,9 @@ pub(crate) struct Drain {
     informed: BTreeSet<NodeId>,
     /// Members that have answered a greeting since the drain began.
     answered: BTreeSet<NodeId>,
-    /// Tasks whose permit this member had or awaited when the drain began. No other owner can use that permit.
+    /// Whether the waiting tasks are left to the next owner.
+    pub(super) has_closed_queues: bool,
+    /// Tasks whose permit this member had or awaited then, without a claim. No other owner can use that permit.
     permitted: Vec<TaskId>,
     /// Tasks whose last try was broken off here.
     pub(crate) aborted_last_tries: BTreeSet<TaskId>,
@@ -37,32 +39,48 @@ impl Drain {
 }
 
 impl Tasks {
-    /// Prepares to leave the cluster. This member runs no further task, and gives out only those whose permit it has
-    /// asked for. Members that stay get its tasks, copies and results. The node may leave once [`Tasks::is_settled`]
-    /// returns true.
+    /// Prepares to leave the cluster. This member runs no further task. Once its runs have ended, it gives out only tasks
+    /// whose permit no other owner could use. Members that stay get its tasks, copies and results. The node may leave once
+    /// [`Tasks::is_settled`] returns true.
     pub fn leave<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.run_command(node, now, |tasks| {
             tasks.worker.close_slots();
             tasks.cluster.is_draining = true;
             tasks.cluster.clear_replica_cache();
             tasks.hand_over_held_tasks();
-            let owned = tasks.store.iter().filter(|(id, record)| !record.has_ended() && tasks.store.owns(id.origin));
-            for id in owned.map(|(id, _)| id).collect::<Vec<_>>() {
-                let Some(record) = tasks.store.get_mut_unindexed(id) else { continue };
+            for id in tasks.owned_unfinished() {
                 // An owner does not tell its keepers of each start.
-                record.holders = Holders::NONE;
-                let claims_permit = claims_permit(record);
-                // A worker that drains, too, gives its task back.
-                tasks.replica.drain.permitted.extend((record.permit != Permit::Missing).then_some(id));
-                if !claims_permit {
-                    tasks.dequeue(id);
-                }
+                tasks.store.get_mut_unindexed(id).into_iter().for_each(|record| record.holders = Holders::NONE);
             }
+            tasks.close_queues_if_drained();
             tasks.rebalance(&BTreeSet::new());
         });
         // Without an advert there are no more offers. The key-value store may be full of other keys, which harms nobody
         // here.
         _ = self.advertise(node, now);
+    }
+
+    fn owned_unfinished(&self) -> Vec<TaskId> {
+        let owned = self.store.iter().filter(|(id, record)| !record.has_ended() && self.store.owns(id.origin));
+        owned.map(|(id, _)| id).collect()
+    }
+
+    /// Leaves the waiting tasks to the next owner, once no run keeps this member from leaving.
+    pub(crate) fn close_queues_if_drained(&mut self) {
+        if !self.cluster.is_draining || self.running() > 0 || self.replica.drain.has_closed_queues {
+            return;
+        }
+        self.replica.drain.has_closed_queues = true;
+        for id in self.owned_unfinished() {
+            let Some(record) = self.store.get(id) else { continue };
+            // A worker that drains, too, gives its task back.
+            self.replica.drain.permitted.extend((record.permit != Permit::Missing).then_some(id));
+            if !is_bound_by_permit(record) {
+                self.dequeue(id);
+                self.abandon_start(id);
+            }
+        }
+        self.rebalance(&BTreeSet::new());
     }
 
     /// Whether no task runs here, and other members know everything that they should.
@@ -79,8 +97,18 @@ impl Tasks {
             || self.cluster.has_changed
             || self.worker.has_pending_requests()
             || self.greetings.awaited().any(|member| self.cluster.takes_part(member))
-            || self.replica.drain.permitted.iter().filter_map(|id| self.store.get(*id)).any(claims_permit)
+            || self.replica.drain.permitted.iter().filter_map(|id| self.store.get(*id)).any(is_bound_by_permit)
             || self.has_unshared_submits()
+            || !self.replica.drain.has_closed_queues
+            || self.awaits_last_reports()
+    }
+
+    /// Whether all members drain, and some still run tasks that this one keeps. Nobody would be left to save the results.
+    fn awaits_last_reports(&self) -> bool {
+        let takes_part = |member: &NodeId| *member != self.me.id && self.cluster.takes_part(*member);
+        let others = || self.cluster.live().filter(takes_part);
+        let has_runs = |worker| self.store.running_at(worker).next().is_some();
+        others().all(|member| !self.cluster.stays(member)) && others().any(has_runs)
     }
 
     /// The tasks that would suffer if the node left now, after [`Tasks::leave`]. No member that stays is known to have
@@ -95,7 +123,7 @@ impl Tasks {
             for (number, record) in &log.records {
                 let id = TaskId { origin: *origin, number: *number };
                 let mut holders = staying.iter().filter(|(place, _)| record.holders.contains(*place));
-                if claims_permit(record) || holders.all(|(_, keeper)| in_flight.contains(&(keeper.id, id))) {
+                if is_bound_by_permit(record) || holders.all(|(_, keeper)| in_flight.contains(&(keeper.id, id))) {
                     owed.insert(id);
                 }
             }
@@ -141,20 +169,25 @@ impl Tasks {
         }
     }
 
-    /// Tells the next owner, which has the record, that a task without retries has not started. It could not know
-    /// otherwise.
+    /// Tells a next owner that knows no claims, and has the record, that a task without retries has not started.
     pub(crate) fn confirm_unstarted(&mut self, holder: NodeId, id: TaskId) {
-        let Some(record) = self.store.get_mut_unindexed(id).filter(|record| record.is_unstarted) else { return };
-        if self.cluster.successor(id.origin.id) == Some(holder) {
-            // The next owner may start the task, but not while this member owns it.
-            record.is_unstarted = self.cluster.is_draining;
+        let is_unstarted = self.greetings.is_legacy(holder) && self.store.get(id).is_some_and(Record::is_unstarted);
+        if !is_unstarted || self.cluster.successor(id.origin.id) != Some(holder) {
+            return;
+        }
+        // A draining owner may start the task until it has closed its queues.
+        let is_owner_already = self.cluster.replica_set(id.origin.id).first().is_some_and(|owner| owner.id == holder);
+        if is_owner_already || self.is_owner(id) && self.replica.drain.has_closed_queues {
+            // The next owner starts tasks without a claim.
+            self.store.change(id, |record| record.claims = None);
+            self.store.set_has_copy(id, holder, true);
             self.queue_message(holder, &Message::Unstarted(id), Sent::FireAndForget);
         }
     }
 
     pub(crate) fn handle_unstarted(&mut self, from: NodeId, id: TaskId) {
         let is_from_owner = self.cluster.replica_set(id.origin.id).first().is_some_and(|owner| owner.id == from);
-        let Some(record) = self.store.get(id).filter(|record| !record.has_ended() && !record.is_unstarted) else {
+        let Some(record) = self.store.get(id).filter(|record| !record.has_ended() && !record.is_unstarted()) else {
             return;
         };
         // Only the owner knows that a worker has given the task back.
@@ -162,9 +195,11 @@ impl Tasks {
             return;
         }
         self.store.change(id, |record| {
-            record.state = State::Waiting;
+            if core::mem::replace(&mut record.state, State::Waiting) != State::Waiting {
+                record.return_start();
+            }
             record.starts = 0;
-            record.is_unstarted = true;
+            record.claims.get_or_insert_default();
         });
         let successor = self.cluster.successor(id.origin.id).filter(|it| *it != self.me.id);
         // The sender may drain, which this member does not know yet.
@@ -174,9 +209,10 @@ impl Tasks {
     }
 }
 
-/// Whether a waiting task has or awaits the permit for its next start.
-pub(crate) fn claims_permit(record: &Record) -> bool {
+/// Whether a waiting task has or awaits the permit for its next start, and has no claim by which to pass it on.
+pub(crate) fn is_bound_by_permit(record: &Record) -> bool {
     record.state == State::Waiting
         && record.task.needs_permit
+        && record.own_claim.is_none()
         && (record.permit == Permit::Asked || !record.lacks_permit())
 }

@@ -26,9 +26,9 @@ use core::time::Duration;
 use gossip_core::{Identity, Instant, NodeId};
 
 use self::drain::Drain;
+use self::holders::Holders;
 use crate::links::outbox::Sent;
 use crate::owner::Handover;
-use crate::owner::recovery::JOIN_WAIT;
 use crate::replica::rebalance::REPLICATION_SETTLE_TIME;
 use crate::store::{OriginLog, Role};
 use crate::task::{Outcome, Record, State, TaskId};
@@ -55,6 +55,11 @@ impl Replica {
     /// Returns when the number of keepers last changed.
     pub(crate) fn keeper_count_changed_at(&self) -> Option<Instant> {
         self.keeper_count_changed_at
+    }
+
+    /// Whether this member drains, and leaves its waiting tasks to the next owner.
+    pub(crate) fn has_closed_queues(&self) -> bool {
+        self.drain.has_closed_queues
     }
 
     /// Records that a task without retries left was aborted at this member while the member was draining.
@@ -124,14 +129,13 @@ impl Tasks {
         let mut is_new_state = true;
         let mut is_accepted = true;
         if let Some(local) = self.store.get_mut_unindexed(id) {
-            is_new_state = local.state != received_state;
-            if local.end_rank() > received.end_rank() && received.has_ended() {
-                // The two outcomes conflict and the local one wins, so the sender needs it.
-                self.outbox.queue_copies(from, [id]);
-            }
             local.is_from_disk = false;
             local.missing_copies.retain(|missing| missing.keeper != from);
-            self.merge_record(id, received);
+            if received.has_ended() && local.end_rank() > received.end_rank() {
+                let legacy_members_agree = local.legacy_end_rank() > received.legacy_end_rank();
+                self.correct_outcome(from, id, legacy_members_agree);
+            }
+            is_new_state = self.merge_record(id, received);
         } else {
             is_accepted = self.insert_copy(id, received);
         }
@@ -140,10 +144,10 @@ impl Tasks {
         // learned that state, other keepers may still lack it, so the record is forwarded.
         if self.store.get(id).is_some_and(|local| local.state == received_state) {
             self.store.set_has_copy(id, from, true);
-            if is_new_state {
-                self.forward_record(id);
-                self.ask_if_successor_stays(id.origin.id);
-            }
+        }
+        if is_new_state && self.store.get(id).is_some() {
+            self.forward_record(id);
+            self.ask_if_successor_stays(id.origin.id);
         }
         if let Some(log) = self.store.logs.get_mut(&id.origin) {
             log.add_former_keeper(from);
@@ -155,9 +159,18 @@ impl Tasks {
         is_accepted
     }
 
+    /// Sends the local outcome to a peer that has a lower one, and to the replicas, which may have that one too.
+    fn correct_outcome(&mut self, peer: NodeId, id: TaskId, legacy_members_agree: bool) {
+        // An older member would answer each correction with its own.
+        if legacy_members_agree || self.version(peer).is_none() || !self.greetings.is_legacy(peer) {
+            self.outbox.queue_copies(peer, [id]);
+            self.replicate(id);
+        }
+    }
+
     /// Creates the log for `origin`, unless it exists. If this member is the first keeper, it becomes the owner after
-    /// `takeover_delay`.
-    fn ensure_log(&mut self, origin: Identity, takeover_delay: Duration) {
+    /// [`TAKEOVER_DELAY`].
+    fn ensure_log(&mut self, origin: Identity) {
         if self.store.logs.contains_key(&origin) {
             return;
         }
@@ -165,7 +178,7 @@ impl Tasks {
         let keepers = self.cluster.replica_set(origin.id);
         let is_owner = keepers.first().is_some_and(|owner| owner.id == self.me.id);
         let role = if is_owner {
-            Role::TakingOver { at: self.now + takeover_delay, is_orderly: false }
+            Role::TakingOver { at: self.now + TAKEOVER_DELAY, is_orderly: false }
         } else {
             Role::Replica
         };
@@ -188,7 +201,7 @@ impl Tasks {
             return;
         }
 
-        self.ensure_log(id.origin, JOIN_WAIT);
+        self.ensure_log(id.origin);
         let is_unfinished = !record.has_ended();
         if !self.store.insert(self.now, id, Record { is_from_disk: true, ..record }) {
             self.counters.refused += 1;
@@ -215,7 +228,7 @@ impl Tasks {
             return true;
         }
 
-        self.ensure_log(id.origin, TAKEOVER_DELAY);
+        self.ensure_log(id.origin);
         if !self.store.insert(self.now, id, record) {
             // Refused copies must not leave empty logs behind, or a peer could fill the memory with those.
             if id.origin != self.me && self.store.logs.get(&id.origin).is_some_and(|log| log.records.is_empty()) {
@@ -225,7 +238,7 @@ impl Tasks {
         }
 
         if self.store.owns(id.origin) {
-            self.take_over(id, Handover::Abrupt);
+            self.take_over(id, Handover::Late);
         }
         if self.store.get(id).is_some_and(Record::has_ended) {
             self.notify_ended(id);
@@ -233,76 +246,49 @@ impl Tasks {
         true
     }
 
-    /// Merges another record of a task into the local one. The outcome with the higher rank wins, in whichever
-    /// order they arrive.
-    fn merge_record(&mut self, id: TaskId, received: Record) {
+    /// [Merges](crate::rules::merge) another record of a task into the local one. Returns whether that has changed.
+    pub(crate) fn merge_record(&mut self, id: TaskId, received: Record) -> bool {
         let is_owner = self.is_owner(id);
-        let Some(local) = self.store.get(id) else { return };
-
-        let has_live_worker = local.worker().is_some_and(|worker| self.cluster.is_live_generation(worker));
-        if received.outcome() == Some(Outcome::Lost) && is_owner && has_live_worker {
-            // The task was declared lost by a member that could not reach the worker. This member sees that the worker
-            // is alive, so it ignores that outcome.
-            return;
+        let Some(local) = self.store.get(id) else { return false };
+        let sees_worker = is_owner && local.worker().is_some_and(|worker| self.cluster.is_live_generation(worker));
+        if !local.has_ended() && !received.has_ended() {
+            return self.merge_unfinished(id, &received, sees_worker);
         }
 
-        // An unfinished task has the rank `None`, which is below every outcome.
-        let local_rank = local.end_rank();
-        let received_rank = received.end_rank();
-        if received_rank > local_rank {
-            let ended_at = received.state_changed_at();
-            if let Some(local) = self.store.get_mut_unindexed(id) {
-                local.starts = local.starts.max(received.starts);
-            }
-            self.set_ended(id, received.state, received.is_decided_by_origin, ended_at);
-        } else if local_rank.is_none() {
-            self.merge_unfinished(id, received);
-        } else if received_rank.is_some() && received_rank < local_rank {
-            // The local outcome outranks the received one. Other replicas may have that one too, so all get a copy.
-            self.replicate(id);
+        // A member that could not reach the worker has guessed wrongly.
+        let is_refuted = received.outcome() == Some(Outcome::Lost) && sees_worker;
+        if is_refuted || received.end_rank() <= local.end_rank() {
+            return false;
         }
+        let ended_at = received.state_changed_at();
+        if let Some(local) = self.store.get_mut_unindexed(id) {
+            local.starts = local.starts.max(received.starts);
+        }
+        self.set_ended(id, received.state, received.is_decided_by_origin, ended_at);
+        true
     }
 
-    /// Merges another record of a task into the local one, when neither of them has ended.
-    fn merge_unfinished(&mut self, id: TaskId, received: Record) {
-        let is_owner = self.is_owner(id);
-        let Some(local) = self.store.get(id) else { return };
-        let starts = local.starts.max(received.starts);
-        let is_waiting = local.state == State::Waiting;
+    /// `sees_worker` tells that this member is the owner, and that the task runs at a live worker by its record.
+    fn merge_unfinished(&mut self, id: TaskId, received: &Record, sees_worker: bool) -> bool {
+        let Some(mut merged) = self.store.get(id).cloned() else { return false };
+        let owns = self.store.owns(id.origin);
 
-        // The record with more starts is newer. With equal starts, a waiting record is newer than a running one,
-        // because the task waits again only after that run has ended.
-        let is_newer = (received.starts, received.state == State::Waiting) > (local.starts, is_waiting);
-        let may_be_running = match received.state {
-            // The received record says that this member runs the task, but that run may have ended since.
-            State::Running(worker) if worker == self.me => self.is_running(id),
-            State::Running(worker) => self.cluster.is_live_generation(worker),
-            State::Waiting | State::Ended { .. } => false,
-        };
-
-        let start_delay = received.extras.delay();
-        if start_delay > local.extras.delay() {
-            self.store.change(id, |record| record.extras.lengthen_delay(start_delay));
+        // An owner learns the end of a run from its worker. The copy's sender may only have lost sight of that worker.
+        let may_be_guess = received.state == State::Waiting && received.task.is_repeatable();
+        let awaits_report = sees_worker && (may_be_guess || owns && !self.is_deferred(id));
+        let knows_better = owns && received.worker() == Some(self.me) && !self.is_running(id);
+        let has_new_state = !awaits_report && !knows_better && merged.merge_state(received);
+        if !merged.merge_details(received, self.now) && !has_new_state {
+            return false;
         }
 
-        if is_owner {
-            // The task waits here, but an earlier owner has started it. Record it as running, so that it does not start
-            // twice, and ask its worker soon whether the run still exists.
-            if is_waiting && may_be_running {
-                self.dequeue(id);
-                self.store.change(id, |record| {
-                    record.state = received.state;
-                    record.starts = starts;
-                });
-                self.owner.schedule_run_check(self.now, id);
-            }
-        } else if is_newer {
-            self.store.change(id, |record| {
-                record.state = received.state;
-                record.starts = starts;
-                record.since = received.since;
-            });
+        self.dequeue(id);
+        merged.holders = Holders::NONE;
+        self.store.change(id, |record| *record = merged);
+        if owns && !awaits_report {
+            self.take_over(id, Handover::Late);
         }
+        true
     }
 
     /// Drops the logs that this member no longer needs. Makes this member the owner of each log whose takeover delay

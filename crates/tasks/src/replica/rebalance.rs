@@ -106,7 +106,9 @@ impl Tasks {
         let before = core::mem::replace(&mut log.other_keepers, others);
         before.iter().for_each(|keeper| log.add_former_keeper(keeper.id));
         let was_steady = log.replication_settles_at.replace(now + REPLICATION_SETTLE_TIME).is_some_and(|at| at <= now);
+        let has_lost_keeper = before.iter().any(|keeper| !log.other_keepers.contains(keeper));
         for (number, record) in &mut log.records {
+            record.may_have_other_owner |= has_lost_keeper;
             // The owner has had time to send an old result to all keepers. So they need not send it to each other.
             if was_steady
                 && record.has_ended()
@@ -128,10 +130,11 @@ impl Tasks {
 
     fn supply_log(&mut self, origin: Identity, is_new_owner: bool) {
         let duty = self.duty(origin);
+        let is_successor_legacy = self.cluster.successor(origin.id).is_some_and(|it| self.greetings.is_legacy(it));
         let Some(log) = self.store.logs.get(&origin).filter(|log| !log.records.is_empty()) else { return };
         for (number, record) in &log.records {
             // An acknowledgement may have been for an earlier state of an unfinished task.
-            let is_repeated = !record.has_ended() && (is_new_owner || record.is_unstarted);
+            let is_repeated = !record.has_ended() && (is_new_owner || is_successor_legacy && record.is_unstarted());
             let holders = if is_repeated { Holders::NONE } else { record.holders };
             let id = TaskId { origin, number: *number };
             duty.receivers(&log.other_keepers, holders).for_each(|keeper| self.outbox.queue_copies(keeper, [id]));

@@ -49,6 +49,8 @@ pub(crate) struct OriginLog {
     pub(crate) records: BTreeMap<u64, Record>,
     /// Number of records of tasks that have not ended.
     pub(crate) unfinished_count: usize,
+    /// The waiting tasks with a delay, by its end. Counting them removes those that are due.
+    pub(crate) delayed: BTreeSet<(Instant, u64)>,
     /// The keepers other than this member, in the order in which they would become the owner.
     pub(crate) other_keepers: Vec<Identity>,
     /// When the owner will have had time to send all records to the current keepers.
@@ -68,6 +70,7 @@ impl OriginLog {
             role,
             records: BTreeMap::new(),
             unfinished_count: 0,
+            delayed: BTreeSet::new(),
             other_keepers,
             replication_settles_at: None,
             drop_at,
@@ -137,8 +140,8 @@ pub(crate) struct Store {
     pub(crate) tombstones: Ends,
     /// The tombstones from peers that the application has not saved yet.
     pub(crate) unsaved_marks: Vec<Mark>,
-    /// Tasks by their origin and their idempotency key.
-    keys: BTreeMap<(NodeId, [u8; 16]), TaskId>,
+    /// Tasks by their idempotency key and their origin.
+    keys: BTreeMap<([u8; 16], NodeId), TaskId>,
     /// The tasks whose large input is already in the journal on disk, and need not be written again.
     pub(crate) saved_inputs: BTreeSet<TaskId>,
     /// The tasks that have changed since the last save. `None` if the application does not save tasks.
@@ -171,7 +174,13 @@ impl Store {
 
     /// Returns the task that was submitted at `origin` with this idempotency key.
     pub(crate) fn find_by_idempotency_key(&self, origin: NodeId, key: [u8; 16]) -> Option<TaskId> {
-        self.keys.get(&(origin, key)).copied()
+        self.keys.get(&(key, origin)).copied()
+    }
+
+    /// Returns the tasks of all origins that have this idempotency key.
+    pub(crate) fn all_with_idempotency_key(&self, key: [u8; 16]) -> impl Iterator<Item = TaskId> {
+        let origins = (key, NodeId::from_bytes([0; 16]))..=(key, NodeId::from_bytes([u8::MAX; 16]));
+        self.keys.range(origins).map(|(_, id)| *id)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (TaskId, &Record)> {
@@ -191,6 +200,18 @@ impl Store {
         self.logs.range(generations).map(|(_, log)| log.unfinished_count).sum()
     }
 
+    /// Number of those that still wait for their delay.
+    pub(crate) fn delayed_count(&mut self, origin: NodeId, now: Instant) -> usize {
+        let mut count = 0;
+        for (_, log) in self.logs.range_mut(Identity::new(origin, 0)..=Identity::new(origin, u64::MAX)) {
+            while log.delayed.first().is_some_and(|(due, _)| *due <= now) {
+                log.delayed.pop_first();
+            }
+            count += log.delayed.len();
+        }
+        count
+    }
+
     /// Adds a record to an existing log, and evicts the oldest ended tasks if memory is short. Returns false if the
     /// record still does not fit.
     pub(crate) fn insert(&mut self, now: Instant, id: TaskId, record: Record) -> bool {
@@ -204,7 +225,7 @@ impl Store {
             }
         }
         let Some(log) = self.logs.get_mut(&id.origin) else { return false };
-        self.keys.extend(record.extras.idempotency_key().map(|key| ((id.origin.id, key), id)));
+        self.keys.extend(record.extras.idempotency_key().map(|key| ((key, id.origin.id), id)));
         log.records.insert(id.number, record);
         self.update_indexes(id, IndexOp::Add);
         true
@@ -217,7 +238,7 @@ impl Store {
         if let Some(key) =
             record.extras.idempotency_key().filter(|key| self.find_by_idempotency_key(id.origin.id, *key) == Some(id))
         {
-            self.keys.remove(&(id.origin.id, key));
+            self.keys.remove(&(key, id.origin.id));
         }
         Some(record)
     }
@@ -251,7 +272,6 @@ impl Store {
         record.is_from_disk = false;
         record.holders = Holders::NONE;
         let result = update(record);
-        record.is_unstarted &= record.state == State::Waiting;
         self.update_indexes(id, IndexOp::Add);
         Some(result)
     }
@@ -280,6 +300,10 @@ impl Store {
 
         match &record.state {
             State::Waiting => {
+                let delay = record.delay_left(record.submitted);
+                if !delay.is_zero() {
+                    op.apply_to_index(&mut log.delayed, (record.submitted + delay, id.number));
+                }
                 if let Some(expiry) = record.expiry {
                     op.apply_to_index(&mut self.expiries, (expiry, id));
                 }

@@ -62,6 +62,9 @@ impl Tasks {
     /// Encodes the tasks that have changed since the last call. `None` if there are none.
     pub fn save_changes(&mut self, now: Instant) -> Option<Vec<u8>> {
         let changed_ids = core::mem::take(self.store.unsaved_ids.as_mut()?);
+        if !changed_ids.is_empty() {
+            self.owner.starts.saves.begin();
+        }
         let mut writer = Writer::new(now);
         for id in changed_ids {
             self.encode_change(&mut writer, now, id);
@@ -126,8 +129,8 @@ impl Tasks {
     /// Restores tasks from bytes that were saved `age` ago. Call it first for the snapshot, and then for each batch of
     /// changes in the order of saving. Newer state that this member has received from peers is not overwritten.
     ///
-    /// An unfinished task starts five seconds after this call at the earliest. It also waits until each of its replicas
-    /// has said what it knows of the task, or has been silent for a minute.
+    /// An unfinished task waits five seconds, or two after the first answer of a replica that stayed up. It also waits
+    /// until each of its replicas has said what it knows of the task, or has been silent for a minute.
     ///
     /// # Errors
     /// If the bytes are damaged. Tasks before the damage are restored.
@@ -226,6 +229,9 @@ impl Tasks {
         let is_unfinished_copy = id.origin.id != self.me.id && !record.has_ended();
         record.is_hidden_from_legacy_peers =
             is_unfinished_copy && age.absent >= LEGACY_RESULT_RETENTION / self.store.retention_divisor;
+        record.is_unconfirmed = !record.has_ended();
+        // Unless starts wait for the disk, it may lack a claim.
+        record.claims.take_if(|_| !self.owner.starts.has_driver_support);
         self.restore_record(id, record);
     }
 }

@@ -5,6 +5,7 @@
 //! A task's *owner* is the member that assigns it to workers. A *transfer* sends a long message in fragments. Its
 //! *body* is the task's input or result, and its *head* is the rest of the message.
 
+mod notes;
 mod reader;
 mod writer;
 
@@ -17,6 +18,7 @@ use siphasher::sip::SipHasher13;
 
 pub(crate) use self::reader::{Reader, SavedEntry};
 pub(crate) use self::writer::Writer;
+use crate::rules::claims::Claims;
 use crate::task::{Outcome, Record, Skill, State, Task, TaskId};
 
 /// A message between members.
@@ -58,7 +60,10 @@ pub(crate) enum Message {
     /// Worker to owner: output that a running task has streamed.
     Part { id: TaskId, start: u32, offset: usize, data: Vec<u8> },
     /// To the next owner: this task without retries has not started, so it need not be declared lost at a takeover.
+    /// Only members up to version 2 get it. Later ones read the claims.
     Unstarted(TaskId),
+    /// Owner to replica: the claims on tasks that are about to start. The response has those that the replica has saved.
+    Claims { is_response: bool, tasks: Vec<(TaskId, Claims)> },
 }
 
 /// The announcement of a transfer.
@@ -194,6 +199,7 @@ const REPLY: u8 = 13;
 const PIECE: u8 = 14;
 const PART: u8 = 15;
 const UNSTARTED: u8 = 16;
+const CLAIMS: u8 = 17;
 
 impl Message {
     /// Returns the input or the result in a message about a single task.
@@ -248,10 +254,7 @@ impl Message {
                 writer.bytes.push(REPORTS);
                 reports.iter().for_each(|report| writer.report(report));
             }
-            Self::Stop(id) => {
-                writer.bytes.push(STOP);
-                writer.id(*id);
-            }
+            Self::Stop(id) => writer.about(STOP, *id),
             Self::Check(ids) => {
                 writer.bytes.push(CHECK);
                 for (id, start) in ids {
@@ -264,15 +267,10 @@ impl Message {
                 ids.iter().for_each(|id| writer.id(*id));
             }
             Self::Hello { asks } => writer.bytes.extend([HELLO, u8::from(*asks)]),
-            Self::Want(id) => {
-                writer.bytes.push(WANT);
-                writer.id(*id);
-            }
-            Self::Unstarted(id) => {
-                writer.bytes.push(UNSTARTED);
-                writer.id(*id);
-            }
+            Self::Want(id) => writer.about(WANT, *id),
+            Self::Unstarted(id) => writer.about(UNSTARTED, *id),
             Self::Version(version) => writer.bytes.extend([VERSION, *version]),
+            Self::Claims { is_response, tasks } => writer.claims(*is_response, tasks),
             Self::Probe => writer.bytes.push(PROBE),
             Self::Begin(begin) => writer.begin(begin),
             Self::Reply { transfer, reply } => {
@@ -307,6 +305,7 @@ impl Message {
             WANT => Self::Want(reader.id()?),
             UNSTARTED => Self::Unstarted(reader.id()?),
             VERSION => Self::Version(reader.u8()?),
+            CLAIMS => Self::Claims { is_response: reader.flag()?, tasks: reader.all(Reader::claims)? },
             PROBE => return Some(Self::Probe),
             BEGIN => Self::Begin(reader.begin()?),
             REPLY => Self::Reply { reply: *REPLIES.get(usize::from(reader.u8()?))?, transfer: reader.varint()? },
@@ -408,6 +407,26 @@ mod tests {
             listing.push('\n');
         }
         assert_eq!(listing, include_str!("golden.txt"));
+    }
+
+    #[test]
+    fn claims_and_notes_keep_their_bytes() {
+        let (id, record) = records().swap_remove(0);
+        let bytes = [1, 2, 3, 4, 5, 6, 7, 8, 3];
+        let claims = Claims::decode(&bytes).unwrap();
+        assert_eq!(claims.sole_open(), crate::Claim::parse("102030405060708-3"));
+
+        let message = Message::Claims { is_response: true, tasks: vec![(id, claims.clone())] };
+        let id_bytes = &Message::Want(id).encode(NOW)[1..];
+        assert_eq!(message.encode(NOW), [&[17, 1], id_bytes, &[9], &bytes].concat());
+        assert_eq!(Message::Unstarted(id).encode(NOW), [&[16], id_bytes].concat());
+
+        let record = Record { claims: Some(claims), returned_starts: 2, is_unconfirmed: true, ..record };
+        let copy = Message::Copies(vec![(id, record)]);
+        assert!(copy.encode(NOW).ends_with(&[&[16, 6, 9][..], &bytes, &[8, 1, 2, 10, 0, 0]].concat()));
+        for message in [message, copy] {
+            assert_eq!(Message::decode(NOW, &message.encode(NOW)), Some(message));
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@ use gossip_core::{Identity, Instant, NodeId};
 
 use super::{Begin, CHOOSE_BEST, FINAL, Given, HAS_EXTRAS, NEEDS_PERMIT, Report, ReportKind, SAVED_WITHOUT_INPUT};
 use crate::extras::Extras;
+use crate::rules::claims::Claims;
 use crate::store::ends::Mark;
 use crate::task::{MAX_PROGRESS_LEN, Moment, Outcome, Record, Skill, State, Task, TaskId};
 
@@ -132,7 +133,18 @@ impl<'a> Reader<'a> {
             timeout: self.optional_duration()?,
             payload: self.blob()?.into(),
         };
-        Some((task, if flags & HAS_EXTRAS == 0 { Extras::default() } else { Extras::decode(self.blob()?)? }))
+        Some((
+            task,
+            if flags & HAS_EXTRAS == 0 {
+                Extras::default()
+            } else {
+                Extras::decode(self.blob()?, super::notes::MAX_LEN)?
+            },
+        ))
+    }
+
+    pub(super) fn claims(&mut self) -> Option<(TaskId, Claims)> {
+        Some((self.id()?, Claims::decode(self.blob()?)?))
     }
 
     pub(super) fn given(&mut self) -> Option<Given> {
@@ -146,6 +158,7 @@ impl<'a> Reader<'a> {
         let since = self.past_moment()?;
         let (task, extras) = self.task()?;
         let mut record = Record { extras, starts, ..Record::new(task, self.now) };
+        record.read_notes()?;
         record.set_submitted(submitted);
         record.set_state_changed_at(since);
         let kind = self.u8()?;

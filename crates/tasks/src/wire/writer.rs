@@ -7,7 +7,10 @@ use core::time::Duration;
 use gossip_collections::varint;
 use gossip_core::{Identity, Instant};
 
-use super::{BEGIN, Begin, CHOOSE_BEST, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Report, ReportKind, SAVED_WITHOUT_INPUT};
+use super::{
+    BEGIN, Begin, CHOOSE_BEST, CLAIMS, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Report, ReportKind, SAVED_WITHOUT_INPUT,
+};
+use crate::rules::claims::Claims;
 use crate::size::LARGE;
 use crate::store::ends::Mark;
 use crate::task::{Outcome, Record, State, Task, TaskId};
@@ -77,6 +80,20 @@ impl Writer {
         }
     }
 
+    pub(super) fn claims(&mut self, is_response: bool, tasks: &[(TaskId, Claims)]) {
+        self.bytes.extend([CLAIMS, u8::from(is_response)]);
+        for (id, claims) in tasks {
+            self.id(*id);
+            self.blob(&claims.encode());
+        }
+    }
+
+    /// Writes a message that has only a task id.
+    pub(super) fn about(&mut self, kind: u8, id: TaskId) {
+        self.bytes.push(kind);
+        self.id(id);
+    }
+
     fn optional_duration(&mut self, time: Option<Duration>) {
         self.varint(time.map_or(0, |time| u64::try_from(time.as_millis() + 1).unwrap_or(u64::MAX)));
     }
@@ -102,7 +119,7 @@ impl Writer {
         ));
         // The receiver has another clock, so it gets the time that is left.
         let expires = record.expiry.map(|at| at.since(self.now));
-        self.task(&Task { expires, ..record.task.clone() }, record.extras.as_bytes());
+        self.task(&Task { expires, ..record.task.clone() }, record.extras_with_notes().as_bytes());
         match &record.state {
             State::Waiting => self.bytes.push(0),
             State::Running(worker) => {

@@ -16,6 +16,7 @@
 //! - A *retry instruction* is the application's choice of whether and when a failed task runs again.
 //! - A task's *replicas* are the other members that store a copy of the owner's record of it.
 
+mod failures;
 mod parts;
 mod seats;
 pub(crate) mod slots;
@@ -33,7 +34,7 @@ use crate::links::outbox::Sent;
 use crate::news::News;
 use crate::retry::{self, Retry};
 use crate::size::{LARGE, accounted_bytes};
-use crate::task::{MAX_PROGRESS_LEN, Skill, TaskId};
+use crate::task::{MAX_PROGRESS_LEN, Record, Skill, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Given, Message, Report, ReportKind};
 
@@ -125,21 +126,21 @@ impl Tasks {
                 self.worker.slots.handle_offer(owner, &skill, Offer::Withdrawn);
                 self.add_bid(self.me, &skill, slots);
             } else {
-                self.start_local_task(&skill);
+                self.request_local_tasks(&skill, slots);
             }
         }
     }
 
-    /// Runs the next task for `skill` that this member owns on one of its own workers.
-    pub(crate) fn start_local_task(&mut self, skill: &Skill) {
-        if let Some(given) = self.assign_next_task(self.me, skill) {
-            let id = given.id;
-            self.start_run(given, self.me);
-            // Tell the replicas about this run. If the task crashes this member, the next owner then still counts the
-            // run against the task's retry limit.
-            self.replicate(id);
-        } else {
-            self.worker.slots.handle_offer(self.me.id, skill, Offer::Withdrawn);
+    /// Requests tasks for `skill` that this member owns for its own workers.
+    pub(crate) fn request_local_tasks(&mut self, skill: &Skill, slots: u8) {
+        // Only permits take time. Other tasks are taken one by one, since the next may be for the best worker.
+        let awaits_permits = self
+            .next_eligible_task(self.me.id, skill, |_| true)
+            .and_then(|id| self.store.get(id))
+            .is_some_and(Record::lacks_permit);
+        let slots = if awaits_permits { slots } else { 1 };
+        if self.worker.slots.reserve(self.me.id, skill, slots.into(), self.now) {
+            self.give_tasks(self.me, skill.clone(), slots);
         }
     }
 
@@ -165,15 +166,13 @@ impl Tasks {
             return;
         }
 
-        let Some(seat) = self.worker.slots.start(id, start, &task.skill, owner) else {
+        let Some(seat) = self.worker.slots.start(id, start, &task, owner) else {
             self.report_to_owner(id, start, ReportKind::Declined);
             return;
         };
 
         self.counters.started += 1;
-        if let Some(run) = self.worker.slots.running.get_mut(&id) {
-            run.is_last_try = start > task.retries.into();
-        }
+        self.outbox.drop_declined((id, self.me.id));
         if task.payload.len() > LARGE {
             self.worker.inputs.insert(id, Arc::clone(&task.payload));
         }
@@ -195,11 +194,11 @@ impl Tasks {
         }
 
         match kind {
-            ReportKind::Done(_) => self.worker.slots.on_run_succeeded(),
+            ReportKind::Done(_) => self.worker.slots.failures.on_success(&run.skill),
             // Neither a declined task nor a failure with a retry instruction points to a fault of this worker.
             ReportKind::Declined => {}
             ReportKind::Failed(_) if run.retry.is_some() => {}
-            _ => self.worker.slots.on_run_failed(self.now, id.origin.id),
+            _ => self.worker.slots.failures.on_failure(self.now, id, run.skill, run.seat),
         }
 
         self.report_to_owner(id, run.start, kind);
@@ -222,16 +221,17 @@ impl Tasks {
     }
 
     /// Removes a registered worker, and reports to the owners that its runs will not finish.
-    pub(crate) fn unregister_worker(&mut self, seat: u64) {
-        let running_ids: Vec<TaskId> =
-            self.worker.slots.running.iter().filter(|(_, run)| run.seat == seat).map(|(id, _)| *id).collect();
+    ///
+    /// A task goes back without using a try if the worker has not accepted it, or if the stop is planned and the task may
+    /// be repeated.
+    pub(crate) fn unregister_worker(&mut self, seat: u64, is_planned: bool) {
+        let has_not_begun = self.worker.slots.has_yet_to_accept_task(seat);
+        let runs = self.worker.slots.running.iter().filter(|(_, run)| run.seat == seat);
+        let ends: Vec<_> = runs.map(|(id, run)| (*id, has_not_begun || is_planned && run.is_repeatable)).collect();
 
-        // A worker that is registered for a single task must accept that task before it begins. If it has not, the task
-        // is declined: it goes back to its owner, and the run does not count against its retry limit.
-        let kind = if self.worker.slots.has_yet_to_accept_task(seat) { ReportKind::Declined } else { ReportKind::Gone };
         self.worker.slots.seats.remove(&seat);
-        for id in running_ids {
-            self.end_run(id, kind.clone());
+        for (id, goes_back) in ends {
+            self.end_run(id, if goes_back { ReportKind::Declined } else { ReportKind::Gone });
         }
     }
 

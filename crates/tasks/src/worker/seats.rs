@@ -111,13 +111,28 @@ impl Tasks {
         self.worker.slots.seats.keys().copied()
     }
 
-    /// Removes a worker. Its running tasks start elsewhere if they have a retry left.
+    /// Removes a worker. Its running tasks start elsewhere if they have a retry left. After [`Tasks::leave`] it is the
+    /// same as [`Tasks::give_back`].
     ///
     /// # Errors
     /// If the advert cannot be written: see [`KvError`].
     pub fn stop_work<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, seat: u64) -> Result<(), KvError> {
-        self.run_command(node, now, |tasks| tasks.unregister_worker(seat));
+        self.run_command(node, now, |tasks| tasks.unregister_worker(seat, tasks.cluster.is_draining));
         self.advertise(node, now)
+    }
+
+    /// Removes a worker whose stop is planned. Its runs use no try, if their tasks allow retries and need no permit.
+    ///
+    /// # Errors
+    /// If the advert cannot be written: see [`KvError`].
+    pub fn give_back<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, seat: u64) -> Result<(), KvError> {
+        self.run_command(node, now, |tasks| tasks.unregister_worker(seat, true));
+        self.advertise(node, now)
+    }
+
+    /// The time for which this member's workers still take no tasks of a skill, because their last ones have failed.
+    pub fn rest_left(&self, skill: &Skill) -> Duration {
+        self.worker.slots.failures.backoff_until(skill).since(self.now)
     }
 
     /// Writes the advert, if it has changed.

@@ -12,14 +12,15 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use core::time::Duration;
 
 use gossip_core::{Identity, Instant, NodeId};
 
+use super::failures::Failures;
 use crate::cluster::Advert;
-use crate::owner::evidence::failure_backoff;
 use crate::retry::Retry;
-use crate::task::{Skill, TaskId};
+use crate::task::{Skill, Task, TaskId};
 
 /// How long to wait for the response to a request for tasks. After that, the owner's offers are dropped.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
@@ -125,26 +126,14 @@ pub(crate) struct Run {
     pub(crate) announced_start: u32,
     /// Whether the task has no retry left after this run.
     pub(crate) is_last_try: bool,
+    pub(crate) is_repeatable: bool,
+    pub(crate) skill: Skill,
     /// The latest owner that knows of this run: it has assigned the run, or this member has reported the run to it.
     pub(crate) owner: Identity,
     /// The latest progress text from the application.
     pub(crate) progress: String,
     /// The application's choice of whether and when to retry the task if this run fails.
     pub(crate) retry: Option<Retry>,
-}
-
-/// The runs that have failed in a row at this member. If their tasks were submitted at several members, the fault is
-/// probably at this member. It then *backs off*: it requests no tasks for a while.
-#[derive(Debug, Default)]
-struct FailureStreak {
-    /// The number of consecutive failures.
-    count: u32,
-    /// The member that submitted the last failed task.
-    last_origin: Option<NodeId>,
-    /// Whether the failed tasks were submitted at more than one member.
-    has_several_origins: bool,
-    /// The end of the backoff. Until then this member requests no tasks.
-    backoff_until: Instant,
 }
 
 /// The slots of all workers at this member, and the offers, requests and runs that fill them.
@@ -163,7 +152,7 @@ pub(crate) struct Slots {
     requests: BTreeMap<NodeId, Request>,
     /// The tasks that run at this member.
     pub(crate) running: BTreeMap<TaskId, Run>,
-    failures: FailureStreak,
+    pub(crate) failures: Failures,
 }
 
 impl Slots {
@@ -213,13 +202,13 @@ impl Slots {
         Advert::encode(&self.seats.values().filter(|seat| seat.slots > 0))
     }
 
-    /// Finds the first registered worker that can take a task for `skill` now.
-    fn find_free_slots(&self, skill: &Skill) -> Option<FreeSlots> {
+    /// Returns the registered workers that can take a task for `skill` now.
+    fn free_slots(&self, skill: &Skill) -> impl Iterator<Item = FreeSlots> {
         self.seats
             .iter()
             .filter(|(_, seat)| seat.has_skill(skill) && !seat.is_hot && !seat.is_standby())
             .map(|(id, seat)| FreeSlots { seat: *id, count: seat.slots.saturating_sub(seat.busy_slots) })
-            .find(|free| free.count > 0)
+            .filter(|free| free.count > 0)
     }
 
     /// Records that `owner` has waiting tasks for `skill`, or that it has none any more.
@@ -251,18 +240,18 @@ impl Slots {
     /// Returns the next request to make, for the first offer that a free slot can serve. If the offer's owner is
     /// remote, this reserves the slots. The offer moves to the back of the queue, so that all owners are asked in turn.
     pub(crate) fn next_request(&mut self, local_id: NodeId, now: Instant) -> Option<NextRequest> {
-        let is_backed_off = self.failures.backoff_until > now;
-        if is_backed_off || self.seats.values().all(|seat| seat.busy_slots >= seat.slots) {
+        if self.seats.values().all(|seat| seat.busy_slots >= seat.slots) {
             return None;
         }
 
         // At most one request is in flight to each owner.
-        let index = self
-            .offers
-            .iter()
-            .position(|(owner, skill)| !self.requests.contains_key(owner) && self.find_free_slots(skill).is_some())?;
+        let index = self.offers.iter().position(|(owner, skill)| {
+            !self.requests.contains_key(owner)
+                && self.failures.backoff_until(skill) <= now
+                && self.free_slots(skill).next().is_some()
+        })?;
         let (owner, skill) = self.offers.remove(index)?;
-        let free = self.find_free_slots(&skill)?;
+        let free = self.free_slots(&skill).max_by_key(|free| free.count)?;
 
         // The free slots are divided among all offers. A request encodes its slot count in one byte, hence the limit.
         let offer_count = u16::try_from(1 + self.offers.len()).unwrap_or(u16::MAX);
@@ -270,13 +259,21 @@ impl Slots {
         self.offers.push_back((owner, skill.clone()));
 
         if owner != local_id {
-            if let Some(seat) = self.seats.get_mut(&free.seat) {
-                seat.busy_slots += slots;
-            }
-            self.requests
-                .insert(owner, Request { seat: free.seat, slots, timeout_started_at: now, has_newer_offer: false });
+            self.reserve(owner, &skill, slots, now);
         }
         Some(NextRequest { owner, skill, slots })
+    }
+
+    /// Reserves slots for a request to `owner`. Returns false if they are not free, or a request to it is in flight.
+    pub(crate) fn reserve(&mut self, owner: NodeId, skill: &Skill, slots: u16, now: Instant) -> bool {
+        let free = self.free_slots(skill).max_by_key(|free| free.count);
+        let Some(free) = free.filter(|free| free.count >= slots && !self.requests.contains_key(&owner)) else {
+            return false;
+        };
+        self.seats.entry(free.seat).and_modify(|seat| seat.busy_slots += slots);
+        self.requests
+            .insert(owner, Request { seat: free.seat, slots, timeout_started_at: now, has_newer_offer: false });
+        true
     }
 
     /// Whether any request for tasks still awaits its response.
@@ -323,37 +320,25 @@ impl Slots {
 
     /// Returns when the next request times out or the backoff ends, whichever is first.
     pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
-        let backoff_end = Some(self.failures.backoff_until).filter(|until| *until > now);
+        let backoff_end = self.failures.poll_timeout(now);
         self.requests.values().map(|request| request.timeout_started_at + REQUEST_TIMEOUT).chain(backoff_end).min()
     }
 
-    /// Resets the count of consecutive failed runs, and ends any backoff.
-    pub(crate) fn on_run_succeeded(&mut self) {
-        self.failures = FailureStreak::default();
-    }
-
-    /// Counts a failed run of a task that was submitted at `origin`. After several failures in a row, with tasks from
-    /// more than one member, this member stops requesting tasks for a while.
-    pub(crate) fn on_run_failed(&mut self, now: Instant, origin: NodeId) {
-        let failures = &mut self.failures;
-        failures.count = failures.count.saturating_add(1);
-        failures.has_several_origins |= failures.last_origin.is_some_and(|last_origin| last_origin != origin);
-        failures.last_origin = Some(origin);
-        if failures.has_several_origins {
-            failures.backoff_until = now + failure_backoff(failures.count);
-        }
-    }
-
     /// Starts a run of task `id`, with the start number `start`, in a free slot. Returns the id of the registered
-    /// worker, or `None` if no slot for `skill` is free.
-    pub(crate) fn start(&mut self, id: TaskId, start: u32, skill: &Skill, owner: Identity) -> Option<u64> {
-        let seat = self.find_free_slots(skill)?.seat;
+    /// worker, or `None` if no slot for its skill is free.
+    ///
+    /// It prefers a worker at which the task has not failed, and then the one with the most free slots.
+    pub(crate) fn start(&mut self, id: TaskId, start: u32, task: &Task, owner: Identity) -> Option<u64> {
+        let drawbacks = |free: &FreeSlots| (self.failures.has_failed_at(id, free.seat), Reverse(free.count));
+        let seat = self.free_slots(&task.skill).min_by_key(drawbacks)?.seat;
         self.seats.get_mut(&seat)?.busy_slots += 1;
         let run = Run {
             seat,
             start,
             announced_start: start,
-            is_last_try: false,
+            skill: task.skill.clone(),
+            is_last_try: start > task.retries.into(),
+            is_repeatable: task.is_repeatable(),
             owner,
             progress: String::new(),
             retry: None,
@@ -409,7 +394,7 @@ mod tests {
         assert_eq!(slots.next_request(me, Instant::ZERO), None);
         slots.finish_request(a);
         let id = TaskId { origin: Identity::new(a, 1), number: 1 };
-        assert_eq!(slots.start(id, 1, &ocr, id.origin), Some(seat));
+        assert_eq!(slots.start(id, 1, &Task::new(ocr.clone(), b""), id.origin), Some(seat));
         assert_eq!(slots.next_request(me, Instant::ZERO), Some(NextRequest { owner: a, skill: ocr.clone(), slots: 1 }));
         slots.expire_requests(Instant::ZERO + REQUEST_TIMEOUT);
         assert_eq!(slots.next_request(me, Instant::ZERO), None, "nobody who answers has tasks");

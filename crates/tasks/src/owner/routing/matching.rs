@@ -16,8 +16,9 @@ use siphasher::sip::SipHasher13;
 
 use super::needs::{FILTER, KEY, Needs};
 use super::tags::Tags;
+use crate::owner::Hold;
 use crate::owner::queue::{Place, place};
-use crate::replica::drain::claims_permit;
+use crate::replica::drain::is_bound_by_permit;
 use crate::task::{Record, Skill, TaskId};
 use crate::tasks::Tasks;
 use crate::worker::slots::Offer;
@@ -116,11 +117,19 @@ impl Tasks {
             + self.owner.routing.filed.len()
     }
 
-    /// Puts a task into its queues. A member that is leaving queues only tasks whose permit it has requested, and
+    /// Puts a task into its queues. A member that is leaving queues only tasks that a permit binds to it, and
     /// leaves the others to the next owner.
     pub(crate) fn enqueue(&mut self, id: TaskId) {
         self.dequeue(id);
-        let Some(record) = self.store.get(id).filter(|it| !self.cluster.is_draining || claims_permit(it)) else {
+        if !self.store.owns(id.origin) {
+            // The takeover will queue it.
+            return;
+        }
+        if !self.may_start(id) {
+            return self.hold(id, Hold::Start);
+        }
+        let Some(record) = self.store.get(id).filter(|it| !self.replica.has_closed_queues() || is_bound_by_permit(it))
+        else {
             return;
         };
         let skill = record.task.skill.clone();

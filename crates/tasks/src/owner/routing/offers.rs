@@ -12,7 +12,7 @@
 //! - A *trial* is an exception for a worker that is avoided only because of other members' ratings. It gets a task now
 //!   and then, so false ratings cannot take all its work away.
 //! - A worker is *hot* while it takes no tasks because its CPU load is too high.
-//! - A worker is *backed off* while the owner gives it no tasks because its last tasks have failed.
+//! - A worker is *backed off* while the owner gives it no tasks of a skill because its last ones have failed.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -135,7 +135,7 @@ impl Tasks {
         }
 
         // This member's own worker gets the offer by a direct call. That offer does not count towards `offer_count`.
-        if !self.is_backed_off(self.me.id) {
+        if !self.is_backed_off(self.me.id, skill) {
             self.worker.handle_offer(self.me.id, skill, Offer::Available);
         }
         for worker in self.choose_workers(skill, offer_count) {
@@ -189,7 +189,7 @@ impl Tasks {
     /// Whether `worker` is remote, has no offer for `skill` yet, and could take one of the waiting tasks now.
     fn needs_offer(&self, worker: NodeId, skill: &Skill) -> bool {
         let has_offer = self.owner.queues.get(skill).is_some_and(|queue| queue.is_offered(worker));
-        let is_available = !self.is_backed_off(worker) && !self.cluster.is_hot(worker, skill);
+        let is_available = !self.is_backed_off(worker, skill) && !self.cluster.is_hot(worker, skill);
         worker != self.me.id && !has_offer && is_available && self.next_eligible_task(worker, skill, |_| true).is_some()
     }
 

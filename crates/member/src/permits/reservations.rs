@@ -1,0 +1,50 @@
+//! Reserves the permits of tasks that wait for days, so that the [sweep](super::sweep) can go on past them.
+//!
+//! A reservation is written first, and checked against the marks afterwards. A state that has it also has all earlier marks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_committee::registry::{Command, Condition};
+use gossip_core::Peer;
+use gossip_tasks::{State, TaskId};
+
+use super::Cx;
+use super::stored::{Dated, RESERVED, UNCHECKED, is_exempt_from_marks, mark_key, permit_key};
+
+/// The waiting tasks that need a permit, each with the key of its next one.
+pub(super) fn waiting<P: Peer>(cx: &Cx<'_, P>) -> impl Iterator<Item = (TaskId, String)> {
+    let waiting = cx.tasks.iter().filter(|(_, record)| record.task.needs_permit && record.state == State::Waiting);
+    waiting.map(|(id, record)| (id, permit_key(id, record.starts.saturating_add(1))))
+}
+
+/// The first waiting task without a reservation that this member knows, by the key of its origin's mark.
+pub(super) fn first_unreserved<P: Peer>(cx: &Cx<'_, P>) -> BTreeMap<String, u64> {
+    let mut first = BTreeMap::new();
+    for (id, key) in waiting(cx) {
+        if cx.get(&key).is_none_or(|(value, _)| !is_exempt_from_marks(value)) {
+            first.entry(mark_key(id)).or_insert(id.number);
+        }
+    }
+    first
+}
+
+/// The next command that makes, checks or renews a reservation. `is_marked` tells whether a mark has passed the task.
+pub(super) fn next_command<P: Peer>(
+    cx: &Cx<'_, P>,
+    (id, key): &(TaskId, String),
+    renewal: Duration,
+    is_marked: bool,
+) -> Option<Command> {
+    let decided_ms = cx.time().decided_ms;
+    let (value, version) = cx.get(key).unwrap_or_default();
+    let is_fresh = |it: Dated<'_>| {
+        it.text == RESERVED && Duration::from_millis(decided_ms.saturating_sub(it.decided_ms)) < renewal
+    };
+    let is_taken = version > 0 && !cx.is_unused(*id, value);
+    if is_taken || Dated::read(value).is_some_and(is_fresh) || is_marked && !is_exempt_from_marks(value) {
+        return None;
+    }
+    let value = Dated { text: if version == 0 { UNCHECKED } else { RESERVED }, decided_ms }.value();
+    Some(Command::Write { key: key.clone(), value: Some(value), condition: Condition::Version(version) })
+}

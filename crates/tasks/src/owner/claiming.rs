@@ -1,0 +1,156 @@
+//! Records the [claim](crate::rules::claims) on a task without retries at the disks and the replicas, before it starts.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use crate::links::outbox::Sent;
+use crate::rules::claims::{Claim, Claims};
+use crate::task::{Record, TaskId};
+use crate::tasks::Tasks;
+use crate::wire::Message;
+
+/// Time after which a start no longer waits for a live replica, if another one has confirmed the claim.
+const SILENCE: Duration = Duration::from_secs(5);
+/// Maximum length of a task in [`Message::Claims`] without its claims, and with a share of the message's header.
+const ITEM_OVERHEAD: usize = 42;
+
+/// The calls by which `gossip-member` takes part.
+#[doc(hidden)]
+impl Tasks {
+    /// Promises that the caller reports each save by [`Tasks::handle_saved`], and grants a permit anew if its claim
+    /// [is withdrawn](Tasks::is_withdrawn). Call it before a restore.
+    pub fn support_claims(&mut self) {
+        self.owner.starts.has_driver_support = true;
+    }
+
+    /// Tells that no save is in flight, and whether the disk has all changes of [`Tasks::save_changes`].
+    pub fn handle_saved<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, is_stored: bool) {
+        let starts = &mut self.owner.starts;
+        let saves = &mut starts.saves;
+        let reported = if is_stored { core::mem::replace(&mut saves.stored, saves.begun) } else { saves.finished };
+        saves.finished = saves.begun;
+
+        let mut awaited = starts.by_task.values().map(|start| start.save).chain(starts.responses.values().copied());
+        if awaited.any(|save| save > reported && save <= saves.finished) {
+            self.run_command(node, now, |_| ());
+        }
+    }
+
+    /// The claim under which this member asks for a task's permit.
+    pub fn claim(&self, id: TaskId) -> Option<Claim> {
+        self.store.get(id)?.open_own_claim()
+    }
+
+    /// Whether the permit that was given under this claim has not been used, and never will be.
+    pub fn is_withdrawn(&self, id: TaskId, claim: Claim) -> bool {
+        self.store.get(id).and_then(|record| record.claims.as_ref()).is_some_and(|claims| claims.is_withdrawn(claim))
+    }
+}
+
+impl Tasks {
+    /// The number of the save that will have the changes so far. It is 0 if nothing waits for a disk.
+    pub(super) fn next_save(&self) -> u64 {
+        let starts = &self.owner.starts;
+        match &self.store.unsaved_ids {
+            Some(unsaved) if starts.has_driver_support => starts.saves.begun + u64::from(!unsaved.is_empty()),
+            _ => 0,
+        }
+    }
+
+    /// Sends the claims and responses that are due, and permits the starts whose claims are recorded.
+    pub(super) fn exchange_claims(&mut self) {
+        let mut outgoing: BTreeMap<(NodeId, bool), Vec<TaskId>> = BTreeMap::new();
+        let finished = self.owner.starts.saves.finished;
+        self.owner.starts.responses.retain(|(owner, id), save| {
+            if *save <= finished {
+                outgoing.entry((*owner, true)).or_default().push(*id);
+            }
+            *save > finished
+        });
+
+        let awaited = self.owner.starts.by_task.iter().filter(|(_, start)| !start.is_granted).map(|(id, _)| *id);
+        let claimed = awaited.filter(|id| self.store.get(*id).is_some_and(Record::records_its_start));
+        for id in claimed.collect::<Vec<_>>() {
+            if let Some(number) =
+                self.advance_claim(id, |replica| outgoing.entry((replica, false)).or_default().push(id))
+            {
+                self.handle_permit(id, number, true);
+            }
+        }
+        for ((to, is_response), ids) in outgoing {
+            self.send_claims(to, is_response, ids);
+        }
+    }
+
+    /// Calls `ask` for each replica that needs the claim now. Returns the number of the start, if it may begin.
+    fn advance_claim(&mut self, id: TaskId, mut ask: impl FnMut(NodeId)) -> Option<u32> {
+        let keepers = self.cluster.replica_set(id.origin.id);
+        let replicas = || keepers.iter().skip(1).map(|keeper| keeper.id);
+        replicas().for_each(|replica| _ = self.version(replica));
+        let record = self.store.get(id)?;
+        let starts = &mut self.owner.starts;
+        let start = starts.by_task.get_mut(&id)?;
+
+        // If the disk refuses the claim, a replica's word is enough.
+        let has_witness = !start.confirmed.is_empty();
+        let mut is_recorded = start.save <= if has_witness { starts.saves.finished } else { starts.saves.stored };
+        for replica in replicas() {
+            let missing = record.missing_copies.iter().find(|missing| missing.keeper == replica);
+            // Neither an older member nor one without a copy will take the task for unstarted.
+            let is_needless = self.greetings.is_legacy(replica) || missing.is_some_and(|missing| missing.is_refused);
+            if is_needless || start.confirmed.contains(&replica) {
+                continue;
+            }
+            let is_silent = start.since + SILENCE <= self.now;
+            if (missing.is_none() || is_silent) && !start.asked.contains(&replica) {
+                start.asked.push(replica);
+                ask(replica);
+            }
+            starts.silent.extend(is_silent.then_some(replica));
+            is_recorded &= has_witness && starts.silent.contains(&replica);
+        }
+        is_recorded.then_some(record.starts.saturating_add(1))
+    }
+
+    fn send_claims(&mut self, to: NodeId, is_response: bool, ids: Vec<TaskId>) {
+        let with_claims = |id| Some((id, self.store.get(id)?.claims.clone()?));
+        let tasks: Vec<(TaskId, Claims)> = ids.into_iter().filter_map(with_claims).collect();
+        let longest = tasks.iter().map(|(_, claims)| claims.encode().len()).max().unwrap_or(0);
+        for tasks in tasks.chunks((self.lanes.datagram / (ITEM_OVERHEAD + longest)).max(1)) {
+            self.queue_message(to, &Message::Claims { is_response, tasks: tasks.into() }, Sent::FireAndForget);
+        }
+    }
+
+    /// Merges the claims of a peer. An owner that learns of a rival's claim withdraws its own.
+    pub(crate) fn handle_claims(&mut self, from: NodeId, is_response: bool, tasks: Vec<(TaskId, Claims)>) {
+        self.owner.starts.silent.remove(&from);
+        for (id, claims) in tasks {
+            let record = match self.store.get(id) {
+                Some(record) if !record.has_ended() => record.clone(),
+                _ if is_response => continue,
+                Some(_) => {
+                    self.outbox.queue_copies(from, [id]);
+                    continue;
+                }
+                None => {
+                    self.queue_message(from, &Message::Want(id), Sent::FireAndForget);
+                    continue;
+                }
+            };
+            let has_own_claim = claims.open().any(|claim| Some(claim) == record.own_claim);
+            let is_new = self.merge_record(id, Record { claims: Some(claims), ..record });
+
+            if !is_response {
+                if is_new || !self.owner.starts.responses.contains_key(&(from, id)) {
+                    self.owner.starts.responses.insert((from, id), self.next_save());
+                }
+            } else if let Some(start) = self.owner.starts.by_task.get_mut(&id).filter(|_| has_own_claim) {
+                start.confirmed.retain(|replica| *replica != from);
+                start.confirmed.push(from);
+            }
+        }
+    }
+}

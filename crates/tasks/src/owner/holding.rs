@@ -1,0 +1,137 @@
+//! An owner *holds* a task while it lacks the [authority](crate::rules::authority) to start or end it.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_core::{Identity, NodeId};
+
+use crate::owner::{Handover, Hold};
+use crate::retry::Retry;
+use crate::rules::authority::Title;
+use crate::task::{Outcome, Record, State, TaskId};
+use crate::tasks::Tasks;
+
+/// Time between two checks whether the held tasks can be decided.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Tasks {
+    /// Whether this member leaves a task undecided, because another owner may have started or ended it.
+    pub fn is_held(&self, id: TaskId) -> bool {
+        self.owner.held.contains_key(&id) && self.store.owns(id.origin)
+    }
+
+    pub(super) fn title(&self, id: TaskId) -> Title {
+        if id.origin.id == self.me.id { Title::Origin } else { Title::StandIn }
+    }
+
+    pub(super) fn may_start(&self, id: TaskId) -> bool {
+        self.store.get(id).is_none_or(|record| self.owner.authority.may_start(self.title(id), record))
+    }
+
+    fn may_guess(&self, id: TaskId) -> bool {
+        self.store.get(id).is_none_or(|record| self.owner.authority.may_guess(self.title(id), record))
+    }
+
+    /// Ends a task with an outcome that follows only from this member's view, or holds it if that view is in doubt.
+    pub(super) fn end_by_guess(&mut self, id: TaskId, outcome: Outcome, by: NodeId, reason: &[u8]) {
+        if self.may_guess(id) {
+            self.end_task(id, outcome, by, reason.into());
+        } else {
+            self.hold(id, Hold::Guess { not_before: self.now });
+        }
+    }
+
+    /// Handles the end of a member that has left. If it was removed, it will never confirm the copies of its tasks.
+    pub(crate) fn stop_waiting_for(&mut self, member: NodeId) {
+        if self.cluster.is_live(member) {
+            return;
+        }
+        self.owner.authority.has_seen_removal = true;
+        for (_, log) in self.store.logs.range_mut(Identity::new(member, 0)..=Identity::new(member, u64::MAX)) {
+            log.records.values_mut().for_each(|record| record.is_unconfirmed = false);
+        }
+    }
+
+    pub(super) fn hold(&mut self, id: TaskId, step: Hold) {
+        self.dequeue(id);
+        self.abandon_start(id);
+        self.owner.held.insert(id, step);
+        self.owner.review_at.get_or_insert(self.now + REVIEW_INTERVAL);
+        if self.cluster.is_draining {
+            self.hand_over_doubt(id);
+        }
+    }
+
+    /// Gives the try of a failed run back. The task runs again as often as it would have otherwise. Then it is held.
+    pub(super) fn handle_failure_in_doubt(&mut self, id: TaskId, instruction: Option<Retry>) {
+        self.owner.review_at.get_or_insert(self.now + REVIEW_INTERVAL);
+        let failures = self.owner.failures_in_doubt.entry(id).or_default();
+        *failures += 1;
+        let failures = *failures;
+
+        let has_tries_left = self.store.change(id, |record| {
+            record.return_start();
+            record.starts.saturating_add(failures) <= u32::from(record.task.retries)
+        });
+        self.replicate(id);
+        if !self.begin_waiting(id) {
+            return;
+        }
+        if instruction == Some(Retry::Never) || has_tries_left != Some(true) {
+            return self.hold(id, Hold::Guess { not_before: self.now });
+        }
+        self.counters.again += 1;
+        let pause = match instruction {
+            Some(Retry::After(pause)) => pause,
+            _ => self.retry_pause(failures - 1),
+        };
+        self.enqueue_after(id, pause);
+    }
+
+    /// Decides the held tasks, if the doubt is over.
+    pub(super) fn review_held_tasks(&mut self) {
+        if self.owner.review_at.take_if(|at| *at <= self.now).is_none() {
+            return;
+        }
+        if !self.owner.authority.is_in_doubt() {
+            self.owner.failures_in_doubt.clear();
+        }
+        self.owner.held.retain(|id, _| self.store.owns(id.origin));
+        let is_allowed = |id, step| match step {
+            Hold::Start => self.may_start(id),
+            Hold::Guess { not_before } => not_before <= self.now && self.may_guess(id),
+        };
+        let allowed = self.owner.held.iter().filter(|(id, step)| is_allowed(**id, **step));
+        for id in allowed.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.take_over(id, Handover::Abrupt);
+        }
+        if !self.owner.held.is_empty() || !self.owner.failures_in_doubt.is_empty() {
+            self.owner.review_at = Some(self.now + REVIEW_INTERVAL);
+        }
+    }
+
+    /// Prepares the held tasks for this member's orderly stop.
+    pub(crate) fn hand_over_held_tasks(&mut self) {
+        let held: Vec<TaskId> = self.owner.held.keys().copied().filter(|id| self.is_held(*id)).collect();
+        for id in held {
+            self.hand_over_doubt(id);
+        }
+    }
+
+    /// After an orderly stop, the next owner takes a waiting task without claims for unstarted. So a task that its origin
+    /// may have started is recorded as running there. An origin that is alive knows better, and ignores that.
+    fn hand_over_doubt(&mut self, id: TaskId) {
+        let reads_claims = self.cluster.successor(id.origin.id).is_none_or(|it| !self.greetings.is_legacy(it));
+        let may_have_started = |record: &Record| {
+            let is_evident = record.is_unstarted() || reads_claims && record.claims.is_some();
+            record.state == State::Waiting && record.records_its_start() && !is_evident
+        };
+        if self.store.get(id).is_some_and(may_have_started) && self.cluster.replica_set(id.origin.id).len() > 1 {
+            self.store.change(id, |record| {
+                record.state = State::Running(id.origin);
+                record.starts = 1;
+            });
+            self.replicate(id);
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Decides whether an owner may start a task, or end it by a guess.
+//!
+//! An owner is *in doubt* while it is joining or in a minority. It may be the one that is cut off, and another member may
+//! own the same tasks. A *guess* is an end that follows only from its own view: lost or expired.
+
+use core::time::Duration;
+
+use gossip_core::Instant;
+
+use crate::task::Record;
+
+/// The doubt outlasts a minority by this time. The origin may be among the last members that return.
+const SETTLE_TIME: Duration = Duration::from_secs(5);
+/// Time after its start for which a member waits for others to confirm copies from disk.
+const CONFIRMATION_TIME: Duration = Duration::from_secs(600);
+
+/// The reason why this member owns a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Title {
+    /// The task was submitted here.
+    Origin,
+    /// This member considers the origin down or gone.
+    StandIn,
+}
+
+/// This member's view of its cluster.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct View {
+    pub(crate) is_joining: bool,
+    pub(crate) is_in_minority: bool,
+    /// With exactly half of the members, it has no majority and is in no minority.
+    pub(crate) has_majority: bool,
+    /// More suspects may be about to follow, and leave it in a minority.
+    pub(crate) has_suspects: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Authority {
+    view: View,
+    now: Instant,
+    started_at: Option<Instant>,
+    /// The end of [`SETTLE_TIME`] after the last minority.
+    settles_at: Instant,
+    /// Whether a member was removed since the start. The join may wait for just that member.
+    pub(crate) has_seen_removal: bool,
+}
+
+impl Authority {
+    pub(crate) fn observe(&mut self, now: Instant, view: View) {
+        if self.view.is_in_minority {
+            self.settles_at = now + SETTLE_TIME;
+        }
+        self.view = view;
+        self.now = now;
+        self.started_at.get_or_insert(now);
+    }
+
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.view.is_joining && !self.has_seen_removal || self.view.is_in_minority || self.now < self.settles_at
+    }
+
+    pub(crate) fn may_start(&self, title: Title, record: &Record) -> bool {
+        // In an even split, the origin's side goes on.
+        if !self.is_in_doubt() && (self.view.has_majority || title == Title::Origin) {
+            return true;
+        }
+        match title {
+            Title::Origin => {
+                let may_start_elsewhere = record.records_its_start() && record.may_have_other_owner;
+                let relies_on_date = self.awaits_confirmation(record) && !record.extras.delay().is_zero();
+                !may_start_elsewhere && !relies_on_date
+            }
+            Title::StandIn if self.awaits_confirmation(record) => false,
+            // The committee settles an even split.
+            Title::StandIn if record.task.needs_permit => !self.is_in_doubt(),
+            Title::StandIn => record.task.is_repeatable(),
+        }
+    }
+
+    pub(crate) fn may_guess(&self, title: Title, record: &Record) -> bool {
+        title == Title::Origin && !self.awaits_confirmation(record) || !self.is_in_doubt() && !self.view.has_suspects
+    }
+
+    /// Whether a failed run uses up a try at all members. A run that no other member can have repeated always does.
+    pub(crate) fn counts_failure(&self, title: Title, record: &Record) -> bool {
+        title == Title::Origin || !self.is_in_doubt() || !record.task.is_repeatable()
+    }
+
+    fn awaits_confirmation(&self, record: &Record) -> bool {
+        record.is_unconfirmed && self.started_at.is_none_or(|at| self.now < at + CONFIRMATION_TIME)
+    }
+}

@@ -1,0 +1,73 @@
+//! Merges two copies of a task. The result does not depend on the order in which copies meet.
+
+use alloc::sync::Arc;
+use core::cmp::Reverse;
+use core::time::Duration;
+
+use gossip_core::Instant;
+
+use crate::task::{Moment, Outcome, Record, State};
+
+/// Ages that differ by less count as equal. Each copy loses the time that it has travelled.
+const AGE_TOLERANCE: Duration = Duration::from_secs(10);
+
+impl Record {
+    /// Each member keeps the end with the highest rank. `None` if the task has not ended.
+    ///
+    /// Facts rank above guesses, whichever member has decided them.
+    pub(crate) fn end_rank(&self) -> Option<impl Ord + use<>> {
+        let weight = match self.outcome()? {
+            Outcome::Done => 4,
+            Outcome::Cancelled => 3,
+            Outcome::Failed => 2,
+            Outcome::Expired => 1,
+            Outcome::Lost => 0,
+        };
+        Some((weight, self.legacy_end_rank()))
+    }
+
+    /// The rank at members up to version 0.1.3. Any end beats `Lost`, and then the origin's end wins.
+    pub(crate) fn legacy_end_rank(&self) -> Option<impl Ord + use<>> {
+        let State::Ended { outcome, by, result } = &self.state else { return None };
+        let tie_break = (Reverse(*by), Reverse(*outcome as u8), Arc::clone(result));
+        Some((*outcome != Outcome::Lost, self.is_decided_by_origin, tie_break))
+    }
+
+    /// Takes the state of another unfinished copy, if it is later. Returns whether it is.
+    pub(crate) fn merge_state(&mut self, other: &Self) -> bool {
+        // A task waits again only after its last run has ended.
+        let progress = |record: &Self| {
+            let assignments = u64::from(record.starts) + u64::from(record.returned_starts);
+            (assignments, record.state == State::Waiting, record.returned_starts, record.worker())
+        };
+        let is_later = progress(other) > progress(self);
+        if is_later {
+            self.state = other.state.clone();
+            self.starts = other.starts;
+            self.returned_starts = other.returned_starts;
+            self.since = other.since;
+        }
+        is_later
+    }
+
+    /// Takes the claims and times of another unfinished copy. Returns whether this one has changed.
+    pub(crate) fn merge_details(&mut self, other: &Self, now: Instant) -> bool {
+        let details = |it: &Self| (it.claims.clone(), it.extras.delay(), it.is_unconfirmed, it.age(now));
+        let before = details(self);
+        if let Some(claims) = &other.claims {
+            self.claims.get_or_insert_default().merge(claims);
+        }
+        if other.extras.delay() > self.extras.delay() {
+            self.extras.lengthen_delay(other.extras.delay());
+        }
+
+        // The age of a copy from disk rests on one member's date. Between two dates, the earlier one does less harm.
+        let is_other_younger = other.age(now).saturating_add(AGE_TOLERANCE) < self.age(now);
+        if self.is_unconfirmed && (!other.is_unconfirmed || is_other_younger) {
+            self.set_submitted(Moment::new(now).earlier(other.age(now)));
+            self.expiry = other.expiry;
+            self.is_unconfirmed = other.is_unconfirmed;
+        }
+        details(self) != before
+    }
+}

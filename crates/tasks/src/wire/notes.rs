@@ -1,0 +1,61 @@
+//! The *notes* of an unfinished record are its fields since version 3 of the protocol. They are written among its extras.
+//! Older members get none, because they would pass them on without keeping them current.
+
+use alloc::vec::Vec;
+
+use gossip_collections::varint;
+
+use crate::extras::{Extras, MAX_EXTRAS_LEN};
+use crate::rules::claims::{Claims, MAX_CLAIMS_LEN};
+use crate::task::Record;
+
+const CLAIMS: u8 = 6;
+const RETURNED_STARTS: u8 = 8;
+const UNCONFIRMED: u8 = 10;
+/// Maximum length of extras with notes.
+pub(super) const MAX_LEN: usize = MAX_EXTRAS_LEN + MAX_CLAIMS_LEN + 12;
+
+impl Record {
+    pub(crate) fn has_notes(&self) -> bool {
+        !self.has_ended() && (self.claims.is_some() || self.returned_starts > 0 || self.is_unconfirmed)
+    }
+
+    pub(crate) fn without_notes(&self) -> Self {
+        Self { claims: None, returned_starts: 0, is_unconfirmed: false, ..self.clone() }
+    }
+
+    pub(super) fn extras_with_notes(&self) -> Extras {
+        let mut extras = self.extras.clone();
+        if !self.has_notes() {
+            return extras;
+        }
+        if let Some(claims) = &self.claims {
+            extras.set(CLAIMS, &claims.encode());
+        }
+        if self.returned_starts > 0 {
+            extras.set(RETURNED_STARTS, &varint::encode(self.returned_starts.into()).collect::<Vec<u8>>());
+        }
+        if self.is_unconfirmed {
+            extras.set(UNCONFIRMED, &[]);
+        }
+        extras
+    }
+
+    /// Moves the notes from the extras to their fields. `None` if they are invalid.
+    pub(super) fn read_notes(&mut self) -> Option<()> {
+        if let Some(bytes) = self.extras.get(CLAIMS) {
+            self.claims = Some(Claims::decode(bytes)?);
+        }
+        if let Some(bytes) = self.extras.get(RETURNED_STARTS) {
+            self.returned_starts = varint::decode(bytes).ok()?.0.try_into().ok()?;
+        }
+        self.is_unconfirmed = self.extras.get(UNCONFIRMED).is_some();
+
+        for tag in [CLAIMS, RETURNED_STARTS, UNCONFIRMED] {
+            if self.extras.get(tag).is_some() {
+                self.extras = self.extras.without(tag);
+            }
+        }
+        (self.extras.as_bytes().len() <= MAX_EXTRAS_LEN).then_some(())
+    }
+}

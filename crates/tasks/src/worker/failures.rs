@@ -1,0 +1,71 @@
+//! The failed runs at this member, for each skill and for each task.
+
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use gossip_core::{Instant, NodeId};
+
+use crate::owner::evidence::{MAX_COUNTED_SKILLS, failure_backoff};
+use crate::task::{Skill, TaskId};
+
+/// Number of failed runs whose registered worker is remembered.
+const MAX_FAILED_RUNS: usize = 16_384;
+
+/// The runs of one skill that have failed in a row. If their tasks were submitted at several members, the fault is
+/// probably at this member. It then *backs off*: it requests no such tasks for a while.
+#[derive(Debug, Default)]
+struct FailureStreak {
+    /// The number of consecutive failures.
+    count: u32,
+    /// The member that submitted the last failed task.
+    last_origin: Option<NodeId>,
+    /// Whether the failed tasks were submitted at more than one member.
+    has_several_origins: bool,
+    /// The end of the backoff. Until then this member requests no such tasks.
+    backoff_until: Instant,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Failures {
+    streaks: BTreeMap<Skill, FailureStreak>,
+    /// Tasks, each with a registered worker at which it has failed. `order` has the same, the oldest first.
+    runs: BTreeSet<(TaskId, u64)>,
+    order: VecDeque<(TaskId, u64)>,
+}
+
+impl Failures {
+    pub(crate) fn on_success(&mut self, skill: &Skill) {
+        self.streaks.remove(skill);
+    }
+
+    pub(crate) fn on_failure(&mut self, now: Instant, id: TaskId, skill: Skill, seat: u64) {
+        if self.runs.insert((id, seat)) {
+            self.order.push_back((id, seat));
+        }
+        if self.order.len() > MAX_FAILED_RUNS {
+            self.order.pop_front().into_iter().for_each(|oldest| _ = self.runs.remove(&oldest));
+        }
+        if self.streaks.len() > MAX_COUNTED_SKILLS {
+            self.streaks.clear();
+        }
+
+        let streak = self.streaks.entry(skill).or_default();
+        streak.count = streak.count.saturating_add(1);
+        streak.has_several_origins |= streak.last_origin.replace(id.origin.id).is_some_and(|last| last != id.origin.id);
+        if streak.has_several_origins {
+            streak.backoff_until = now + failure_backoff(streak.count);
+        }
+    }
+
+    pub(crate) fn has_failed_at(&self, id: TaskId, seat: u64) -> bool {
+        self.runs.contains(&(id, seat))
+    }
+
+    pub(crate) fn backoff_until(&self, skill: &Skill) -> Instant {
+        self.streaks.get(skill).map_or(Instant::ZERO, |streak| streak.backoff_until)
+    }
+
+    /// Returns when the next backoff ends.
+    pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
+        self.streaks.values().map(|streak| streak.backoff_until).filter(|until| *until > now).min()
+    }
+}

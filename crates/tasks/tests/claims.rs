@@ -1,0 +1,98 @@
+//! A task without retries records its start first. So it starts at most once, and a waiting one is never lost.
+
+use gossip_sim::world::Application;
+use gossip_tasks::Outcome;
+
+use crate::cluster::{Cluster, MS, S};
+use crate::stand_ins::{heal, outcome_at, without_retries, work};
+
+const TASKS: usize = 40;
+
+fn backlog(seed: u64, members: usize) -> Cluster {
+    let mut cluster = Cluster::with_disks(seed, members);
+    (0..TASKS).for_each(|_| _ = cluster.submit_task(0, S, without_retries()));
+    cluster.run(S);
+    cluster
+}
+
+/// Checks that all tasks have ended after one start at most. Returns the number of those that are not done.
+fn not_done(cluster: &mut Cluster, member: usize) -> usize {
+    for job in 0..TASKS {
+        let has_ended = outcome_at(cluster, member, job).is_some();
+        assert!(has_ended && cluster.jobs[job].starts.len() <= 1, "{}", cluster.explain(job));
+    }
+    (0..TASKS).filter(|job| outcome_at(cluster, member, *job) != Some(Outcome::Done)).count()
+}
+
+#[test]
+fn waiting_tasks_without_retries_survive_a_kill_of_their_owner_and_of_all() {
+    for killed in [1, 3] {
+        let mut cluster = backlog(1, 3);
+        (0..killed).for_each(|member| cluster.crash(member));
+        (1..killed).for_each(|member| cluster.start(member, 0));
+        work(&mut cluster, 1);
+        cluster.run(40 * S);
+        assert_eq!(not_done(&mut cluster, 1), 0);
+    }
+}
+
+#[test]
+fn no_task_without_retries_starts_on_both_sides_of_a_partition() {
+    for seed in 0..8 {
+        let members = 2 + seed as usize % 4;
+        let mut cluster = backlog(seed, members);
+        work(&mut cluster, 0);
+        work(&mut cluster, members - 1);
+        cluster.run(S + 30 * MS * seed as u32);
+        cluster.world.split_off(0..members / 2);
+        cluster.run(40 * S);
+        assert!(cluster.jobs[TASKS - 1].results > 0, "seed {seed}: no side goes on");
+
+        heal(&mut cluster);
+        assert!(not_done(&mut cluster, 0) <= 8, "seed {seed}: more are lost than there are slots");
+    }
+}
+
+#[test]
+fn an_origin_in_a_minority_runs_the_tasks_that_only_it_knows() {
+    let mut cluster = Cluster::new(1, 3, 1);
+    cluster.world.split_off([0]);
+    cluster.run(40 * S);
+    cluster.submit_task(0, S, without_retries());
+    assert!(cluster.finish(2 * S));
+}
+
+#[test]
+fn a_replica_that_its_owner_cannot_reach_holds_up_no_backlog() {
+    let mut cluster = backlog(1, 3);
+    cluster.world.cut([(0, 2), (2, 0)]);
+    work(&mut cluster, 1);
+    assert!(cluster.finish(25 * S));
+    assert_eq!(not_done(&mut cluster, 0), 0);
+}
+
+#[test]
+fn a_start_that_only_the_disk_could_record_waits_for_it() {
+    let mut cluster = backlog(1, 1);
+    cluster.world.fill_disk(0);
+    work(&mut cluster, 0);
+    cluster.run(10 * S);
+    assert!(cluster.jobs.iter().all(|job| job.starts.is_empty()));
+
+    cluster.world.free_disks();
+    cluster.run(30 * S);
+    assert_eq!(not_done(&mut cluster, 0), 0);
+}
+
+#[test]
+fn a_stop_of_all_loses_no_short_task() {
+    for seed in 0..5 {
+        let mut cluster = backlog(seed, 5);
+        work(&mut cluster, seed as usize);
+        cluster.run(2 * S + 70 * MS * seed as u32);
+        cluster.stop(&[0, 1, 2, 3, 4]);
+        (0..5).for_each(|member| cluster.start(member, 4));
+        cluster.run(30 * S);
+        assert_eq!(not_done(&mut cluster, 0), 0, "seed {seed}");
+    }
+}

@@ -1,0 +1,51 @@
+//! Several workers and skills at one member.
+
+use gossip_core::{Instant, Layer};
+use gossip_sim::world::Application;
+use gossip_tasks::{News, Task, Tasks, TasksConfig};
+
+use crate::budgets::alone;
+use crate::cluster::{Cluster, MS, S, skill};
+
+/// The workers of the runs that have begun since the last call.
+fn workers_of_runs(tasks: &mut Tasks) -> Vec<u64> {
+    let worker = |news| if let News::Run { seat, .. } = news { Some(seat) } else { None };
+    std::iter::from_fn(|| tasks.poll_news()).filter_map(worker).collect()
+}
+
+#[test]
+fn work_spreads_over_the_local_workers() {
+    let (mut node, mut tasks) = alone(TasksConfig::default());
+    let workers = [4; 3].map(|slots| tasks.work(&mut node, Instant::ZERO, &[skill()], slots).unwrap());
+    (0..3).for_each(|_| _ = tasks.submit(&mut node, Instant::ZERO, Task::new(skill(), b"")).unwrap());
+    assert_eq!(workers_of_runs(&mut tasks), workers);
+}
+
+#[test]
+fn each_retry_goes_to_another_local_worker() {
+    let (mut node, mut tasks) = alone(TasksConfig::default());
+    let mut now = Instant::ZERO;
+    let workers = [4, 4, 1].map(|slots| tasks.work(&mut node, now, &[skill()], slots).unwrap());
+    let id = tasks.submit(&mut node, now, Task::new(skill(), b"")).unwrap();
+    for worker in workers {
+        assert_eq!(workers_of_runs(&mut tasks), [worker]);
+        tasks.end(&mut node, now, id, Err(b"too old"));
+        now = now + 5 * S;
+        tasks.handle_timeout(&mut node, now);
+    }
+}
+
+#[test]
+fn a_failing_skill_stops_no_other_one() {
+    let mut cluster = Cluster::new(1, 3, 0);
+    let skills = [skill(), "other".parse().unwrap()];
+    cluster.with(2, |tasks, node, now| tasks.work(node, now, &skills, 10)).unwrap();
+    cluster.broken.insert(2);
+    (0..10).for_each(|number| _ = cluster.submit(number % 2, MS));
+    cluster.run(5 * S);
+    assert!(cluster.with(2, |tasks, _, _| tasks.rest_left(&skills[0])) > S);
+
+    let job = cluster.submit_task(0, MS, Task::new(skills[1].clone(), b""));
+    cluster.run(S / 2);
+    assert_eq!(cluster.jobs[job].starts.len(), 1);
+}
