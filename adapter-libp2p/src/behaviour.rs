@@ -92,7 +92,7 @@ impl Behaviour {
             node.resume_cluster(id);
         }
         if let Some(snapshot) = &config.snapshot {
-            node.restore(clock.now(), snapshot).map_err(Error::Snapshot)?;
+            gossip_handle::restore_node(&mut node, clock.now(), snapshot).map_err(Error::Snapshot)?;
         }
         for (batch, bytes) in config.journal.iter().enumerate() {
             node.restore(clock.now(), bytes).map_err(|source| Error::Journal { batch, source })?;

@@ -25,7 +25,7 @@ pub struct Config {
     pub generation: u64,
     /// Seed of the node's random numbers. It must be unpredictable, and different for every node. Default: random.
     pub seed: [u8; 32],
-    /// A snapshot that `Node::snapshot` wrote in an earlier run.
+    /// A snapshot that `Handle::save` or `Node::snapshot` wrote in an earlier run.
     pub snapshot: Option<Vec<u8>>,
     /// The batches that `kv::Writes::take` returned after the snapshot, oldest first.
     pub journal: Vec<Vec<u8>>,

@@ -47,6 +47,29 @@ async fn eight_nodes_that_know_one_address_reach_each_other_in_all_pairs() {
 }
 
 #[tokio::test]
+async fn the_configuration_takes_a_saved_node() {
+    let mut next = config();
+    next.snapshot = Some(full(3).await.handle.save());
+    assert_eq!(keys(&Running::with(next).await.handle), 3);
+}
+
+#[tokio::test]
+async fn a_budget_leaves_the_weights_of_the_application() {
+    let limited = || {
+        let mut config = config();
+        config.max_connections = Some(8);
+        config
+    };
+    let mut nodes = cluster_with(2, limited).await;
+    let other = nodes[1].id();
+    nodes[0].handle.with(|node, _| node.set_weight(other, 7)).unwrap();
+    drop(nodes.pop());
+    let first = &nodes[0];
+    until(&first.handle, "the other one is down", |cluster| live(cluster) == 1).await;
+    assert_eq!(first.handle.with(|node, _| node.weight(other)), Some(7));
+}
+
+#[tokio::test]
 async fn a_broadcast_of_a_megabyte_reaches_all() {
     let nodes = cluster(4).await;
     let mut subscriptions: Vec<_> = nodes[1..].iter().map(|node| node.handle.events()).collect();

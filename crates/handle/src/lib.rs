@@ -58,6 +58,7 @@ pub use keys::KeyWatch;
 pub use members::{MemberInfo, MemberWatch};
 pub use metrics::Metrics;
 pub use ports::PortError;
+pub use saving::restore_node;
 pub use sending::{SendFailure, Sending};
 pub use suspend::suspended;
 pub use topics::{Lagged, Topic};

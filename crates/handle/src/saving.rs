@@ -1,7 +1,7 @@
 //! Saves a node as one value: [`MAGIC`], the cluster's id or 0, that id inverted as a check, and a snapshot. Both numbers
 //! have eight bytes, big-endian.
 
-use gossip_core::{Peer, SnapshotError};
+use gossip_core::{Instant, Node, Peer, SnapshotError};
 
 use crate::handle::Handle;
 
@@ -16,6 +16,7 @@ impl<P: Peer> Handle<P> {
     /// std::fs::write("node.saved", cluster.save())?;
     /// // After the next start:
     /// cluster.restore(&std::fs::read("node.saved")?)?;
+    /// cluster.set_contacts(["seed.example.net:7946"]);
     /// cluster.ready().await?;
     /// # Ok(()) }
     /// ```
@@ -27,20 +28,32 @@ impl<P: Peer> Handle<P> {
     /// Restores the bytes of [`Handle::save`], or a snapshot. The node merges the keys with its own, and asks its former
     /// members to let it in. Call it before the first write, which would otherwise be concurrent with the saved ones.
     ///
+    /// Set the contacts too. A former address may belong to another cluster by now, so the node joins no member there that
+    /// has lost its state. Without contacts it is ready after a moment, even if it has met nobody.
+    ///
     /// # Errors
     /// If the bytes are damaged or of another format. Nothing has changed then.
     pub fn restore(&self, saved: &[u8]) -> Result<(), SnapshotError> {
-        let (cluster, snapshot) = split(saved).ok_or(SnapshotError::Damaged)?;
         self.run(|state, now| {
             let node = state.node.node_mut();
-            node.restore(now, snapshot)?;
-            if cluster != 0 {
-                node.resume_cluster(cluster);
-            }
+            restore_node(node, now, saved)?;
             state.startup.expect_cluster(node, now);
             Ok(())
         })
     }
+}
+
+/// For adapters: restores the bytes of [`Handle::save`], or a snapshot, before the node has a handle.
+///
+/// # Errors
+/// As [`Handle::restore`].
+pub fn restore_node<P: Peer>(node: &mut Node<P>, now: Instant, saved: &[u8]) -> Result<(), SnapshotError> {
+    let (cluster, snapshot) = split(saved).ok_or(SnapshotError::Damaged)?;
+    node.restore(now, snapshot)?;
+    if cluster != 0 {
+        node.resume_cluster(cluster);
+    }
+    Ok(())
 }
 
 /// Returns the cluster's id and the snapshot.

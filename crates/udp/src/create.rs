@@ -19,7 +19,7 @@ pub(crate) fn create_node(options: Options, addr: SocketAddr, now: Instant) -> R
         node.resume_cluster(id);
     }
     if let Some(snapshot) = &options.snapshot {
-        node.restore(now, snapshot).map_err(BindError::Snapshot)?;
+        gossip_handle::restore_node(&mut node, now, snapshot).map_err(BindError::Snapshot)?;
     }
     for (batch, bytes) in options.journal.iter().enumerate() {
         node.restore(now, bytes).map_err(|source| BindError::Journal { batch, source })?;

@@ -41,9 +41,9 @@ impl ContactFault {
     /// The next step for the user.
     pub fn hint(&self) -> &'static str {
         match self {
-            Self::Unresolved(_) => "check the spelling and the name server, or write its address as IP:PORT",
+            Self::Unresolved(_) => "check the spelling and the name server, or use its IP address",
             Self::Silent => {
-                "check that a member with the same cluster label runs there, and that no firewall blocks UDP"
+                "check that a member with the same cluster label runs there, and that no firewall blocks UDP (or the transport of libp2p)"
             }
             Self::SilentSealed => "check that a member with the same keyring and cluster label runs there",
             Self::ForeignKey | Self::Unreadable => "give all members the same keyring and cluster label",
