@@ -55,6 +55,11 @@ fn a_full_keeper_holds_no_copy() {
     let job = cluster.submit(0, S);
     cluster.run(S);
     assert_eq!(copies(&mut cluster, job), Copies { held: 1, promised: 2 });
+
+    cluster.world.network.loss = 0.2;
+    for _ in 0..30 {
+        assert_eq!(copies_when_kept(&mut cluster).held, 1);
+    }
 }
 
 fn troubles(cluster: &mut Cluster, member: usize) -> Vec<Trouble> {

@@ -18,6 +18,8 @@ use crate::wire::Message;
 pub(crate) const VERSION: u8 = 3;
 /// Added to the version by a member that drains. Version 0.1.2 reads the sum as a later version.
 const DRAINS: u8 = 0x80;
+/// Added by a member that may have to refuse copies.
+const IS_SHORT: u8 = 0x40;
 /// Time to return a greeting.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -30,6 +32,10 @@ pub(crate) struct Greetings {
     /// Members whose greeting could not be returned, because this member considered them down.
     owed: BTreeSet<NodeId>,
     versions: BTreeMap<NodeId, u8>,
+    /// Members that are short of memory.
+    short: BTreeSet<NodeId>,
+    /// Whether this one has told the others that it is.
+    pub(crate) was_short: bool,
     /// Members whose version is needed: when they are asked again, and the copies that wait for it.
     awaited: BTreeMap<NodeId, (Instant, BTreeSet<TaskId>)>,
 }
@@ -39,6 +45,7 @@ impl Greetings {
         self.heard.remove(&member);
         self.greeted.remove(&member);
         self.versions.remove(&member);
+        self.short.remove(&member);
         self.awaited.remove(&member);
     }
 
@@ -59,6 +66,11 @@ impl Greetings {
     /// Whether a member is known to have a version without claims.
     pub(crate) fn is_legacy(&self, member: NodeId) -> bool {
         self.versions.get(&member).is_some_and(|version| *version < 3)
+    }
+
+    /// Whether a member may refuse a copy after its transport has acknowledged it.
+    pub(crate) fn is_short_of_memory(&self, member: NodeId) -> bool {
+        self.short.contains(&member)
     }
 
     pub(crate) fn holds_copies(&self) -> bool {
@@ -110,7 +122,12 @@ impl Tasks {
     pub(crate) fn handle_version(&mut self, sender: Identity, version: u8) {
         let from = sender.id;
         self.handle_intent(sender, version & DRAINS != 0);
-        self.greetings.versions.insert(from, version & !DRAINS);
+        self.greetings.versions.insert(from, version & !(DRAINS | IS_SHORT));
+        _ = if version & IS_SHORT == 0 {
+            self.greetings.short.remove(&from)
+        } else {
+            self.greetings.short.insert(from)
+        };
         if let Some((_, ids)) = self.greetings.awaited.remove(&from) {
             ids.into_iter().for_each(|id| self.outbox.queue_copies(from, [id]));
             self.send_offers_to(from);
@@ -127,8 +144,21 @@ impl Tasks {
     /// Returns a greeting.
     pub(crate) fn greet_back(&mut self, to: NodeId) {
         self.greetings.owed.remove(&to);
-        let version = if self.cluster.is_draining { VERSION | DRAINS } else { VERSION };
+        let mut version = if self.cluster.is_draining { VERSION | DRAINS } else { VERSION };
+        if self.is_short_of_memory() {
+            version |= IS_SHORT;
+        }
         self.queue_message(to, &Message::Version(version), Sent::HelloResponse);
+    }
+
+    /// Tells the members that send copies when this one gets short of memory, and when that is over.
+    pub(crate) fn announce_memory(&mut self) {
+        let is_short = self.is_short_of_memory();
+        if core::mem::replace(&mut self.greetings.was_short, is_short) != is_short {
+            for member in self.greetings.heard.clone() {
+                self.greet_back(member);
+            }
+        }
     }
 
     /// A greeting could not be returned. It is, once the member is back.

@@ -66,6 +66,8 @@ impl Tasks {
             self.rebalance(&BTreeSet::new());
         }
 
+        self.announce_memory();
+
         // Each step can cause more work for an earlier one, so repeat until nothing is left.
         loop {
             self.request_tasks();
@@ -279,10 +281,10 @@ impl Tasks {
             self.send_marks(to, &[mark]);
         }
 
-        // Every protocol version can read a record without extras.
+        // Every protocol version can read a record without extras. A submission also has to know the peer's memory.
         let record = self.store.get(id)?;
-        let version =
-            if record.extras.as_bytes().is_empty() && !record.has_notes() { Some(1) } else { self.version(to) };
+        let is_plain = record.extras.as_bytes().is_empty() && !record.has_notes() && !self.owner.is_pending(id);
+        let version = if is_plain { Some(1) } else { self.version(to) };
 
         // Releases up to 0.1.2 may have forgotten that the task of an old copy is done, and would run it again.
         let is_legacy_peer = !self.cluster.has_site(to);

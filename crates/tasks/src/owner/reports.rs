@@ -139,7 +139,7 @@ impl Tasks {
         let Some(record) = self.store.get(id) else { return };
         match record.outcome() {
             None | Some(Outcome::Lost | Outcome::Failed | Outcome::Expired) => {
-                self.end_task(id, Outcome::Done, worker, result)
+                self.end_task(id, Outcome::Done, worker, result);
             }
             Some(Outcome::Done) => self.counters.second_results += 1,
             Some(Outcome::Cancelled) => {}

@@ -21,11 +21,13 @@ use siphasher::sip128::SipHasher24;
 
 use crate::config::TasksConfig;
 use crate::extras::{Extras, MAX_EXTRAS_LEN};
+use crate::links::outbox::Sent;
 use crate::news::{News, SubmitError};
 use crate::replica::copies::{CopyResponse, MissingReason};
 use crate::store::{OriginLog, Role};
 use crate::task::{Record, Task, TaskId};
 use crate::tasks::Tasks;
+use crate::wire::Message;
 
 /// The default of [`Tasks::set_max_delayed`].
 const MAX_DELAYED: usize = 100_000;
@@ -214,6 +216,19 @@ impl Tasks {
     /// both cases a pending submission no longer waits for that peer.
     pub(crate) fn on_copy_response(&mut self, from: NodeId, id: TaskId, response: CopyResponse) {
         self.record_copy_response(from, id, response);
+        // A large copy has its memory before it is sent.
+        let may_be_refused = response == CopyResponse::Stored
+            && self.greetings.is_short_of_memory(from)
+            && self.store.get(id).is_some_and(|record| !record.is_large());
+        if may_be_refused && self.owner.is_pending(id) {
+            self.queue_message(from, &Message::Want(id), Sent::FireAndForget);
+        } else {
+            self.stop_awaiting_copy(from, id);
+        }
+    }
+
+    /// Notes that it is known whether a peer has its copy.
+    pub(crate) fn stop_awaiting_copy(&mut self, from: NodeId, id: TaskId) {
         if let Some(responders) = self.owner.pending_submits.get_mut(&id) {
             responders.insert(from);
             self.check_pending_submit(id);

@@ -68,6 +68,7 @@ impl Tasks {
                 }
             }
             // It may be the answer to a question.
+            self.stop_awaiting_copy(from, first);
             self.on_recovery_response(from, first);
             self.on_fetch_response(from, first);
         }

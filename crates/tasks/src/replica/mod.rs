@@ -153,7 +153,8 @@ impl Tasks {
             log.add_former_keeper(from);
         }
 
-        // This member may have asked for the record, after restoring the task from disk or for the application.
+        // This member may have asked for the record: for a submission, after a restore, or for the application.
+        self.stop_awaiting_copy(from, id);
         self.on_recovery_response(from, id);
         self.on_fetch_response(from, id);
         is_accepted

@@ -7,6 +7,8 @@ use crate::size::{LARGE, WEIGHT, accounted_bytes};
 use crate::task::TaskId;
 use crate::tasks::Tasks;
 
+/// More than the copies that one owner has in flight.
+const MIN_RESERVE: usize = 8 << 20;
 /// Time for which the origin keeps a result although large data needs its room, so that the submitter can take it.
 const FRESH: Duration = Duration::from_secs(2);
 
@@ -14,6 +16,13 @@ impl Tasks {
     /// The longest input or result that fits into a quarter of the memory.
     pub(crate) fn longest_body(&self) -> usize {
         LARGE.max(self.config.max_bytes / 4 / WEIGHT)
+    }
+
+    /// Whether the copies that are on their way here may not fit. Once it is so, it stays so down to a lower level.
+    pub(crate) fn is_short_of_memory(&self) -> bool {
+        let free = self.config.max_bytes.saturating_sub(self.store.bytes() - self.store.ended_bytes());
+        let reserve = (self.config.max_bytes / 4).max(MIN_RESERVE);
+        free < if self.greetings.was_short { reserve + reserve / 2 } else { reserve }
     }
 
     /// Forgets old results, so that a new task with an input of this length fits. Returns false if that has to wait:

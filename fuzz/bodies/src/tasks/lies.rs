@@ -14,8 +14,9 @@ use crate::network::{DELAY, Network, identity};
 type Generator = fn(&mut Lie<'_, '_>);
 
 /// The generator of each kind of message, at the place of its number.
-const GENERATORS: [Generator; 17] =
-    [offer, take, give, copies, reports, id, check, refuse, flag, id, byte, blob, begin, reply, piece, part, id];
+const GENERATORS: [Generator; 18] = [
+    offer, take, give, copies, reports, id, check, refuse, flag, id, byte, blob, begin, reply, piece, part, id, claims,
+];
 /// Lengths of inputs, results and texts: around the limits of progress, of a datagram, and of a short message.
 const LENGTHS: [usize; 8] = [0, 1, 8, 200, 201, 1300, 9000, LARGE];
 /// Lengths of the bodies of long messages: around their minimum, and around the maximum with the larger memory.
@@ -32,12 +33,12 @@ struct Lie<'a, 'i> {
 /// Lets the liar send one message, or a long one, or change its advert.
 pub(super) fn tell(network: &mut Network<Member>, input: &mut Input<'_>) {
     let to = input.below(LIAR);
-    let kind = input.below(GENERATORS.len() + 7);
+    let kind = input.below(GENERATORS.len() + 6);
     match kind.checked_sub(GENERATORS.len()) {
         None => send(network, to, &message(kind, false, input)),
         // Records and reports have most states.
-        Some(0..4) => send(network, to, &message(3 + kind % 2, false, input)),
-        Some(4..6) => send_long(network, to, input),
+        Some(0..3) => send(network, to, &message(3 + kind % 2, false, input)),
+        Some(3..5) => send_long(network, to, input),
         Some(_) => {
             let advert = ADVERTS.get(input.below(5)).map_or_else(|| input.bytes(64), |advert| advert.as_bytes());
             _ = network.hosts[LIAR].node.kv_mut(network.now).set(Scope::Own(identity(LIAR).id), key::WORK, advert);
@@ -155,6 +156,20 @@ fn part(lie: &mut Lie<'_, '_>) {
     blob(lie);
 }
 
+fn claims(lie: &mut Lie<'_, '_>) {
+    flag(lie);
+    list(lie, &[id, claim_list]);
+}
+
+fn claim_list(lie: &mut Lie<'_, '_>) {
+    let mut claims = Vec::new();
+    for _ in 0..lie.input.below(16) {
+        claims.extend([lie.input.byte() % 16; 8]);
+        claims.put_integer(lie.input.number());
+    }
+    lie.out.put_block(&claims);
+}
+
 /// Up to three items with these fields. A long message has one.
 fn list(lie: &mut Lie<'_, '_>, fields: &[Generator]) {
     let items = if lie.is_head { 1 } else { 1 + lie.input.below(3) };
@@ -176,7 +191,7 @@ fn task(lie: &mut Lie<'_, '_>) {
 }
 
 fn extras(lie: &mut Lie<'_, '_>) {
-    let mut entry = vec![lie.input.below(8) as u8];
+    let mut entry = vec![lie.input.below(16) as u8];
     match lie.input.below(4) {
         0 => entry.put_block(&[lie.input.byte() % 2; 16]),
         1 => entry.put_block(&[&lie.input.array::<3>()[..], b"t,u\xffzone\xffa"].concat()),
