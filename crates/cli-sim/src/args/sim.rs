@@ -20,6 +20,7 @@ Examples:
   gossip sim random --seeds 1..1000 --save findings
   gossip sim random --members --seeds 1..200
   gossip sim random --lasting --seeds 1..200
+  gossip sim random --lasting --members --seeds 1..200
   gossip sim random --lasting --seeds 17 --trace
   gossip sim random findings/weather-17.toml --seeds 17";
 const LIST_EXAMPLES: &str = "Examples:\n  gossip sim list\n  gossip sim list --json";
@@ -52,11 +53,12 @@ pub struct SimWeatherArgs {
     /// are slower than their bound are listed
     #[arg(long, conflicts_with = "scenario")]
     pub(crate) members: bool,
-    /// Draw faults that stay, and check that the healthy members know who is alive, get work done, and become quiet
-    #[arg(long, conflicts_with_all = ["scenario", "members"])]
+    /// Draw faults that stay, and check that the healthy members know who is alive, get work done, and become quiet.
+    /// With --members, check their tasks
+    #[arg(long, conflicts_with = "scenario")]
     pub(crate) lasting: bool,
     /// Print the member events and all bounds of each run. Needs --lasting, or a scenario with `lasting = true`
-    #[arg(long, conflicts_with_all = ["members", "save"])]
+    #[arg(long, conflicts_with = "save")]
     pub(crate) trace: bool,
     /// Seeds to draw networks from: N, or A..B with B included
     #[arg(long, value_name = "A..B", default_value = "1..20")]

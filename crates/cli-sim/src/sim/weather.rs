@@ -5,7 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use gossip_sim::weather::{
-    Bound, Details, Examination, draw, draw_lasting, draw_members, examine_in_detail, judge, replay,
+    Bound, Conditions, Details, Examination, draw, draw_lasting, draw_lasting_members, draw_members, examine_in_detail,
+    judge, replay,
 };
 use gossip_sim::{RunError, Scenario};
 use serde_json::{Value, json};
@@ -29,15 +30,19 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     }
 }
 
+/// The function that draws the wanted kind of run from a seed.
+fn drawing(args: &SimWeatherArgs) -> fn(u64) -> Conditions {
+    match (args.lasting, args.members) {
+        (true, true) => draw_lasting_members,
+        (true, false) => draw_lasting,
+        (false, true) => draw_members,
+        (false, false) => draw,
+    }
+}
+
 /// Draws a network from each seed, and shows the runs that miss a bound.
 fn judge_drawn(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
-    let draw = if args.members {
-        draw_members
-    } else if args.lasting {
-        draw_lasting
-    } else {
-        draw
-    };
+    let draw = drawing(args);
     let examined = for_each_seed(&args.seeds, |seed, progress| examine_in_detail(draw(seed), progress), |_| false)?;
     let count = examined.len();
     let reached = sum(examined.iter().map(|(_, details)| &details.counts));
@@ -94,7 +99,7 @@ fn replay_lasting(given: Option<&Scenario>, args: &SimWeatherArgs, json: bool) -
     let mut findings = BTreeMap::new();
     let mut traces = BTreeMap::new();
     for seed in args.seeds.0.clone() {
-        let drawn = draw_lasting(seed);
+        let drawn = drawing(args)(seed);
         let scenario = given.cloned().map_or_else(|| drawn.scenario(), Ok).map_err(|error| Failure::failed(&error))?;
         let mut trace = Vec::new();
         let (outcome, details) =
@@ -124,10 +129,14 @@ fn replay_lasting(given: Option<&Scenario>, args: &SimWeatherArgs, json: bool) -
     }
 }
 
-/// Returns the faults of a failed lasting run, and then a line for each failed check. Other runs have no lines.
+/// Returns the faults of a failed lasting run, and then a line for each failed check. Another run has only an
+/// error that is too long for the table.
 fn explain(outcome: &Result<Vec<Bound>, RunError>, details: &Details) -> Vec<String> {
-    let Some(faults) = &details.faults else { return Vec::new() };
     let mut lines = Vec::from_iter(outcome.as_ref().err().map(ToString::to_string));
+    let Some(faults) = &details.faults else {
+        lines.retain(|error| error.contains('\n'));
+        return lines;
+    };
     for bound in outcome.iter().flatten().filter(|bound| !bound.holds()) {
         let place = details.places.get(bound.metric).map_or("", String::as_str);
         lines.push(format!("{}: {place}", describe(bound)));
@@ -207,11 +216,16 @@ fn judge_scenario(scenario: &Scenario, seeds: &Seeds, json: bool) -> Result<(), 
 fn file(run: &Examination) -> String {
     let seed = run.conditions.seed();
     let shows = match (&run.outcome, run.worst()) {
-        (Err(error), _) => error.to_string(),
+        (Err(error), _) => first_line(&error.to_string()),
         (_, Some(bound)) => describe(&bound),
         (Ok(_), None) => "nothing".to_owned(),
     };
     format!("# {shows}.\n# gossip sim weather weather-{seed}.toml --seeds {seed}\n{}", run.conditions)
+}
+
+/// An error without the history that may follow it.
+fn first_line(error: &str) -> String {
+    error.lines().next().unwrap_or_default().to_owned()
 }
 
 fn save(folder: &Path, seed: u64, text: &str) -> Result<(), Failure> {
@@ -225,7 +239,7 @@ fn to_cells(run: &Examination) -> Vec<String> {
     let seed = run.conditions.seed();
     match (&run.outcome, run.worst()) {
         (Ok(_), Some(bound)) => cells(seed, &bound),
-        (Err(error), _) => vec![seed.to_string(), error.what.clone(), "-".into(), "-".into(), "-".into()],
+        (Err(error), _) => vec![seed.to_string(), first_line(&error.what), "-".into(), "-".into(), "-".into()],
         (Ok(_), None) => vec![seed.to_string()],
     }
 }

@@ -69,6 +69,7 @@ impl World<'_> {
     pub(super) fn crash(&mut self, event: usize, who: &Who) {
         for node in self.draw(event, who) {
             self.touched[node] = true;
+            self.note_kill(node);
             self.hosts[node].stop(&mut self.stage, Cause::Crash);
             self.members.note_crash(node);
         }
@@ -117,19 +118,21 @@ impl World<'_> {
         if restart.state == State::Kept && self.spec.member.is_none() {
             self.remember(event, node);
         }
+        self.note_kill(node);
         self.hosts[node].stop(&mut self.stage, Cause::Restart);
         self.stage.schedule(restart.down, Step::Start { event, node, state: restart.state });
     }
 
     pub(super) fn restart(&mut self, event: usize, node: usize, state: State) -> Result<(), String> {
+        if let Action::Restart(Restart { up: Some(up), .. }) = self.spec.events[event].action {
+            self.members.doom_on_time(event, node);
+            self.stage.schedule(up, Step::Stop { event, node });
+        }
         if self.spec.member.is_some() {
             if matches!(state, State::Old(_)) {
                 self.put_disk_back(event, node);
             }
             return self.open(node, state);
-        }
-        if let Action::Restart(Restart { up: Some(up), .. }) = self.spec.events[event].action {
-            self.stage.schedule(up, Step::Stop { event, node });
         }
         let via = Meets::Contacts(&self.spec.join.via);
         // Nodes that did not run when the old snapshot was due have none.

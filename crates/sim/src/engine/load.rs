@@ -31,7 +31,7 @@ impl World<'_> {
             }
             Action::Work(work) => {
                 for node in self.actors(event, &work.on) {
-                    if spec.is_lasting {
+                    if spec.has_lasting_nodes() {
                         self.call(node, work)?;
                     } else {
                         self.work(node, work)?;

@@ -217,7 +217,7 @@ impl<'a> World<'a> {
         let hosts = (0..spec.slots()).map(|node| Host::new(node, spec)).collect();
         let (targets, touched) = (vec![Vec::new(); spec.events.len()], vec![false; spec.slots()]);
         let members = Members::new(spec, seed);
-        let lasting = spec.is_lasting.then(|| Lasting::new(spec, seed));
+        let lasting = spec.has_lasting_nodes().then(|| Lasting::new(spec, seed));
         Self { spec, seed, stage, hosts, members, lasting, log: None, randoms, memories, targets, touched }
     }
 
@@ -242,7 +242,7 @@ impl<'a> World<'a> {
         if !self.hosts[node].has_news() {
             return Ok(());
         }
-        if self.spec.is_lasting { self.read_events(node) } else { self.serve(node) }
+        if self.lasting.is_some() { self.read_events(node) } else { self.serve(node) }
     }
 
     fn step(&mut self, step: Step) -> Result<(), String> {
@@ -253,7 +253,7 @@ impl<'a> World<'a> {
             Step::Alarm(number) => self.ring(number),
             Step::Turn { event, node } => self.turn(event, node),
             Step::Retry { node } => self.submit(node),
-            Step::Watch if self.spec.is_lasting => self.watch_lasting(),
+            Step::Watch if self.lasting.is_some() => self.watch_lasting(),
             Step::Watch => self.watch(),
             Step::Roll => self.roll(),
             Step::Begin { event } => self.begin(event),
@@ -302,6 +302,9 @@ impl<'a> World<'a> {
             Action::Full { who, lasts } => self.fill_disks(event, who, *lasts),
             Action::SlowDisk { who, takes, lasts } => self.slow_disks(event, who, *takes, *lasts),
             Action::Broadcast(_) | Action::Kv(_) | Action::Work(_) => self.round(event, 0)?,
+        }
+        if self.spec.member.is_some() {
+            self.note_outages(event);
         }
         Ok(())
     }

@@ -7,8 +7,9 @@ use gossip_core::Config;
 
 use super::error::ScenarioError;
 use super::read::read_nodes;
+use super::read_member;
 use super::reader::Section;
-use super::spec::{Action, Barrier, Event, Groups, Kind, Obstacle, Partition, Pick, Spec, Who};
+use super::spec::{Action, Barrier, Event, Groups, Kind, Member, Obstacle, Partition, Pick, Spec, Who};
 use crate::config;
 
 /// The keys of these events.
@@ -63,6 +64,19 @@ pub(super) fn misfit(action: &Action) -> Option<&'static str> {
         "cannot be judged with `lasting`: use write, message, send, or one of crash, restart, partition, pause, lag, \
          link, nat, turns, unread and limits with named nodes",
     )
+}
+
+/// Returns why an event cannot be part of a lasting scenario of whole members.
+pub(super) fn member_misfit(action: &Action, member: &Member) -> Option<&'static str> {
+    match action {
+        Action::Handicap(_) => Some("is for plain nodes: remove the section [member]"),
+        Action::Work(work) if work.kind == Kind::Task => None,
+        Action::Operation(_) | Action::Clock(_) => read_member::misfit(action, Some(member)),
+        _ => effect_of(action).is_none().then_some(
+            "cannot be judged with `lasting` and [member]: use task, clock, start, stop, script, rollout, or one of \
+             crash, restart, partition, pause, lag, link and nat with named nodes",
+        ),
+    }
 }
 
 /// The effect of a fault on its nodes.

@@ -39,10 +39,11 @@ pub(super) fn read(document: &Document) -> Result<Spec, ScenarioError> {
         config.transport.stream.get_or_insert(TransportConfig::FRAME);
     }
     let is_lasting = root.optional("lasting").map_or(Ok(false), |field| field.boolean())?;
-    if is_lasting && member.is_some() {
-        return Err(root.error("lasting", "is for plain nodes: remove the section [member]".to_owned()));
-    }
-    let misfit = |action: &_| if is_lasting { lasting::misfit(action) } else { misfit(action, member.as_ref()) };
+    let misfit = |action: &_| match &member {
+        Some(member) if is_lasting => lasting::member_misfit(action, member),
+        None if is_lasting => lasting::misfit(action),
+        _ => misfit(action, member.as_ref()),
+    };
     let events = read_events(&mut root, nodes, duration, &misfit)?;
     let Driver { order, processing, receive_buffer, .. } = driver;
     let spec = Spec {

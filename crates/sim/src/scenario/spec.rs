@@ -59,8 +59,21 @@ impl Spec {
     }
 
     /// Time at which all nodes have started, and all faults and workloads of whole members are over.
+    /// A fault that stays only has to have begun.
     pub(crate) fn calm(&self) -> Duration {
-        self.events.iter().map(Event::end).fold(self.last_join(), Duration::max)
+        let ends = self.events.iter().map(|event| if self.stays(event) { event.at } else { event.end() });
+        ends.fold(self.last_join(), Duration::max)
+    }
+
+    /// Whether an event goes on until the end of a lasting run.
+    pub(crate) fn stays(&self, event: &Event) -> bool {
+        let is_loop = matches!(event.action, Action::Restart(Restart { up: Some(_), .. }));
+        self.is_lasting && (is_loop || event.end() >= self.duration)
+    }
+
+    /// Whether this is a lasting run of plain nodes.
+    pub(crate) fn has_lasting_nodes(&self) -> bool {
+        self.is_lasting && self.member.is_none()
     }
 
     /// Time at which the last of the initial nodes starts.
@@ -182,7 +195,9 @@ impl Event {
             Action::Operation(Operation::Stop { spread, down, .. }) => *spread + down.unwrap_or_default(),
             Action::Operation(Operation::Script { lasts, .. }) => *lasts,
             Action::Keyring(rekey) => rekey.spread,
-            Action::Work(work) => work.every.saturating_mul(work.times as u32 - 1).max(work.waits),
+            Action::Work(work) => {
+                work.every.saturating_mul(work.times as u32 - 1).saturating_add(work.delay).max(work.waits)
+            }
             Action::Crash(_)
             | Action::Leave(_)
             | Action::Loss(_)
@@ -248,6 +263,14 @@ pub(crate) struct Work {
     pub(crate) once: bool,
     /// Time from the event until there are workers for its tasks.
     pub(crate) waits: Duration,
+    /// The time from the submission of a task to its earliest start.
+    pub(crate) delay: Duration,
+    /// How often a task without `once` may start again.
+    pub(crate) retries: u8,
+    /// The share of tasks that are cancelled.
+    pub(crate) cancels: f64,
+    /// Whether a run fails if its worker is cut off.
+    pub(crate) needs_network: bool,
     /// The share of runs that fail.
     pub(crate) fails: f64,
     /// Whether some tasks get an expiry, an idempotency key or no retries, and some are cancelled.

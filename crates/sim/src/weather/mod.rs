@@ -2,7 +2,7 @@
 //!
 //! [`draw`] creates the conditions for a seed, [`judge`] compares a run with the bounds of its network, and
 //! [`Examination::shrink`] removes all conditions that a finding does not need. [`draw_members`] draws whole members.
-//! [`draw_lasting`] draws faults that stay.
+//! [`draw_lasting`] draws faults that stay, and [`draw_lasting_members`] draws them for whole members.
 
 mod conditions;
 mod draw;
@@ -21,7 +21,7 @@ use std::time::Duration;
 pub use conditions::Conditions;
 pub use draw::draw;
 pub use judge::{Bound, judge};
-pub use lasting::draw_lasting;
+pub use lasting::{draw_lasting, draw_lasting_members};
 pub use members::draw_members;
 
 use crate::engine::{REACHED, Tracer, run_with_waits};
@@ -61,7 +61,8 @@ pub struct Details {
     pub waits: BTreeMap<&'static str, String>,
     /// By the metric of a lasting run: the members and the time at which it was worst.
     pub places: BTreeMap<&'static str, String>,
-    /// The size of the healthy part and the faults of a lasting run, in words.
+    /// The size of the healthy part and the faults of a lasting run, in words. Whole members have it only
+    /// after a broken promise.
     pub faults: Option<String>,
 }
 
@@ -96,10 +97,11 @@ fn run_and_judge(
     let faults = scenario.is_lasting().then(|| lasting::describe(&scenario.spec));
     let mut details = Details { faults, ..Details::default() };
     let outcome = run_with_waits(scenario, seed, progress, trace).map(|(report, notes)| {
-        if scenario.is_lasting() {
+        if scenario.spec.has_lasting_nodes() {
             details.places = notes;
         } else {
             details.waits = notes;
+            details.faults = None;
         }
         for (metric, value) in &report.metrics {
             if let (Some(situation), Some(Value::Integer(count))) = (metric.strip_prefix(REACHED), value) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Reached;
+use super::{Harm, Reached};
 use crate::engine::World;
 use crate::scenario::spec::Who;
 
@@ -13,6 +13,7 @@ const HUNG: Duration = Duration::from_secs(20);
 impl World<'_> {
     pub(in crate::engine) fn fill_disks(&mut self, event: usize, who: &Who, lasts: Duration) {
         for node in self.draw(event, who) {
+            self.members.facts.troubles.add(node, Harm::BadDisk, self.stage.now, lasts);
             let disk = &mut self.members.machines[node].disk;
             disk.full_until = disk.full_until.max(self.stage.now + lasts);
         }
@@ -20,6 +21,7 @@ impl World<'_> {
 
     pub(in crate::engine) fn slow_disks(&mut self, event: usize, who: &Who, takes: Duration, lasts: Duration) {
         for node in self.draw(event, who) {
+            self.members.facts.troubles.add(node, Harm::BadDisk, self.stage.now, lasts);
             self.members.machines[node].disk.slow = Some((takes, self.stage.now + lasts));
         }
     }

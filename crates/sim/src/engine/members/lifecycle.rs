@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_member::{Owed, Services};
 
-use super::{Reached, next_output};
+use super::{Harm, Reached, next_output};
 use crate::engine::World;
 use crate::engine::stage::Step;
 use crate::engine::workloads::Check;
@@ -124,6 +124,9 @@ impl World<'_> {
         let reported = self.read_report(node);
         let facts = &mut self.members.facts;
         facts.presence[node].reported = reported;
+        if reported.tasks {
+            facts.troubles.add(node, Harm::OwedTasks, self.stage.now, Duration::ZERO);
+        }
         facts.count_if(reported.keys, Reached::OwedKeys);
         facts.count_if(reported.messages, Reached::OwedMessages);
         facts.count_if(reported.tasks, Reached::OwedTasks);

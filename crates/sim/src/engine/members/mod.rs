@@ -7,11 +7,13 @@ mod lifecycle;
 #[cfg(test)]
 mod month;
 mod operator;
+mod outages;
 mod reached;
 mod recovery;
 mod setup;
 #[cfg(test)]
 mod tests;
+mod troubles;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,6 +30,7 @@ pub(crate) use reached::REACHED;
 pub(super) use reached::Reached;
 use recovery::Recovery;
 pub(crate) use recovery::{PARTS, PATIENCE, PAUSE, PROBE};
+pub(super) use troubles::{AFTERMATH, Harm, Trouble, Troubles};
 
 use super::World;
 use super::workloads::{self, Check, Cx, Facts, Workload};
@@ -115,6 +118,13 @@ impl Members {
         self.facts.count_if(u128::from(micros.unsigned_abs()) >= recovery::DAY.as_micros(), Reached::WrongDate);
     }
 
+    /// Plans the next kill of a crash loop, which waits for no write.
+    pub(super) fn doom_on_time(&mut self, event: usize, node: usize) {
+        if let Some(machine) = self.machines.get_mut(node) {
+            machine.doom = Some((event, false));
+        }
+    }
+
     pub(super) fn note_crash(&mut self, node: usize) {
         if let Some(presence) = self.facts.presence.get_mut(node) {
             presence.is_gone = true;
@@ -152,6 +162,10 @@ impl World<'_> {
         let has_forgotten = !has_disk && phase != Phase::Unused;
         let has_lost_writes = matches!(state, State::Lost | State::Old(_));
         facts.wiped[node] += usize::from(has_lost_writes || (has_forgotten && phase != Phase::Stopped));
+        if has_lost_writes {
+            let so_far = self.stage.now.since(Instant::ZERO);
+            facts.troubles.add(node, Harm::LostWrites, Instant::ZERO, so_far);
+        }
         facts.damaged[node] |= state != State::Kept || has_forgotten;
         facts.may_lose_committee |= state != State::Kept || facts.wiped[node] > 0;
         facts.presence[node].phase = Phase::Joining;
@@ -280,6 +294,7 @@ impl World<'_> {
     /// Takes all outputs of a member: jobs for the disk and the resolver, and news for the workloads.
     pub(super) fn serve(&mut self, node: usize) -> Check {
         while !self.hosts[node].is_halted() {
+            self.each(|_, workload, cx| workload.inspect(cx, node))?;
             while let Some(output) = self.hosts[node].with(&self.stage, next_output).flatten() {
                 self.take_output(node, output)?;
             }
@@ -287,6 +302,10 @@ impl World<'_> {
             if !self.hosts[node].has_news() {
                 break;
             }
+        }
+        let lines = std::mem::take(&mut self.members.facts.trace);
+        if let Some(log) = &mut self.log {
+            log.extend(lines);
         }
         Ok(())
     }
@@ -312,6 +331,9 @@ impl World<'_> {
                 return Err(format!("messages: n{node} has a gap in those of {} without a fault", origin.id));
             }
             output => {
+                if let Output::Event(event) = &output {
+                    self.trace_event(node, event);
+                }
                 self.members.facts.has_gaps |= matches!(output, Output::Event(Event::Gap { .. }));
                 self.each(|_, workload, cx| workload.hear(cx, node, &output))?;
             }

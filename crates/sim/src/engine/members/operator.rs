@@ -140,7 +140,8 @@ impl World<'_> {
         let presence = &self.members.facts.presence;
         let lasting =
             (0..self.members.operator.next_node).filter(|node| !presence[*node].is_script && !presence[*node].is_gone);
-        let order = self.randoms[event].choose(lasting.collect(), usize::MAX);
+        let healthy = lasting.filter(|node| self.members.facts.is_healthy(*node));
+        let order = self.randoms[event].choose(healthy.collect(), usize::MAX);
         let plan = StopPlan { event, calls: 0, down: Some(down), renews_address: renews == Renewal::Address };
 
         let mut steps = order.iter().copied().map(RolloutStep::Await).collect::<Vec<_>>();

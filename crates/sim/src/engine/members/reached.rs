@@ -46,6 +46,12 @@ situations! {
     OwedResult = "owed_last_result",
     OwedSeat = "owed_seat",
     CommitteeLost = "committee_lost",
+    Failed = "task_failed_with_cause",
+    Lost = "task_lost_with_cause",
+    DrainedRun = "run_outlasts_drain",
+    StrayRun = "run_for_cut_off_stand_in",
+    RunWithoutNetwork = "run_without_network",
+    DelayedStart = "start_after_delay",
     // A run that reaches one of the following is counted even if it has no operation.
     Sleep = "sleep",
     SlowSync = "slow_sync",

@@ -2,6 +2,8 @@
 //!
 //! First all work that has begun must end by itself, since new traffic could hide a stall. Then each member makes one
 //! more call of each workload, and these must end, too. The run is over at that moment.
+//!
+//! If faults stay, only the healthy part has to recover, and only its membership and its tasks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -88,11 +90,12 @@ impl World<'_> {
                 self.members.facts.away.insert(node, self.stage.now);
             }
         }
+        self.cx().watch_loss();
         self.each(|_, workload, cx| workload.watch(cx))?;
         for node in std::mem::take(&mut self.members.facts.called) {
             self.serve(node)?;
         }
-        for node in self.live() {
+        for node in self.judged() {
             self.check_warning(node)?;
         }
         self.cx().watch_majority();
@@ -110,23 +113,31 @@ impl World<'_> {
         }
         for (part, pending) in parts {
             let since = recovery.parts.get(part).and_then(|state| state.as_ref().ok().copied());
-            recovery.waits.extend(pending.clone().map(|why| (part, why)));
+            recovery.waits.extend(pending.iter().filter_map(|why| Some((part, why.lines().next()?.to_owned()))));
             recovery.parts.insert(part, pending.map_or(Ok(since.unwrap_or(now)), Err));
         }
         let begin = recovery.probe.as_ref().map_or(calm, |(since, _)| *since);
         let mut names = PARTS.into_iter().chain([PROBE]);
         if let Some((part, why)) = names.find_map(|part| Some((part, recovery.parts.get(part)?.as_ref().err()?))) {
             if now >= begin + PATIENCE {
-                return Err(format!("{part}: {why}, after {PATIENCE:?} without a fault"));
+                let (why, history) = why.split_at(why.find('\n').unwrap_or(why.len()));
+                return Err(format!("{part}: {why}, after {PATIENCE:?} without a fault{history}"));
             }
         } else if now >= calm + NOTICE {
             recovery.is_over = recovery.probe.is_some();
             let works = self.spec.works().filter(|work| work.kind != Kind::Restore);
-            let works = works.map(|work| (work.kind, work.clone())).collect::<BTreeMap<_, _>>();
-            let calls = self.live().into_iter().flat_map(|node| works.values().map(move |work| (node, work.clone())));
+            let works = works
+                .map(|work| (work.kind, Work { delay: Duration::ZERO, ..work.clone() }))
+                .collect::<BTreeMap<_, _>>();
+            let calls = self.judged().into_iter().flat_map(|node| works.values().map(move |work| (node, work.clone())));
             self.members.recovery.probe.get_or_insert((now, calls.collect()));
         }
         Ok(())
+    }
+
+    /// The live members of the healthy part, without scripts.
+    fn judged(&self) -> Vec<usize> {
+        self.live().into_iter().filter(|node| self.members.facts.is_healthy(*node)).collect()
     }
 
     /// The end of the last event so far.
@@ -161,9 +172,15 @@ impl World<'_> {
 
     /// Returns each part with the reason why it does not work, if there is one.
     fn examine_parts(&mut self) -> Result<Vec<(&'static str, Option<String>)>, String> {
-        let mut parts = vec![(PARTS[0], split(&mut self.cx())), (PARTS[8], wrong_health(&mut self.cx()))];
-        parts.push((PARTS[9], self.live().into_iter().find_map(|node| self.unready(node))));
+        let mut parts = vec![(PARTS[0], split(&mut self.cx()))];
+        if !self.spec.is_lasting {
+            parts.push((PARTS[8], wrong_health(&mut self.cx())));
+            parts.push((PARTS[9], self.live().into_iter().find_map(|node| self.unready(node))));
+        }
         self.each(|kind, workload, cx| {
+            if cx.spec.is_lasting && kind != Kind::Task {
+                return Ok(());
+            }
             let part = match kind {
                 Kind::Expiring => Kind::Write,
                 Kind::Restore => Kind::Committee,
@@ -224,7 +241,8 @@ impl World<'_> {
         facts.count_if(is_lost, Reached::CommitteeLost);
         metrics.extend(facts.rollout_pause.map(|pause| (PAUSE, Some(Value::Real(pause.as_secs_f64())))));
         self.members.recovery.waits.insert(PAUSE, std::mem::take(&mut facts.longest_call));
-        if facts.operated.is_some() || facts.reached.keys().any(|situation| *situation >= Reached::Sleep) {
+        let is_rare = facts.reached.keys().any(|situation| *situation >= Reached::Sleep);
+        if facts.operated.is_some() || is_rare || self.spec.is_lasting {
             for (situation, metric) in Reached::ALL {
                 metrics.insert(metric, Some(Value::Integer(facts.reached.get(situation).copied().unwrap_or(0))));
             }
@@ -247,7 +265,7 @@ impl World<'_> {
 
 /// Finds a running member that does not hold another one alive.
 fn split(cx: &mut Cx<'_>) -> Option<String> {
-    let live = cx.live();
+    let live = cx.healthy();
     let mut pairs = live.iter().flat_map(|a| live.iter().map(move |b| (*a, *b)));
     pairs.find_map(|(a, b)| {
         let status = cx.status(a, b);

@@ -313,6 +313,7 @@ impl Cx<'_> {
         let lies = self.committee(newest, Committee::faults) == Some(Faults::Lies);
         let is_sound = |seat: &&usize| {
             self.committee(**seat, Committee::has_vote).is_some_and(|has_vote| has_vote || !self.facts.damaged[**seat])
+                && self.facts.is_healthy(**seat)
                 && !(self.may_report_history() && self.is_left_out(**seat))
         };
         let sound = seats.iter().filter(is_sound).count();

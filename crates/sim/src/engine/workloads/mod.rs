@@ -22,15 +22,13 @@ use gossip_member::{Output, Services};
 
 use super::host::Host;
 use super::ledger::Ledger;
-use super::members::{Alarm, Phase, Presence, Reached};
+use super::members::{AFTERMATH, Alarm, Harm, Phase, Presence, Reached, Troubles};
 use super::stage::{Stage, Step};
 use crate::random::Random;
 use crate::scenario::Spec;
 use crate::scenario::lifecycle::Contacts;
 use crate::scenario::spec::{Action, Kind, Work};
 
-/// Time for which the cluster may still be wrong about its members after a fault.
-const AFTERMATH: Duration = Duration::from_secs(15);
 /// Share of lost packets from which on the network counts as faulty.
 const LOSSY: f64 = 0.1;
 
@@ -52,6 +50,14 @@ pub(super) trait Workload {
     fn watch(&mut self, _: &mut Cx<'_>) -> Check {
         Ok(())
     }
+
+    /// Checks a member whose state may have changed, before its outputs are taken.
+    fn inspect(&mut self, _: &mut Cx<'_>, _node: usize) -> Check {
+        Ok(())
+    }
+
+    /// Handles the kill of a member.
+    fn killed(&mut self, _: &mut Cx<'_>, _node: usize) {}
 
     /// Handles the start of a member.
     fn opened(&mut self, _: &mut Cx<'_>, _node: usize) -> Check {
@@ -135,12 +141,19 @@ pub(super) struct Facts {
     /// The call that had that wait.
     pub(super) longest_call: String,
     pub(super) reached: BTreeMap<Reached, u64>,
+    pub(super) troubles: Troubles,
+    /// The members with a fault that stays.
+    outside: Vec<usize>,
+    /// New lines for the trace of the run.
+    pub(super) trace: Vec<String>,
     serial: u64,
 }
 
 impl Facts {
     pub(super) fn new(spec: &Spec, ids: Vec<NodeId>, random: Random) -> Self {
         let has_disk = |node| spec.member.as_ref().is_some_and(|member| !member.setup.diskless.contains(&node));
+        let healthy = spec.is_lasting.then(|| spec.healthy());
+        let is_outside = |node: &usize| healthy.as_ref().is_some_and(|healthy| !healthy.contains(node));
         Self {
             random,
             alarms: BTreeMap::new(),
@@ -163,9 +176,20 @@ impl Facts {
             rollout_pause: None,
             longest_call: String::new(),
             reached: BTreeMap::new(),
+            troubles: Troubles::default(),
+            outside: (0..spec.nodes).filter(is_outside).collect(),
+            trace: Vec::new(),
             serial: 0,
             ids,
         }
+    }
+
+    pub(super) fn is_healthy(&self, node: usize) -> bool {
+        !self.outside.contains(&node)
+    }
+
+    pub(super) fn number(&self, id: NodeId) -> Option<usize> {
+        self.ids.iter().position(|other| *other == id)
     }
 
     pub(super) fn count(&mut self, situation: Reached) {
@@ -215,6 +239,21 @@ impl Cx<'_> {
 
     pub(super) fn live(&self) -> Vec<usize> {
         (0..self.hosts.len()).filter(|node| self.hosts[*node].is_live()).collect()
+    }
+
+    /// The live members without a fault that stays.
+    pub(super) fn healthy(&self) -> Vec<usize> {
+        self.live().into_iter().filter(|node| self.facts.is_healthy(*node)).collect()
+    }
+
+    /// Notes a fault of all members, if the whole network loses many packets.
+    pub(super) fn watch_loss(&mut self) {
+        let now = self.stage.now;
+        for node in (0..self.hosts.len()).filter(|_| self.stage.network.spec.loss >= LOSSY) {
+            if self.facts.troubles.is_well(node, now + AFTERMATH, now + AFTERMATH) {
+                self.facts.troubles.add(node, Harm::BadLink, now, AFTERMATH);
+            }
+        }
     }
 
     /// The members that are ready, and have not begun to stop.
@@ -301,7 +340,8 @@ impl Cx<'_> {
         };
         let begun = self.spec.events.iter().filter(|event| Instant::ZERO + event.at <= self.stage.now);
         let mut faults = begun.filter(|event| disturbs(&event.action));
-        self.stage.network.spec.loss < LOSSY && faults.all(|event| Instant::ZERO + event.end() + AFTERMATH < since)
+        self.stage.network.spec.loss < LOSSY
+            && faults.all(|event| !self.spec.stays(event) && Instant::ZERO + event.end() + AFTERMATH < since)
     }
 }
 

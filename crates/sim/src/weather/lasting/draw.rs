@@ -10,7 +10,7 @@ const FAULTS_BEGIN: u64 = 25;
 const WORK_ENDS: u64 = 55;
 const RUN_ENDS: u64 = 140;
 /// A duration beyond the end of every run.
-const FOR_GOOD: &str = "\"24h\"";
+pub(super) const FOR_GOOD: &str = "\"24h\"";
 
 /// The trouble that a run has besides the outages outside its healthy part.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -93,11 +93,11 @@ fn network(dice: &mut Dice, seed: u64, nodes: usize, theme: Theme) -> Conditions
 }
 
 /// A scenario that is being drawn.
-struct Run {
-    dice: Dice,
-    drawn: Conditions,
+pub(super) struct Run {
+    pub(super) dice: Dice,
+    pub(super) drawn: Conditions,
     /// The nodes without an outage that stays, in random order.
-    healthy: Vec<usize>,
+    pub(super) healthy: Vec<usize>,
 }
 
 impl Run {
@@ -110,7 +110,7 @@ impl Run {
         self.drawn.events.push(Event { at: at * self.pace(), what });
     }
 
-    fn time(&mut self, from_ms: f64, to_ms: f64) -> String {
+    pub(super) fn time(&mut self, from_ms: f64, to_ms: f64) -> String {
         format!("\"{}ms\"", self.dice.scale(from_ms, to_ms).round())
     }
 
@@ -148,7 +148,7 @@ impl Run {
     }
 
     /// Draws an outage that the processes survive.
-    fn outage(&mut self, nodes: &[usize], lasts: &str) -> String {
+    pub(super) fn outage(&mut self, nodes: &[usize], lasts: &str) -> String {
         let nodes = names(nodes);
         match self.dice.0.below(9) {
             0 | 1 => format!("link = {{ nodes = {nodes}, ingress_loss = 1.0, lasts = {lasts} }}"),
@@ -263,7 +263,7 @@ fn standstill(nodes: &str, lasts: &str) -> String {
     format!("pause = {{ nodes = {nodes}, stop = {FOR_GOOD}, run = \"1us\", lasts = {lasts} }}")
 }
 
-fn names(nodes: &[usize]) -> String {
+pub(super) fn names(nodes: &[usize]) -> String {
     let mut nodes = nodes.to_vec();
     nodes.sort_unstable();
     format!("{:?}", nodes.iter().map(|node| format!("n{node}")).collect::<Vec<_>>())

@@ -1,10 +1,12 @@
 //! Faults that stay: the bounds of the healthy part.
 
 mod draw;
+mod members;
 
 use std::time::Duration;
 
 pub use draw::draw_lasting;
+pub use members::draw_lasting_members;
 
 use super::Bound;
 use super::physics::Physics;

@@ -1,18 +1,19 @@
 //! The history of one task, and the promises about it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_core::Instant;
 use gossip_tasks::{LARGE, Outcome, State, TaskId};
 
+use super::attempts::{Attempts, SPREAD};
+use super::history::{History, View};
 use super::{Check, Cx, state};
 use crate::engine::members::Phase;
 
 /// Number of other members that keep a task.
 const COPIES: usize = 2;
-/// Time in which a result reaches the other members that have the task.
-const SPREAD: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 #[allow(clippy::struct_excessive_bools, reason = "the facts are independent")]
@@ -52,18 +53,30 @@ pub(super) struct Job {
     pub(super) is_cancelled: bool,
     /// Since when members have different results, without a fault.
     pub(super) differs_since: Option<Instant>,
+    /// Whether the submitter was told that it is done.
+    pub(super) is_told_done: bool,
+    /// The members that had it when the submission was answered.
+    pub(super) first_keepers: Vec<usize>,
+    pub(super) attempts: Attempts,
+    /// The outcomes whose cause has been found.
+    pub(super) explained: Vec<Outcome>,
+    /// Its last record, by member.
+    pub(super) views: BTreeMap<usize, View>,
+    pub(super) history: History,
 }
 
 /// The options of a submission.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Settings {
     pub(super) once: bool,
-    pub(super) has_retries: bool,
+    pub(super) retries: u8,
+    pub(super) delay: Duration,
     pub(super) expires: Option<Duration>,
     pub(super) key: Option<u64>,
     /// The longest time of a run, and the share of runs that fail.
     pub(super) lasts: Duration,
     pub(super) fails: f64,
+    pub(super) needs_network: bool,
 }
 
 /// Whether a state only says that the task has ended long ago.
@@ -71,7 +84,16 @@ pub(super) fn is_forgotten(state: &State) -> bool {
     matches!(state, State::Ended { outcome: Outcome::Lost, result, .. } if result.ends_with(b"is forgotten"))
 }
 
+pub(super) fn outcome_of(state: &State) -> Option<Outcome> {
+    if let State::Ended { outcome, .. } = state { Some(*outcome) } else { None }
+}
+
 impl Job {
+    /// Describes a promise that a member has broken, with the history of the task.
+    pub(super) fn report(&self, cx: &Cx<'_>, id: TaskId, node: usize, why: &str) -> String {
+        format!("tasks: {id} of n{} {why} (at n{node}){}", self.origin, self.history.describe(&cx.facts.troubles))
+    }
+
     /// A task with a large input has a large result.
     pub(super) fn result_of(&self, run: u64) -> Vec<u8> {
         run.to_be_bytes().repeat(if self.input.len() > LARGE { self.input.len() / 8 } else { 1 })
@@ -82,11 +104,11 @@ impl Job {
             return Err("starts twice".to_owned());
         }
         let (now, is_undisturbed) = (cx.stage.now, cx.is_steady(self.at));
-        if !self.settings.has_retries && self.runs.len() > 1 && is_undisturbed {
+        if self.settings.retries == 0 && self.runs.len() > 1 && is_undisturbed {
             return Err("starts twice without retries".to_owned());
         }
         // The disk of the worker may hold a start back.
-        let deadline = self.settings.expires.map(|time| self.at + time + SPREAD);
+        let deadline = self.settings.expires.map(|time| self.at + self.settings.delay + time + SPREAD);
         if deadline.is_some_and(|at| at < now) && self.is_owner_current(cx) && !cx.has_disk_faults() {
             return Err("starts after it has expired".to_owned());
         }
@@ -117,6 +139,7 @@ impl Job {
     /// Notes that the submitter is told of an end.
     pub(super) fn note_end(&mut self, cx: &Cx<'_>, state: &State) {
         self.is_over = true;
+        self.is_told_done |= outcome_of(state) == Some(Outcome::Done);
         if self.ended.is_none() && !matches!(state, State::Ended { outcome: Outcome::Lost, .. }) {
             self.ended = Some((cx.stage.now, cx.life(self.origin)));
             let has_owned_it = self.lives[self.origin] == Some(cx.life(self.origin)) && cx.is_quiet(self.at, false);
@@ -129,6 +152,7 @@ impl Job {
         let copies = cx.with(self.origin, |services, core, _| services.tasks().copies(core, id)).flatten();
         let Some(copies) = copies else { return Ok(()) };
         self.kept = Some(copies.held);
+        self.first_keepers = (0..self.lives.len()).filter(|node| state(cx, *node, id).is_some()).collect();
         // A member that was killed meanwhile may have had a copy.
         let may_have = |node: &usize| {
             let life = self.first_lives[*node];
@@ -158,11 +182,6 @@ impl Job {
             }
             Outcome::Cancelled if !self.is_cancelled => Err("is cancelled, and nobody asked for that".to_owned()),
             Outcome::Expired if self.settings.expires.is_none() => Err("expires without an expiry".to_owned()),
-            // Only a copy that was left behind ends like this.
-            Outcome::Lost if is_forgotten(state) && self.is_over => Ok(()),
-            // A hand-over between the permit and the start ends such a task. So does the restart of its owner.
-            Outcome::Lost if !self.settings.has_retries && !cx.is_steady(self.at) => Ok(()),
-            Outcome::Lost if is_quiet => Err("is lost without a fault".to_owned()),
             _ => Ok(()),
         }
     }

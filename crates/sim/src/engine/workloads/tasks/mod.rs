@@ -1,8 +1,13 @@
 //! Tasks, with a worker on every member. A task has the copies that its submitter is told, it ends with one result, it
 //! does not start again after that, and with `once` it starts once. No orderly stop loses it in silence.
+//! It fails or is lost only for causes that have touched it.
 
+mod attempts;
 mod forgetting;
+mod history;
 mod job;
+mod records;
+mod starts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,6 +17,7 @@ use gossip_core::{Instant, Status};
 use gossip_member::Output;
 use gossip_tasks::{Extras, News, Outcome, Skill, State, Task, TaskId};
 
+use self::attempts::RunEnd;
 use self::job::{Job, Settings, is_forgotten};
 use super::{Alarm, Check, Cx, Reached, Workload};
 use crate::scenario::spec::{Action, Kind, Work};
@@ -30,6 +36,10 @@ pub(super) struct Jobs {
     cancels: BTreeMap<u64, TaskId>,
     /// The members that work on the tasks that had to wait, with their lives.
     late_workers: BTreeSet<(usize, usize)>,
+    /// By member: how often its records have been read.
+    readings: BTreeMap<usize, u64>,
+    /// The members that have had no other one in reach since their start, with its time.
+    alone_since: BTreeMap<usize, Instant>,
 }
 
 /// Tasks that have to wait need a skill of their own.
@@ -44,11 +54,12 @@ fn extras(key: Option<u64>) -> Extras {
 }
 
 fn draw_settings(cx: &mut Cx<'_>, work: &Work) -> Settings {
-    let Work { once, lasts, fails, .. } = *work;
-    let mut settings = Settings { once, has_retries: !once, lasts, fails, ..Settings::default() };
+    let Work { once, lasts, fails, delay, needs_network, .. } = *work;
+    let retries = if once { 0 } else { work.retries };
+    let mut settings = Settings { once, retries, delay, lasts, fails, needs_network, ..Settings::default() };
     if work.varies {
         let random = &mut cx.facts.random;
-        settings.has_retries &= random.chance(0.7);
+        settings.retries = if random.chance(0.7) { retries } else { 0 };
         settings.expires = random.chance(0.3).then(|| random.between(Duration::ZERO, 2 * work.waits.max(lasts)));
         settings.key = random.chance(0.3).then(|| cx.serial());
     }
@@ -75,8 +86,15 @@ fn has_ended_elsewhere(cx: &mut Cx<'_>, node: usize, id: TaskId) -> bool {
     (0..cx.hosts.len()).any(|other| other != node && matches!(state(cx, other, id), Some((State::Ended { .. }, _))))
 }
 
+/// Whether a stand-in in doubt may leave a task open: it allows no repetition, or has no try left there.
+fn is_undecidable(cx: &mut Cx<'_>, node: usize, id: TaskId, job: &Job) -> bool {
+    job.settings.retries == 0 || cx.with(node, |services, _, _| services.tasks().is_held(id)) == Some(true)
+}
+
 impl Workload for Jobs {
     fn opened(&mut self, cx: &mut Cx<'_>, node: usize) -> Check {
+        self.alone_since.insert(node, cx.stage.now);
+        self.note_for_open_tasks(cx, node, "starts");
         if cx.facts.presence[node].is_script {
             return Ok(());
         }
@@ -89,39 +107,55 @@ impl Workload for Jobs {
         let input = Arc::clone(&task.payload);
         let settings = draw_settings(cx, work);
         task.needs_permit = settings.once;
-        task.retries = if settings.has_retries { task.retries } else { 0 };
+        task.retries = settings.retries;
         task.expires = settings.expires;
+        let mut extras = extras(settings.key);
+        extras.set_delay(settings.delay);
         let submitted = cx.with(node, |services, core, now| {
             let peers = core.members().iter().filter(|it| it.status != Status::Left).count() - 1;
-            services.tasks().submit_with(core, now, task, extras(settings.key)).map(|id| (id, peers))
+            services.tasks().submit_with(core, now, task, extras).map(|id| (id, peers))
         });
         let Some(Ok((id, peers))) = submitted else { return false };
 
         let lives: Vec<_> = (0..cx.hosts.len()).map(|node| cx.hosts[node].identity().map(|_| cx.life(node))).collect();
         let first_lives = lives.iter().enumerate().map(|(node, life)| life.unwrap_or(cx.life(node) + 1)).collect();
-        let job = Job { at: cx.stage.now, settings, input, origin: node, lives, first_lives, peers, ..Job::default() };
+        let mut job =
+            Job { at: cx.stage.now, settings, input, origin: node, lives, first_lives, peers, ..Job::default() };
+        job.history.note(job.at, node, &format!("submits it with {settings:?}"));
         self.jobs.insert(id, job);
-        if work.varies && cx.facts.random.chance(0.2) {
-            let (alarm, delay) = (cx.serial(), cx.work_time(work.lasts));
+        let cancels = if work.varies { work.cancels.max(0.2) } else { work.cancels };
+        if cancels > 0.0 && cx.facts.random.chance(cancels) {
+            let alarm = cx.serial();
+            let delay = cx.work_time(work.lasts.max(work.delay));
             self.cancels.insert(alarm, id);
             cx.after(delay, node, Alarm::Workload(Kind::Task, alarm));
         }
         true
     }
 
+    fn inspect(&mut self, cx: &mut Cx<'_>, node: usize) -> Check {
+        self.read_records(cx, node)
+    }
+
+    fn killed(&mut self, cx: &mut Cx<'_>, node: usize) {
+        self.abort_runs(cx, node, None, RunEnd::Killed);
+    }
+
     fn watch(&mut self, cx: &mut Cx<'_>) -> Check {
+        (0..cx.hosts.len()).try_for_each(|node| self.read_records(cx, node))?;
         self.start_late_workers(cx);
         self.check_keys(cx)?;
         let is_late = |job: &Job| job.differs_since.is_some_and(|since| since + AGREEMENT < cx.stage.now);
-        if let Some((id, _)) = self.jobs.iter().find(|(_, job)| is_late(job)) {
-            return Err(format!("tasks: {id} has had different results for {AGREEMENT:?} in a whole cluster"));
+        if let Some((id, job)) = self.jobs.iter().find(|(_, job)| is_late(job)) {
+            let why = format!("has had different results for {AGREEMENT:?} in a whole cluster");
+            return Err(job.report(cx, *id, job.origin, &why));
         }
         self.watch_forgetting(cx)
     }
 
     fn hear(&mut self, cx: &mut Cx<'_>, node: usize, output: &Output<u64>) -> Check {
         if matches!(output, Output::WorkStopped) {
-            self.runs.retain(|_, (worker, _)| *worker != node);
+            self.abort_runs(cx, node, None, RunEnd::Drained);
         }
         let Output::Task(news @ (News::Run { id, .. } | News::Stop { id, .. } | News::Kept(id) | News::Ended(id))) =
             output
@@ -131,13 +165,7 @@ impl Workload for Jobs {
         let job = self.jobs.get_mut(id).ok_or_else(|| format!("tasks: n{node} has {id}, which nobody submitted"))?;
         let checked = match news {
             News::Run { task, .. } if task.payload != job.input => Err("starts with another input".to_owned()),
-            News::Run { .. } => {
-                let (run, time) = (cx.serial(), cx.work_time(job.settings.lasts));
-                job.runs.push(run);
-                self.runs.insert(run, (node, *id));
-                cx.after(time, node, Alarm::Workload(Kind::Task, run));
-                job.check_start(cx, *id)
-            }
+            News::Run { start, .. } => self.begin_run(cx, node, *id, *start),
             News::Kept(_) => job.check_copies(cx, *id),
             News::Ended(_) => state(cx, node, *id).map_or(Ok(()), |(state, _)| {
                 let is = |wanted| matches!(state, State::Ended { outcome, .. } if outcome == wanted);
@@ -147,27 +175,26 @@ impl Workload for Jobs {
                 job.check_result(cx, &state)
             }),
             _ => {
-                self.runs.retain(|_, run| *run != (node, *id));
+                self.abort_runs(cx, node, Some(*id), RunEnd::Stopped);
                 Ok(())
             }
         };
-        checked.map_err(|why| format!("tasks: {id} of n{} {why} (at n{node})", job.origin))
+        checked.map_err(|why| self.jobs[id].report(cx, *id, node, &why))
     }
 
     fn alarm(&mut self, cx: &mut Cx<'_>, node: usize, run: u64) {
         if let Some(id) = self.cancels.remove(&run) {
-            self.jobs.entry(id).and_modify(|job| job.is_cancelled = true);
+            self.jobs.entry(id).and_modify(|job| {
+                job.is_cancelled = true;
+                job.history.note(cx.stage.now, node, "cancels it");
+            });
             cx.with(node, |services, core, now| services.cancel_task(core, now, id));
         }
-        let Some((_, id)) = self.runs.remove(&run) else { return };
-        let Some(job) = self.jobs.get_mut(&id) else { return };
-        job.is_over = true;
-        let output = job.result_of(run);
-        let result = if cx.facts.random.chance(job.settings.fails) { Err(&b"failed"[..]) } else { Ok(&output[..]) };
-        cx.with(node, |services, core, now| services.tasks().end(core, now, id, result));
+        self.finish_run(cx, run);
     }
 
     fn stopping(&mut self, cx: &mut Cx<'_>, node: usize) {
+        self.note_for_open_tasks(cx, node, "begins to drain");
         for id in self.jobs.keys() {
             let is_open = state(cx, node, *id).is_some_and(|(state, _)| !matches!(state, State::Ended { .. }));
             cx.facts.count_if(is_open, Reached::TaskAtStop);
@@ -175,6 +202,7 @@ impl Workload for Jobs {
     }
 
     fn stopped(&mut self, cx: &mut Cx<'_>, node: usize) {
+        self.note_for_open_tasks(cx, node, "has stopped");
         let presence = cx.facts.presence[node];
         let saves = !presence.forgets() && !presence.reported.disk;
         for (id, job) in &mut self.jobs {
@@ -196,7 +224,9 @@ impl Workload for Jobs {
     }
 
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
-        let (live, can_decide) = (cx.live(), cx.can_decide());
+        let live = cx.healthy();
+        let can_decide = cx.can_decide();
+        let has_majority = live.len() > cx.facts.outside.len();
         let lost_disks = cx.lost_disks();
         let may_forget = forgetting::may_forget(cx);
         let is_whole = live.iter().all(|a| live.iter().all(|b| cx.status(*a, *b) == Some(Status::Alive)));
@@ -210,6 +240,8 @@ impl Workload for Jobs {
                 !matches!(state, State::Ended { .. }) && keepers.iter().any(|keeper| keeper.id == cx.facts.ids[*node])
             };
             let is_forgotten_by_all = may_forget && job.is_over && !known.iter().any(is_open_copy);
+            let is_from_outside = !cx.facts.is_healthy(job.origin);
+            let is_owned_outside = cx.facts.number(owner).is_some_and(|owner| !cx.facts.is_healthy(owner));
             let why = match known.iter().find(|(node, _)| cx.facts.ids[*node] == owner) {
                 Some((_, end @ State::Ended { .. })) => {
                     let is_result = |state: &State| matches!(state, State::Ended { .. }) && !is_forgotten(state);
@@ -219,6 +251,13 @@ impl Workload for Jobs {
                     job.differs_since = (other.is_some() && is_whole).then(|| differed_since.unwrap_or(cx.stage.now));
                     other.or_else(|| job.check_result(cx, end).err())
                 }
+                // A stand-in in a minority cannot tell whether the others are working on the task.
+                Some((node, _)) if is_from_outside && !has_majority && is_undecidable(cx, *node, *id, job) => None,
+                None if is_from_outside
+                    && (is_owned_outside || !job.first_keepers.iter().any(|it| live.contains(it))) =>
+                {
+                    None
+                }
                 Some(_) if job.settings.once && !can_decide => None,
                 None if job.kept.is_none_or(|copies| copies.saturating_sub(job.dropped) < lost_disks) => None,
                 None if is_forgotten_by_all => None,
@@ -226,13 +265,24 @@ impl Workload for Jobs {
                 None if known.is_empty() => Some("was accepted, and no member has it".to_owned()),
                 _ => Some(format!("has not ended at its owner: {}", describe(&known))),
             };
-            why.map(|why| format!("{id} of n{} {why}", job.origin))
+            why.map(|why| (*id, why))
         });
-        reasons.fold(None, Option::or)
+        let (id, why) = reasons.fold(None, Option::or)?;
+        let job = &self.jobs[&id];
+        Some(format!("{id} of n{} {why}{}", job.origin, job.history.describe(&cx.facts.troubles)))
     }
 }
 
 impl Jobs {
+    /// Adds a step of a member to the history of each task of which some member has an open record.
+    fn note_for_open_tasks(&mut self, cx: &Cx<'_>, node: usize, step: &str) {
+        for job in self.jobs.values_mut() {
+            if job.views.values().any(|view| !matches!(view.state, State::Ended { .. })) {
+                job.history.note(cx.stage.now, node, step);
+            }
+        }
+    }
+
     /// Lets all members work on the tasks that had to wait, once their time has come.
     fn start_late_workers(&mut self, cx: &mut Cx<'_>) {
         let starts = cx.spec.events.iter().filter_map(|event| match &event.action {
