@@ -92,6 +92,11 @@ random_members() {
     ! $long || cargo test --locked --release -p gossip-sim --lib month:: -- --ignored --nocapture
 }
 
+random_tasks() {
+    build_binary
+    "$gossip" sim random --lasting --members --seeds "$(seeds 100 2000)"
+}
+
 layers_committees() {
     COMMITTEE_SEEDS=$(seeds 10 1000) GOSSIP_LONG=1 tests --test committee -- faults:: client::size --nocapture
 }

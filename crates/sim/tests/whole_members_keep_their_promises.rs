@@ -1,6 +1,6 @@
 //! Random runs of whole members break no promise, and a scenario file replays each of them.
 
-use gossip_sim::weather::{draw_members, examine};
+use gossip_sim::weather::{draw_lasting_members, draw_members, examine};
 use gossip_sim::{Scenario, run};
 
 /// The seeds to run: a few, or those of `MEMBER_SEEDS`, which is a range such as `1..200`.
@@ -15,6 +15,22 @@ fn random_runs_break_no_promise() {
     let outcomes = seeds().map(|seed| examine(draw_members(seed), &mut |_| ()).outcome);
     let broken = outcomes.filter_map(Result::err).map(|error| error.to_string()).collect::<Vec<_>>();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn tasks_keep_their_promises_under_faults_that_stay() {
+    let outcomes = seeds().map(|seed| examine(draw_lasting_members(seed), &mut |_| ()).outcome);
+    let broken = outcomes.filter_map(Result::err).map(|error| error.to_string()).collect::<Vec<_>>();
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn every_seed_draws_a_lasting_scenario_and_each_kind_of_task_is_drawn() {
+    let all = (0..200).map(draw_lasting_members).inspect(|drawn| _ = drawn.scenario().unwrap());
+    let text = all.map(|drawn| drawn.to_string()).collect::<String>();
+    for key in "crash partition link lag pause up clock rollout stop delay retries cancels once horizons".split(' ') {
+        assert!(text.contains(&format!("{key} = ")), "{key}");
+    }
 }
 
 #[test]

@@ -125,7 +125,8 @@ impl World<'_> {
         let facts = &mut self.members.facts;
         facts.presence[node].reported = reported;
         if reported.tasks {
-            facts.troubles.add(node, Harm::OwedTasks, self.stage.now, Duration::ZERO);
+            let harm = if facts.presence[node].forgets() { Harm::LostWrites } else { Harm::OwedTasks };
+            facts.troubles.add(node, harm, self.stage.now, Duration::ZERO);
         }
         facts.count_if(reported.keys, Reached::OwedKeys);
         facts.count_if(reported.messages, Reached::OwedMessages);

@@ -16,7 +16,7 @@ pub(in crate::engine) enum Harm {
     BadLink,
     Stalled,
     BadDisk,
-    /// The writes of this time are gone, because the disk was wiped or replaced by an old copy.
+    /// The writes of this time are gone: the disk was wiped or replaced by an old copy, or the member has none.
     LostWrites,
     /// An orderly stop has reported tasks that it could not hand over.
     OwedTasks,

@@ -61,7 +61,7 @@ pub fn draw_lasting_members(seed: u64) -> Conditions {
         }
         Theme::Return => run.absence(),
         Theme::LateNetwork => run.late_network(),
-        Theme::Rollouts => run.rollouts(),
+        Theme::Rollouts => run.rollouts(has_committee),
         Theme::EarlyStarter => run.early_starter(),
         Theme::WrongDate => run.wrong_date(),
         Theme::CrashLoop => run.crash_loop(),
@@ -133,13 +133,17 @@ impl Run {
         down + lasts + 3
     }
 
-    fn rollouts(&mut self) -> u64 {
+    fn rollouts(&mut self, has_committee: bool) -> u64 {
         let count = self.dice.one_of(&[1, 2, 2]);
         for _ in 0..count {
             let down = self.time(10.0, 2000.0);
             self.drawn.add(FAULTS_BEGIN, format!("rollout = {{ down = {down} }}"));
         }
-        if self.dice.chance(0.6) {
+        if has_committee && self.dice.chance(0.6) {
+            // Owners compete for the slots, so some permits stay unused.
+            let backlog = "task = { on = \"all\", times = 12, once = true, lasts = \"3s\", fails = 0.0 }";
+            self.drawn.add(FAULTS_BEGIN - 1, backlog.to_owned());
+        } else if self.dice.chance(0.8) {
             let times = self.healthy.len();
             self.drawn.add(WORK_BEGINS, format!("task = {{ times = {times}, lasts = \"60s\", fails = 0.0 }}"));
         }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_core::{Identity, Instant};
-use gossip_tasks::Outcome;
+use gossip_tasks::{Outcome, State};
 
-use crate::engine::members::Troubles;
+use crate::engine::members::{Harm, Trouble, Troubles};
 
 /// Time in which a change of a task reaches the other members that have it.
 pub(super) const SPREAD: Duration = Duration::from_secs(3);
@@ -57,6 +57,9 @@ impl Attempt {
 
     /// Describes the fault or the drain that has interrupted it.
     fn interruption(&self, troubles: &Troubles, retries: u8, now: Instant) -> Option<String> {
+        // An orderly stop can only lose the result that its worker had no owner for.
+        let is_fault = |trouble: &&Trouble| trouble.harm != Harm::OwedTasks;
+        let has_result = matches!(self.end(), Some(RunEnd::Done | RunEnd::Failed));
         if let Some(Assignment { node, start, .. }) = self.assignment {
             if self.end() == Some(RunEnd::Drained) && retries == 0 {
                 return Some(format!("start {start} outlasts the drain of n{node}"));
@@ -64,12 +67,13 @@ impl Attempt {
             // A worker may fail after it has asked for work, and before it gets any.
             let from = Instant::ZERO + self.from.since(Instant::ZERO).saturating_sub(SPREAD);
             let until = if self.run.is_some() && self.end().is_none() { now } else { self.until + SPREAD };
-            if let Some(trouble) = troubles.of(node, from, until).next() {
+            if let Some(trouble) = troubles.of(node, from, until).find(|it| has_result || is_fault(it)) {
                 return Some(format!("during start {start}, its worker {trouble}"));
             }
         }
         let mut owners = self.owners.iter();
-        let trouble = owners.find_map(|(node, (from, until))| troubles.of(*node, *from, *until + SPREAD).next())?;
+        let trouble =
+            owners.find_map(|(node, (from, until))| troubles.of(*node, *from, *until + SPREAD).find(is_fault))?;
         let step = self.assignment.map_or("the request of a permit".to_owned(), |it| format!("start {}", it.start));
         Some(format!("during {step}, its owner {trouble}"))
     }
@@ -86,6 +90,12 @@ impl Attempts {
 
     fn latest(&self, assignment: Option<Assignment>) -> Option<usize> {
         self.0.iter().rposition(|attempt| attempt.assignment == assignment)
+    }
+
+    /// Whether a record shows a start that is known already.
+    pub(super) fn has_start(&self, state: &State, start: u32) -> bool {
+        let mut assignments = self.0.iter().filter_map(|attempt| attempt.assignment);
+        assignments.any(|it| *state == State::Running(it.worker) && it.start == start)
     }
 
     /// Notes that an owner has a start under way. A member that takes one over because it is cut off is a bystander.
@@ -160,7 +170,6 @@ mod tests {
     use gossip_core::NodeId;
 
     use super::*;
-    use crate::engine::members::Harm;
 
     const OWNER: usize = 0;
     const WORKER: usize = 1;

@@ -40,6 +40,8 @@ pub(super) struct Jobs {
     readings: BTreeMap<usize, u64>,
     /// The members that have had no other one in reach since their start, with its time.
     alone_since: BTreeMap<usize, Instant>,
+    /// A broken promise in the last records of a killed member. The next regular check reports it.
+    broken_at_kill: Option<String>,
 }
 
 /// Tasks that have to wait need a skill of their own.
@@ -138,10 +140,13 @@ impl Workload for Jobs {
     }
 
     fn killed(&mut self, cx: &mut Cx<'_>, node: usize) {
+        let checked = self.read_records(cx, node);
+        self.broken_at_kill = self.broken_at_kill.take().or(checked.err());
         self.abort_runs(cx, node, None, RunEnd::Killed);
     }
 
     fn watch(&mut self, cx: &mut Cx<'_>) -> Check {
+        self.broken_at_kill.take().map_or(Ok(()), Err)?;
         (0..cx.hosts.len()).try_for_each(|node| self.read_records(cx, node))?;
         self.start_late_workers(cx);
         self.check_keys(cx)?;

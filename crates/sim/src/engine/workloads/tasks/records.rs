@@ -11,6 +11,7 @@ use super::{Check, Cx, Jobs, Reached};
 impl Jobs {
     /// Reads all records of a member, and judges their changes.
     pub(super) fn read_records(&mut self, cx: &mut Cx<'_>, node: usize) -> Check {
+        self.find_drained_runs(cx);
         let reading = self.readings.entry(node).or_default();
         *reading += 1;
         let reading = *reading;
@@ -64,7 +65,9 @@ fn describe(cx: &Cx<'_>, view: &View) -> String {
 impl Job {
     fn update(&mut self, cx: &mut Cx<'_>, id: TaskId, node: usize, mut view: View) -> Check {
         let last = self.views.get_mut(&node).filter(|it| it.life == view.life && it.reading + 1 == view.reading);
-        if view.owner == Some(node) {
+        // A member may assign a task, and learn of another owner before it is read again.
+        let has_just_acted = last.as_ref().is_some_and(|last| last.owner == Some(node) && last.state != view.state);
+        if view.owner == Some(node) || (has_just_acted && !self.attempts.has_start(&view.state, view.starts)) {
             view.wants_permit = self.settings.once
                 && view.state == State::Waiting
                 && (last.as_ref().is_some_and(|last| last.wants_permit)

@@ -9,7 +9,7 @@ use super::attempts::{Assignment, RunEnd, SPREAD};
 use super::job::{Job, outcome_of};
 use super::records::owner_at;
 use super::{Alarm, Check, Cx, Jobs, Reached, state};
-use crate::engine::members::Trouble;
+use crate::engine::members::{Phase, Trouble};
 use crate::scenario::spec::Kind;
 
 /// Time for which a member that has met no other one distrusts its disk, before `horizons` divides it.
@@ -53,12 +53,22 @@ impl Jobs {
         let Some(job) = self.jobs.get_mut(&id) else { return };
         job.is_over = true;
         let output = job.result_of(run);
-        let lacks_network = job.settings.needs_network && cx.facts.troubles.is_cut_off(node, cx.stage.now);
+        let lacks_network = job.settings.needs_network && !has_network(cx, node);
         let has_failed = cx.facts.random.chance(job.settings.fails) || lacks_network;
         job.note_run_end(cx.stage.now, node, run, if has_failed { RunEnd::Failed } else { RunEnd::Done });
         cx.facts.count_if(lacks_network, Reached::RunWithoutNetwork);
         let result = if has_failed { Err(&b"failed"[..]) } else { Ok(&output[..]) };
         cx.with(node, |services, core, now| services.tasks().end(core, now, id, result));
+    }
+
+    /// Finds the runs that drains have aborted. Their records may show that before the member's output does.
+    pub(super) fn find_drained_runs(&mut self, cx: &mut Cx<'_>) {
+        for node in 0..cx.hosts.len() {
+            let is_stopping = cx.facts.presence[node].phase == Phase::Stopping;
+            if is_stopping && cx.with(node, |services, _, _| services.tasks().seats().count()) == Some(0) {
+                self.abort_runs(cx, node, None, RunEnd::Drained);
+            }
+        }
     }
 
     /// Ends the runs of one task at a member, or of all tasks.
@@ -72,6 +82,12 @@ impl Jobs {
             !is_aborted
         });
     }
+}
+
+/// Whether the jobs of a member reach their services. Those stay with the healthy part, even if it is a minority.
+fn has_network(cx: &Cx<'_>, node: usize) -> bool {
+    let is_cut_off_at = |time| cx.facts.troubles.is_cut_off(node, time);
+    !is_cut_off_at(cx.stage.now) || (cx.facts.is_healthy(node) && is_cut_off_at(Instant::ZERO + cx.spec.duration))
 }
 
 /// Whether a member has been ready and without a fault for a while.
@@ -94,13 +110,13 @@ impl Job {
         let lately = Instant::ZERO + now.since(Instant::ZERO).saturating_sub(SPREAD);
         let can_ask = starters.iter().all(|node| cx.facts.troubles.is_well(*node, lately, now));
         for (witness, view) in self.views.iter().filter(|(_, view)| view.since < lately) {
+            let is_in_reach = starters.contains(witness) || (can_ask && is_available(cx, *witness));
+            let record = state(cx, *witness, id);
             match outcome_of(&view.state) {
                 Some(outcome @ (Outcome::Cancelled | Outcome::Done)) if has_only_disk => {
                     return Err(format!("starts from an old copy on a disk, and was {outcome:?} at n{witness}"));
                 }
-                Some(Outcome::Cancelled)
-                    if can_ask && is_available(cx, *witness) && state(cx, *witness, id).is_some() =>
-                {
+                Some(Outcome::Cancelled) if is_in_reach && record.is_some_and(|(state, _)| state == view.state) => {
                     return Err(format!("starts, and is cancelled at n{witness}"));
                 }
                 _ => {}
