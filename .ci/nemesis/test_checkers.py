@@ -1,11 +1,12 @@
 """The checkers accept right histories and refuse wrong ones: python3 -m unittest nemesis.test_checkers"""
 
+from dataclasses import replace
 from itertools import permutations
 from math import inf
 from random import Random
 from unittest import TestCase
 
-from . import locks, map, tasks
+from . import jobs, locks, map, tasks
 from .agreed import ABSENT, Access, first_impossible
 from .faults import SHAPES, broken_links
 from .locks import Tenure
@@ -58,6 +59,24 @@ class Checkers(TestCase):
         self.assertTrue(tasks.is_right("once1", [], ("lost", "")))
         for outcome in [("done", tasks.result_of("task2", "a")), ("lost", ""), ("waiting", ""), tasks.NOT_FOUND]:
             self.assertFalse(tasks.is_right("task1", ["a"], outcome))
+
+    def test_a_task_of_the_backlog_is_excused_only_by_its_own_interrupted_run(self) -> None:
+        run = jobs.Run("n1", at=10)
+        aborted = replace(run, is_interrupted=True)
+        done = jobs.History(jobs.Kind("t", lasts=1, delay=5, retries=0), 0, at=0, runs=[run], outcome="done")
+        lost = replace(done, runs=[aborted], outcome="lost")
+        for task, expected in [
+            (done, []),
+            (lost, []),
+            (replace(lost, runs=[]), ["ends-lost"]),
+            (replace(lost, kind=jobs.ENDLESS), ["ends-lost"]),
+            (replace(lost, ends={"n2": ["done"]}), ["done-changes"]),
+            (replace(done, ends={"n2": ["failed", "done"]}), ["wrong-end-shown"]),
+            (replace(done, cancelled_at=9, outcome="cancelled"), ["cancelled-starts"]),
+            (replace(done, at=6), ["starts-early"]),
+            (replace(done, runs=[aborted, run]), ["starts-twice"]),
+        ]:
+            self.assertEqual(list(jobs.violations(task)), expected, task)
 
     def test_the_map_must_follow_from_its_changes(self) -> None:
         none, a, b = map.NOTHING, frozenset("a"), frozenset("b")
