@@ -98,6 +98,13 @@ impl Attempts {
         assignments.any(|it| *state == State::Running(it.worker) && it.start == start)
     }
 
+    /// Notes that an owner has given a waiting task out. The number of an earlier start may be used again.
+    pub(super) fn note_assignment(&mut self, now: Instant, assignment: Assignment) {
+        if self.latest(Some(assignment)).is_some_and(|index| self.0[index].end().is_some()) {
+            self.begin(now, Some(assignment));
+        }
+    }
+
     /// Notes that an owner has a start under way. A member that takes one over because it is cut off is a bystander.
     pub(super) fn note_owner(&mut self, now: Instant, owner: usize, assignment: Option<Assignment>, is_cut_off: bool) {
         let index = self.latest(assignment).unwrap_or_else(|| self.begin(now, assignment));
@@ -124,9 +131,10 @@ impl Attempts {
         }
     }
 
-    /// The member that was last seen as the owner of this start.
+    /// The member that was last seen as the owner of this start, unless its run has begun.
     pub(super) fn owner_of(&self, assignment: Assignment) -> Option<usize> {
-        let owners = &self.0[self.latest(Some(assignment))?].owners;
+        let index = self.latest(Some(assignment)).filter(|index| self.0[*index].run.is_none())?;
+        let owners = &self.0[index].owners;
         owners.iter().max_by_key(|(_, (_, until))| *until).map(|(node, _)| *node)
     }
 

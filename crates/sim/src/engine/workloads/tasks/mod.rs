@@ -147,7 +147,7 @@ impl Workload for Jobs {
 
     fn watch(&mut self, cx: &mut Cx<'_>) -> Check {
         self.broken_at_kill.take().map_or(Ok(()), Err)?;
-        (0..cx.hosts.len()).try_for_each(|node| self.read_records(cx, node))?;
+        self.read_all_records(cx)?;
         self.start_late_workers(cx);
         self.check_keys(cx)?;
         let is_late = |job: &Job| job.differs_since.is_some_and(|since| since + AGREEMENT < cx.stage.now);
@@ -167,6 +167,10 @@ impl Workload for Jobs {
         else {
             return Ok(());
         };
+        if matches!(news, News::Run { .. }) {
+            // The records show which member has given the task out.
+            self.read_all_records(cx)?;
+        }
         let job = self.jobs.get_mut(id).ok_or_else(|| format!("tasks: n{node} has {id}, which nobody submitted"))?;
         let checked = match news {
             News::Run { task, .. } if task.payload != job.input => Err("starts with another input".to_owned()),

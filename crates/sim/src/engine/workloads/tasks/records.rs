@@ -9,6 +9,10 @@ use super::job::{Job, is_forgotten, outcome_of};
 use super::{Check, Cx, Jobs, Reached};
 
 impl Jobs {
+    pub(super) fn read_all_records(&mut self, cx: &mut Cx<'_>) -> Check {
+        (0..cx.hosts.len()).try_for_each(|node| self.read_records(cx, node))
+    }
+
     /// Reads all records of a member, and judges their changes.
     pub(super) fn read_records(&mut self, cx: &mut Cx<'_>, node: usize) -> Check {
         self.find_drained_runs(cx);
@@ -78,6 +82,9 @@ impl Job {
                 }
                 _ => None,
             };
+            if let Some(assignment) = assignment.filter(|_| has_just_acted) {
+                self.attempts.note_assignment(view.since, assignment);
+            }
             if view.wants_permit || assignment.is_some() {
                 let is_cut_off = node != self.origin && cx.facts.troubles.is_cut_off(node, view.since);
                 self.attempts.note_owner(view.since, node, assignment, is_cut_off);
