@@ -41,7 +41,7 @@ struct Run {
 /// A start, from the first step of its owner until its end is known. It need not get as far as a run.
 #[derive(Debug)]
 struct Attempt {
-    /// `None` for the request of a permit.
+    /// `None` for the claim that comes before a start without retries.
     assignment: Option<Assignment>,
     from: Instant,
     until: Instant,
@@ -74,7 +74,7 @@ impl Attempt {
         let mut owners = self.owners.iter();
         let trouble =
             owners.find_map(|(node, (from, until))| troubles.of(*node, *from, *until + SPREAD).find(is_fault))?;
-        let step = self.assignment.map_or("the request of a permit".to_owned(), |it| format!("start {}", it.start));
+        let step = self.assignment.map_or("the claim of its start".to_owned(), |it| format!("start {}", it.start));
         Some(format!("during {step}, its owner {trouble}"))
     }
 }

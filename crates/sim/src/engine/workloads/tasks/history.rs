@@ -15,8 +15,8 @@ pub(super) struct View {
     pub(super) starts: u32,
     /// The owner in that member's view. It is read only for an open task.
     pub(super) owner: Option<usize>,
-    /// Whether the member has asked for a permit, and has been the owner of the waiting task since.
-    pub(super) wants_permit: bool,
+    /// Whether the member owns the waiting task, and has claimed its only start.
+    pub(super) has_claim: bool,
     pub(super) life: usize,
     /// The number of that reading. A gap means that the member has dropped the record meanwhile.
     pub(super) reading: u64,

@@ -88,9 +88,10 @@ fn has_ended_elsewhere(cx: &mut Cx<'_>, node: usize, id: TaskId) -> bool {
     (0..cx.hosts.len()).any(|other| other != node && matches!(state(cx, other, id), Some((State::Ended { .. }, _))))
 }
 
-/// Whether a stand-in in doubt may leave a task open: it allows no repetition, or has no try left there.
+/// Whether an owner holds a task for a good reason: it allows no repetition, or its origin is out of reach.
 fn is_undecidable(cx: &mut Cx<'_>, node: usize, id: TaskId, job: &Job) -> bool {
-    job.settings.retries == 0 || cx.with(node, |services, _, _| services.tasks().is_held(id)) == Some(true)
+    let has_reason = job.settings.retries == 0 || !cx.facts.is_healthy(job.origin);
+    has_reason && cx.with(node, |services, _, _| services.tasks().is_held(id)) == Some(true)
 }
 
 impl Workload for Jobs {
@@ -260,8 +261,8 @@ impl Workload for Jobs {
                     job.differs_since = (other.is_some() && is_whole).then(|| differed_since.unwrap_or(cx.stage.now));
                     other.or_else(|| job.check_result(cx, end).err())
                 }
-                // A stand-in in a minority cannot tell whether the others are working on the task.
-                Some((node, _)) if is_from_outside && !has_majority && is_undecidable(cx, *node, *id, job) => None,
+                // An owner without a majority cannot tell whether the others are working on the task.
+                Some((node, _)) if !has_majority && is_undecidable(cx, *node, *id, job) => None,
                 None if is_from_outside
                     && (is_owned_outside || !job.first_keepers.iter().any(|it| live.contains(it))) =>
                 {

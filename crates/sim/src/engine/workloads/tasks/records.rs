@@ -1,6 +1,6 @@
 //! Follows the records of tasks at all members. Each end is judged where it first shows, even if it is replaced later.
 
-use gossip_tasks::{Outcome, State, TaskId, Why};
+use gossip_tasks::{Outcome, State, TaskId};
 
 use super::attempts::Assignment;
 use super::forgetting::may_forget;
@@ -38,7 +38,7 @@ impl Jobs {
         for (id, state, starts) in records {
             let Some(job) = self.jobs.get_mut(&id) else { continue };
             let owner = if outcome_of(&state).is_none() { owner_at(cx, node, id) } else { None };
-            let view = View { state, starts, owner, wants_permit: false, life, reading, since: cx.stage.now };
+            let view = View { state, starts, owner, has_claim: false, life, reading, since: cx.stage.now };
             job.update(cx, id, node, view).map_err(|why| job.report(cx, id, node, &why))?;
         }
         Ok(())
@@ -55,7 +55,7 @@ fn describe(cx: &Cx<'_>, view: &View) -> String {
     let name = |node: Option<usize>| node.map_or("nobody".to_owned(), |node| format!("n{node}"));
     let owner = name(view.owner);
     let state = match &view.state {
-        State::Waiting if view.wants_permit => "waiting, and asks for a permit".to_owned(),
+        State::Waiting if view.has_claim => "waiting, and claims its start".to_owned(),
         State::Waiting => format!("waiting, with the owner {owner}"),
         State::Running(worker) => format!("running at {}, with the owner {owner}", name(cx.facts.number(worker.id))),
         State::Ended { outcome: Outcome::Done, by, .. } => format!("Done by {}", name(cx.facts.number(*by))),
@@ -72,10 +72,8 @@ impl Job {
         // A member may assign a task, and learn of another owner before it is read again.
         let has_just_acted = last.as_ref().is_some_and(|last| last.owner == Some(node) && last.state != view.state);
         if view.owner == Some(node) || (has_just_acted && !self.attempts.has_start(&view.state, view.starts)) {
-            view.wants_permit = self.settings.once
-                && view.state == State::Waiting
-                && (last.as_ref().is_some_and(|last| last.wants_permit)
-                    || cx.with(node, |services, _, _| services.tasks().why(id)) == Some(Some(Why::NoPermit)));
+            let claim = cx.with(node, |services, _, _| services.tasks().claim(id)).flatten();
+            view.has_claim = view.state == State::Waiting && claim.is_some();
             let assignment = match view.state {
                 State::Running(worker) => {
                     cx.facts.number(worker.id).map(|node| Assignment { node, worker, start: view.starts })
@@ -85,14 +83,14 @@ impl Job {
             if let Some(assignment) = assignment.filter(|_| has_just_acted) {
                 self.attempts.note_assignment(view.since, assignment);
             }
-            if view.wants_permit || assignment.is_some() {
+            if view.has_claim || assignment.is_some() {
                 let is_cut_off = node != self.origin && cx.facts.troubles.is_cut_off(node, view.since);
                 self.attempts.note_owner(view.since, node, assignment, is_cut_off);
             }
         }
 
         let was_done = last.as_ref().is_some_and(|last| outcome_of(&last.state) == Some(Outcome::Done));
-        let details = |view: &View| (view.starts, view.owner, view.wants_permit);
+        let details = |view: &View| (view.starts, view.owner, view.has_claim);
         if let Some(last) = last.filter(|last| last.state == view.state && details(last) == details(&view)) {
             last.reading = view.reading;
             return Ok(());
