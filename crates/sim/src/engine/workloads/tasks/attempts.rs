@@ -99,8 +99,9 @@ impl Attempts {
     }
 
     /// Notes that an owner has given a waiting task out. The number of an earlier start may be used again.
-    pub(super) fn note_assignment(&mut self, now: Instant, assignment: Assignment) {
-        if self.latest(Some(assignment)).is_some_and(|index| self.0[index].end().is_some()) {
+    pub(super) fn note_assignment(&mut self, now: Instant, owner: usize, assignment: Assignment) {
+        let is_earlier = |it: &Attempt| it.end().is_some() || (it.run.is_none() && !it.owners.contains_key(&owner));
+        if self.latest(Some(assignment)).is_some_and(|index| is_earlier(&self.0[index])) {
             self.begin(now, Some(assignment));
         }
     }

@@ -81,7 +81,7 @@ impl Job {
                 _ => None,
             };
             if let Some(assignment) = assignment.filter(|_| has_just_acted) {
-                self.attempts.note_assignment(view.since, assignment);
+                self.attempts.note_assignment(view.since, node, assignment);
             }
             if view.has_claim || assignment.is_some() {
                 let is_cut_off = node != self.origin && cx.facts.troubles.is_cut_off(node, view.since);
