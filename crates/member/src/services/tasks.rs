@@ -106,6 +106,8 @@ impl<P: Peer> Services<P> {
                 let cx = &mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee };
                 self.permits.obtain(cx, id, start);
             }
+            // The run was stopped while this waited for the disk.
+            (News::Run { id, .. }, _) if !self.tasks.is_running(id) => {}
             (News::Kept(id), Some(refusal)) => {
                 self.outputs.push_back(Output::TaskNotSaved { id, reason: refusal.reason.clone() });
             }

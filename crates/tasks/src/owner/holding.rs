@@ -8,7 +8,7 @@ use gossip_core::{Identity, NodeId};
 use crate::owner::{Handover, Hold};
 use crate::retry::Retry;
 use crate::rules::authority::Title;
-use crate::task::{Outcome, Record, State, TaskId};
+use crate::task::{Outcome, Permit, Record, State, TaskId};
 use crate::tasks::Tasks;
 
 /// Time between two checks whether the held tasks can be decided.
@@ -34,11 +34,20 @@ impl Tasks {
 
     /// Ends a task with an outcome that follows only from this member's view, or holds it if that view is in doubt.
     pub(super) fn end_by_guess(&mut self, id: TaskId, outcome: Outcome, by: NodeId, reason: &[u8]) {
-        if self.may_guess(id) {
-            self.end_task(id, outcome, by, reason.into());
-        } else {
-            self.hold(id, Hold::Guess { not_before: self.now });
+        if !self.may_guess(id) {
+            return self.hold(id, Hold::Guess { not_before: self.now });
         }
+        // A stand-in may have missed what the last owner did. It asks the keepers, unless a worker or a permit has told it.
+        let has_word = |record: &Record| {
+            record.permit == Permit::Asked || record.worker().is_some_and(|it| self.cluster.is_live_generation(it))
+        };
+        if self.title(id) == Title::StandIn && !self.store.get(id).is_some_and(has_word) {
+            self.owner.recovery.compare_once(id);
+            if self.defer_if_restored(id) {
+                return self.dequeue(id);
+            }
+        }
+        self.end_task(id, outcome, by, reason.into());
     }
 
     /// Handles the end of a member that has left. If it was removed, it will never confirm the copies of its tasks.

@@ -55,7 +55,8 @@ pub(crate) enum Handover {
     Orderly,
     /// It failed, or nothing is known about it. It may have started a task that is recorded as waiting.
     Abrupt,
-    /// Its copy has only just arrived. It may still start the task, or withdraw its claim.
+    /// Its copy has only just arrived. It may still start the task, withdraw its claim, or know a worker that this
+    /// member has yet to meet.
     Late,
 }
 
@@ -67,7 +68,7 @@ pub(crate) enum Hold {
 }
 
 /// Time in which another owner withdraws its claim, or its worker reports the run.
-const CLAIM_TIME: Duration = Duration::from_secs(5);
+const REPORT_TIME: Duration = Duration::from_secs(10);
 
 /// The state of this member in its role as the owner of tasks.
 #[derive(Debug, Default)]
@@ -338,9 +339,14 @@ impl Tasks {
             Some(_) => !record.is_unstarted(),
             None => handover != Handover::Orderly && record.delay_left(self.now).is_zero(),
         };
+        let seems_lost = match record.state {
+            State::Waiting => may_have_started,
+            State::Running(worker) => !record.has_tries_left() && !self.cluster.is_live_generation(worker),
+            State::Ended { .. } => false,
+        };
         match record.state {
-            State::Waiting if may_have_started && handover == Handover::Late => {
-                self.hold(id, Hold::Guess { not_before: self.now + CLAIM_TIME });
+            _ if seems_lost && handover == Handover::Late => {
+                self.hold(id, Hold::Guess { not_before: self.now + REPORT_TIME });
             }
             State::Waiting if may_have_started => {
                 self.end_by_guess(id, Outcome::Lost, self.me.id, b"its owner disappeared, and it may have started");

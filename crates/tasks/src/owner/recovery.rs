@@ -56,6 +56,11 @@ impl Recovery {
         self.joins_until = Some(now + JOIN_WAIT);
     }
 
+    /// Treats a task as a restored one, unless it is one already.
+    pub(super) fn compare_once(&mut self, id: TaskId) {
+        self.tasks.entry(id).or_default();
+    }
+
     /// A keeper that stayed up has answered, so this member has joined. Workers still need time to report their runs.
     fn shorten_join_wait(&mut self, end: Instant) {
         if self.joins_until.is_some_and(|until| until > end) {
