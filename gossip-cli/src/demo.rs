@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser as _;
-use gossip_api::SubmitTask;
+use gossip_api::current::SubmitTask;
 use gossip_demo::{DemoArgs, SKILL};
 
 use crate::args::{Cli, Command};
@@ -38,7 +38,7 @@ pub(crate) async fn run(args: DemoArgs, socket: Option<PathBuf>, json: bool) -> 
 }
 
 async fn submit(client: Client) -> Infallible {
-    let task = SubmitTask { can: SKILL.into(), data: Some("hello".into()), ..SubmitTask::default() };
+    let task = filled!(SubmitTask { can: SKILL.into(), data: Some("hello".into()) });
     loop {
         tokio::time::sleep(Duration::from_millis(400)).await;
         // The agent's status and log tell why it refuses a task.

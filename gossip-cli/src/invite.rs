@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use gossip_api::{GetConfig, GetInvite};
+use gossip_api::current::{GetConfig, GetInvite};
 use gossip_core::Keyring;
 use gossip_mesh::Invite;
 use gossip_mesh::transport::Contact;
@@ -27,7 +27,7 @@ pub(crate) async fn run(args: InviteArgs, socket: Option<PathBuf>, json: bool) -
         let added = args.add_key.then(|| new_key(&invite.keyring)).transpose()?;
         let kept = if args.first_key { 1 } else { usize::MAX };
         invite.keyring = keyring(added.as_deref().map(Some).into_iter().chain(invite.keyring.expose().take(kept)))?;
-        gossip_api::Invite { needs_key_pair: given.needs_key_pair, ..exposed(invite)? }
+        gossip_api::current::Invite { needs_key_pair: given.needs_key_pair, ..exposed(invite)? }
     };
     if invite.contacts.iter().all(|contact| is_loopback(contact)) {
         output::note("this invite works on this machine only, because its contacts are on the loopback device");
@@ -52,10 +52,10 @@ fn is_loopback(contact: &str) -> bool {
 }
 
 /// Checks the contacts, and writes the invite as its string.
-pub(crate) fn exposed(invite: Invite) -> Result<gossip_api::Invite, Failure> {
+pub(crate) fn exposed(invite: Invite) -> Result<gossip_api::current::Invite, Failure> {
     invite.contacts.iter().try_for_each(|contact| Contact::parse(contact).map(drop)).map_err(failure)?;
     let text = invite.expose().map_err(failure)?;
-    Ok(gossip_api::Invite { invite: text.to_string(), contacts: invite.contacts, needs_key_pair: false })
+    Ok(gossip_api::current::Invite { invite: text.to_string(), contacts: invite.contacts, needs_key_pair: false })
 }
 
 /// Draws a key that packets can tell from those of a keyring.

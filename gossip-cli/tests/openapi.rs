@@ -94,6 +94,59 @@ fn every_answer_fits_its_schema() {
 }
 
 #[test]
+fn lists_without_a_majority_fit_their_schemas() {
+    let site = Site::new();
+    let agent = site.start("a", &["--http", "127.0.0.1:0"]);
+    let other = site.start("b", &["--join", agent.addr()]);
+    agent.wait_for_alive(&["b"]);
+    agent.run(&["committee", "a", "b"]).ok();
+    other.kill();
+    agent.wait("b down", |agent| (agent.status_of("b")? == "down").then_some(()));
+
+    let document = agent.http_get("/openapi.json").json();
+    for path in ["/v1/committee/locks", "/v1/committee/decisions", "/v1/committee/keys"] {
+        let list =
+            agent.poll("a stale list", |agent| Some(agent.http_get(path).json()).filter(|it| it["stale"] == true));
+        fits(&document, "get", path, "application/json", &list);
+    }
+}
+
+#[test]
+fn every_line_of_a_batch_fits_its_schema() {
+    let site = Site::new();
+    let agent = site.start("a", &["--http", "127.0.0.1:0"]);
+    let _worker = agent.stream(&["work", "--can", "x", "--", "cat"]);
+    let task = json!({ "can": "x", "data": "x", "idempotency_key": "k" });
+    let request = json!({ "tasks": [task, task, { "can": "?" }], "wait": true, "details": true });
+    let body = agent.http_json("POST", "/v1/tasks/batch", &request).body;
+
+    // The other lines are the lengths of chunks.
+    let objects = body.lines().filter(|line| line.starts_with('{'));
+    let lines: Vec<Value> = objects.map(|line| serde_json::from_str(line).unwrap()).collect();
+    let document = agent.http_get("/openapi.json").json();
+    for line in &lines {
+        fits(&document, "post", "/v1/tasks/batch", "application/x-ndjson", line);
+    }
+    assert_eq!((lines.len(), &lines[0]["kind"]), (5, &json!("invalid")));
+    let duplicates: Vec<_> = lines.iter().filter(|line| line["duplicate"] == true).map(|line| &line["index"]).collect();
+    assert_eq!(duplicates, [1]);
+}
+
+/// The document follows from the types, so it would lack such a field.
+#[test]
+fn no_handler_adds_a_field_to_json() {
+    let mut paths = vec![std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/agent/api")];
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+        } else if !path.ends_with("status/openapi.rs") {
+            let source = std::fs::read_to_string(&path).unwrap();
+            assert!(!source.contains("\"] = ") && !source.contains("as_object_mut"), "{}", path.display());
+        }
+    }
+}
+
+#[test]
 fn every_event_fits_its_schema() {
     let site = Site::new();
     let agent = site.start("a", &["--http", "127.0.0.1:0"]);

@@ -1,5 +1,7 @@
 //! Tasks and their workers.
 
+#![allow(deprecated, reason = "the released ways to submit have to keep working")]
+
 mod copies;
 mod draining;
 mod joining;

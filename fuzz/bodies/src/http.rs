@@ -1,6 +1,6 @@
 //! Fuzz target for the queries and bodies of HTTP requests.
 
-use gossip_api::{self as api, Request};
+use gossip_api::current::{self as api, Request};
 
 /// The check of each request, in the order of [`api::ROUTES`].
 const CHECKS: [fn(&[u8]); 76] = [
@@ -52,8 +52,8 @@ const CHECKS: [fn(&[u8]); 76] = [
     check::<api::ListAgreed>,
     check::<api::WatchEvents>,
     check::<api::ListTasks>,
-    check::<api::NewTask>,
-    check::<api::NewTasks>,
+    check::<api::SubmitTask>,
+    check::<api::SubmitTasks>,
     check::<api::ShowTask>,
     check::<api::WatchTask>,
     check::<api::CancelTask>,
@@ -64,8 +64,8 @@ const CHECKS: [fn(&[u8]); 76] = [
     check::<api::AcceptTask>,
     check::<api::ReportProgress>,
     check::<api::AddPart>,
-    check::<api::RunEnd>,
-    check::<api::RunEnds>,
+    check::<api::EndTask>,
+    check::<api::EndTasks>,
     check::<api::ListWorkers>,
     check::<api::RateTask>,
     check::<api::GetTrust>,
@@ -108,6 +108,6 @@ fn check<R: Request>(bytes: &[u8]) {
 mod tests {
     #[test]
     fn each_route_has_a_check() {
-        assert_eq!(super::CHECKS.len(), gossip_api::ROUTES.len());
+        assert_eq!(super::CHECKS.len(), gossip_api::current::ROUTES.len());
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use gossip_api::{self as api, Event};
+use gossip_api::current::{self as api, Event};
 use gossip_committee::registry::{Kind, Outcome, Poll, Registry};
 use gossip_committee::{Mode, Trouble};
 use gossip_core::{Members, NodeId};

@@ -1,6 +1,6 @@
 //! Converts the content of keys for the API, and applies changes to it.
 
-use gossip_api::{self as api, Entry, Sibling, Value, ValueType, millis};
+use gossip_api::current::{self as api, Entry, Sibling, Value, ValueType, millis};
 use gossip_core::Identity;
 use gossip_core::kv::crdt::{Sketch, Stamp, Value as _};
 use gossip_core::kv::{Blob, Content, Holding, Pen, Typed, Version};
@@ -208,7 +208,7 @@ fn blob(bytes: impl AsRef<[u8]>) -> Blob {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Json as _;
+    use gossip_api::current::Json as _;
     use gossip_core::kv::Scope;
     use gossip_core::{Config, Instant, Node, NodeId};
     use serde_json::json;

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use gossip_api::{self as api, Divergence, EventKind, KeyChange, Split};
+use gossip_api::current::{self as api, Divergence, EventKind, KeyChange, Split};
 use gossip_core::kv::KvEvent;
 use gossip_core::{Event, MemberChange, MemberEvent, NodeId};
 use gossip_mesh::Mesh;

@@ -1,6 +1,6 @@
 //! JSON lines in which the API and the handlers get events.
 
-use gossip_api::{Event, EventKind, Json as _, KeyChange, Message};
+use gossip_api::current::{Event, EventKind, Json as _, KeyChange, Message};
 use gossip_core::broadcast::MessageId;
 use gossip_core::kv::{Holding, Version};
 use serde_json::Value;

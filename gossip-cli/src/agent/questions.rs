@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use gossip_api::{Question, millis};
+use gossip_api::current::{Question, millis};
 use gossip_mesh::queries::Request;
 use tokio::sync::oneshot;
 

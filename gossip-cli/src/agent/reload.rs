@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use gossip_api::{Event, Reloaded};
+use gossip_api::current::{Event, Reloaded};
 use gossip_mesh::secrets::key_names;
 use tokio::sync::watch;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_api::Configuration;
+use gossip_api::current::Configuration;
 
 use gossip_mesh::Invite;
 use gossip_mesh::transport::Contact;

@@ -1,6 +1,6 @@
 //! Tasks and workers as the API shows them.
 
-use gossip_api::{Task, TaskCounts, TaskState, Worker, millis};
+use gossip_api::current::{Task, TaskCounts, TaskState, Worker, millis};
 use gossip_core::{Instant, NodeId};
 use gossip_mesh::tasks::View;
 use gossip_tasks::{Advert, Copies, Counters, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Verdict, Why};
@@ -33,14 +33,16 @@ pub(super) fn row(view: &mut View<'_>, id: TaskId) -> Option<Task> {
         State::Running(worker) => Some(worker.id),
         State::Ended { by, .. } => Some(*by),
     };
-    Some(Task {
+    Some(filled!(Task {
         task: id.to_string(),
         state: state(record),
         can: record.task.skill.to_string(),
         skills: record.extras.needs().iter().flat_map(|needs| &needs.skills).map(Skill::to_string).collect(),
-        verdict: record
-            .verdict
-            .map(|it| if it == Verdict::Good { gossip_api::Rating::Good } else { gossip_api::Rating::Bad }),
+        verdict: record.verdict.map(|it| if it == Verdict::Good {
+            gossip_api::current::Rating::Good
+        } else {
+            gossip_api::current::Rating::Bad
+        }),
         owner: keepers.first().cloned(),
         copies: keepers.get(1..).unwrap_or_default().to_vec(),
         copies_held: copies.map(|copies| copies.held),
@@ -54,10 +56,7 @@ pub(super) fn row(view: &mut View<'_>, id: TaskId) -> Option<Task> {
         state_ms: millis(now.since(record.since)),
         progress: record.progress.clone(),
         why: held.or(delay).or(why).or(pause).or_else(|| complaint(record)),
-        part: None,
-        result: None,
-        result_hex: None,
-    })
+    }))
 }
 
 /// The reason why a task waits, while its delay lasts.
@@ -146,7 +145,7 @@ pub(super) fn worker(view: &mut View<'_>, name: String, id: NodeId, advert: &Adv
     let count = |thousandths: u32| f64::from(thousandths) / 1000.0;
     let score = view.score(id);
     let tasks = view.tasks();
-    Worker {
+    filled!(Worker {
         name,
         id: id.to_string(),
         can: advert.skills.iter().map(|skill| skill.to_string()).collect(),
@@ -160,7 +159,7 @@ pub(super) fn worker(view: &mut View<'_>, name: String, id: NodeId, advert: &Adv
         avoided: score.is_avoided,
         hot: tasks.is_hot(id),
         running: tasks.running_at(id),
-    }
+    })
 }
 
 /// A score or a count with three decimals.

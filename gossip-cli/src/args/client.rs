@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
-use gossip_api::{EventKind, Status};
+use gossip_api::current::{EventKind, Status};
 
 use super::committee::{CommitteeArgs, DecisionsArgs, ElectArgs, LockArgs, LocksArgs, ProposeArgs, VoteArgs};
 use super::direct::{InboxArgs, QueryArgs, ReachabilityArgs, SendArgs};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_api::{Aggregate, Aggregates, Contribute, Contribution, GetAggregates, Quality, Withdraw};
+use gossip_api::current::{Aggregate, Aggregates, Contribute, Contribution, GetAggregates, Quality, Withdraw};
 
 use super::http::Client;
 use crate::args::{AggregateArgs, ContributeArgs};
@@ -168,7 +168,7 @@ fn quality(quality: &Quality, function: &Function) -> String {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Json as _;
+    use gossip_api::current::Json as _;
     use serde_json::json;
 
     use super::*;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use gossip_api::GetConfig;
+use gossip_api::current::GetConfig;
 use serde_json::{Value, json};
 
 use super::http::Client;

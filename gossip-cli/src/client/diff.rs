@@ -1,6 +1,6 @@
 //! Command `diff`.
 
-use gossip_api::{Compare, Cost, Diff, millis};
+use gossip_api::current::{Compare, Cost, Diff, millis};
 
 use super::http::Client;
 use crate::args::DiffArgs;
@@ -50,7 +50,7 @@ fn cost(Diff { way, time_ms, comparison, exchange, .. }: &Diff) -> String {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Json as _;
+    use gossip_api::current::Json as _;
     use serde_json::json;
 
     use super::*;

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use gossip_api::{Query, QueryCounts, QueryLine, ReadInbox, Received, SendMessage, millis};
+use gossip_api::current::{Query, QueryCounts, QueryLine, ReadInbox, Received, SendMessage, millis};
 
 use super::http::Client;
 use super::input::{Kind, argument_or_stdin, file_or_stdin, text_or_hex};

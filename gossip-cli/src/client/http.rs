@@ -5,7 +5,7 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gossip_api::{Encoded, ErrorAnswer, Invalid, Json as _, PHASE_HEADER};
+use gossip_api::current::{Encoded, Error, Invalid, Json as _, PHASE_HEADER};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
@@ -193,8 +193,8 @@ fn too_long() -> Failure {
 
 /// Converts an error answer of the agent to a failure.
 fn refusal(status: StatusCode, bytes: &[u8]) -> Failure {
-    let answer = serde_json::from_slice(bytes).and_then(|json| ErrorAnswer::from_json(&json));
-    let Some(ErrorAnswer { error, hint, exit, kind, field, task, .. }) =
+    let answer = serde_json::from_slice(bytes).and_then(|json| Error::from_json(&json));
+    let Some(Error { error, hint, exit, kind, field, task, .. }) =
         answer.ok().filter(|answer| !answer.error.is_empty())
     else {
         return unreadable(&format!("status {status}"));

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use gossip_api::GetConfig;
+use gossip_api::current::GetConfig;
 
 use super::http::Client;
 use crate::digits;

@@ -1,6 +1,6 @@
 //! Commands `set`, `get`, `delete`, `list`, `siblings` and `resolve`.
 
-use gossip_api::{DeleteKey, Entry, GetKey, ListKeys, SetKey, Sibling, ValueType, millis};
+use gossip_api::current::{DeleteKey, Entry, GetKey, ListKeys, SetKey, Sibling, ValueType, millis};
 use serde_json::json;
 
 use super::http::Client;

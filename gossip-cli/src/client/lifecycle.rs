@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gossip_api::{Drain, GetReadiness, Leave, Reload, Request as _};
+use gossip_api::current::{Drain, GetReadiness, Leave, Reload, Request as _};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 

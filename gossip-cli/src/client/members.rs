@@ -1,6 +1,6 @@
 //! Commands `members`, `rtt`, `join`, `leave` and `force-leave`.
 
-use gossip_api::{Distance, ForceLeave, GetRtt, Join, ListMembers, Member, Status};
+use gossip_api::current::{Distance, ForceLeave, GetRtt, Join, ListMembers, Member, Status};
 
 use super::http::Client;
 use super::why;
@@ -15,7 +15,6 @@ pub(super) async fn list(client: &Client, args: MembersArgs, json: bool) -> Resu
     let has_routes = !json && answer.members.iter().any(|member| member.route.is_some());
     // A filter may hide the relays, whose names are needed.
     let all = if has_routes { client.call(&ListMembers::default()).await?.members.clone() } else { Vec::new() };
-    let version = |place: usize| answer.json["members"][place]["version"].as_str().unwrap_or("-").to_owned();
     answer.show(json, |answer| {
         if request.why.is_some() {
             let rows: Vec<Vec<String>> = answer.members.iter().map(why::row).collect();
@@ -25,11 +24,12 @@ pub(super) async fn list(client: &Client, args: MembersArgs, json: bool) -> Resu
         columns.extend(answer.members.iter().find_map(|member| member.signed).map(|_| "SIGNED"));
         columns.extend(has_routes.then_some("ROUTE"));
         columns.push("VERSION");
-        let row = |(place, member): (usize, &Member)| {
+        let row = |member: &Member| {
+            let version = member.version.clone().unwrap_or_else(|| "-".into());
             let route = has_routes.then(|| route(member, &all));
-            row(member.clone()).into_iter().chain(route).chain([version(place)]).collect()
+            row(member.clone()).into_iter().chain(route).chain([version]).collect()
         };
-        output::table(&columns, &[], &answer.members.iter().enumerate().map(row).collect::<Vec<_>>())
+        output::table(&columns, &[], &answer.members.iter().map(row).collect::<Vec<_>>())
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip_api::{CancelMessage, Class, Coverage, GetStatus, Publish, PublishMany, millis};
+use gossip_api::current::{CancelMessage, Class, Coverage, GetStatus, Publish, PublishMany, millis};
 use serde_json::json;
 use tokio::sync::{Semaphore, mpsc};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use gossip_api::{BrokenLink, Reachability, TestReachability, millis};
+use gossip_api::current::{BrokenLink, Reachability, TestReachability, millis};
 
 use super::http::Client;
 use crate::args::ReachabilityArgs;
@@ -85,7 +85,7 @@ fn problems(answer: &Reachability) -> Vec<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Json as _;
+    use gossip_api::current::Json as _;
     use serde_json::json;
 
     use super::*;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::marker::PhantomData;
 use std::ops::Deref;
 
-use gossip_api::{self as api, Entry, Json, Request};
+use gossip_api::current::{self as api, Entry, Json, Request};
 use serde_json::Value;
 
 use super::http::{Client, Lines, PATIENCE, unreadable};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use gossip_api::{Counters, GetReport, PastProblem, Period, Report};
+use gossip_api::current::{Counters, GetReport, PastProblem, Period, Report};
 
 use super::http::Client;
 use crate::exit::Failure;

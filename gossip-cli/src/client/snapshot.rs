@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use gossip_api::{Request as _, RestoreSnapshot, SaveSnapshot, SnapshotRestored};
+use gossip_api::current::{Request as _, RestoreSnapshot, SaveSnapshot, SnapshotRestored};
 use gossip_member::snapshot::FileError;
 use gossip_mesh::committee::Snapshot;
 use hyper::body::Bytes;

@@ -1,7 +1,9 @@
 //! Commands `status`, `info` and `keyring`, which show the agent itself.
 
-use gossip_api::RecentCoverage;
-use gossip_api::{BytesByProtocol, Condition, Convergence, GetInfo, GetKeyring, GetStatus, Health, Lag, MemberCounts};
+use gossip_api::current::RecentCoverage;
+use gossip_api::current::{
+    BytesByProtocol, Condition, Convergence, GetInfo, GetKeyring, GetStatus, Health, Lag, MemberCounts,
+};
 use serde_json::Value;
 
 use super::http::Client;
@@ -111,7 +113,7 @@ pub(super) async fn keyring(client: &Client, json: bool) -> Result<(), Failure> 
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Json as _;
+    use gossip_api::current::Json as _;
     use serde_json::json;
 
     use super::*;

@@ -1,6 +1,6 @@
 //! Commands `subscribe` and `events`, which print events as they happen.
 
-use gossip_api::{Divergence, Event, EventKind, KeyChange, Message, Mode, Split, WatchEvents};
+use gossip_api::current::{Divergence, Event, EventKind, KeyChange, Message, Mode, Split, WatchEvents};
 
 use super::http::Client;
 use super::reply::Reply;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use gossip_api::{self as api, ImportKeys, ImportOutcome, Imported, ListKeys, Typed, Value, ValueType};
+use gossip_api::current::{self as api, ImportKeys, ImportOutcome, Imported, ListKeys, Typed, Value, ValueType};
 use serde_json::json;
 
 use super::http::Client;

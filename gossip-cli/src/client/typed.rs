@@ -1,6 +1,6 @@
 //! Commands `incr`, `add` and `remove`, and functions that parse and format values of all types.
 
-use gossip_api::{Entry, Typed, Value, ValueType};
+use gossip_api::current::{Entry, Typed, Value, ValueType};
 use serde_json::json;
 
 use super::http::Client;
@@ -124,7 +124,7 @@ fn plain(typed: &Typed) -> serde_json::Value {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Json as _;
+    use gossip_api::current::Json as _;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Commands `watch` and `list --watch`, which print changes of keys as they happen.
 
-use gossip_api::{KeyChange, WatchKeys, WatchLine};
+use gossip_api::current::{KeyChange, WatchKeys, WatchLine};
 
 use super::http::Client;
 use super::stream::key_change;
@@ -47,7 +47,7 @@ fn words(line: &WatchLine) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Json as _;
+    use gossip_api::current::Json as _;
     use serde_json::{Value, json};
 
     use super::*;

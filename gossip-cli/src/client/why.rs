@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_api::{Member, Status};
+use gossip_api::current::{Member, Status};
 
 /// Returns a table row with a member's name, status and explanation.
 pub(super) fn row(member: &Member) -> Vec<String> {
@@ -53,7 +53,7 @@ fn age(time: Duration) -> String {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Json as _;
+    use gossip_api::current::Json as _;
     use serde_json::{Value, json};
 
     use super::*;

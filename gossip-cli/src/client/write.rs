@@ -1,6 +1,6 @@
 //! Requests that write a key, and their answers.
 
-use gossip_api::{Acks, ChangeKey, SetKey, Written, millis};
+use gossip_api::current::{Acks, ChangeKey, SetKey, Written, millis};
 
 use super::reply::Reply;
 use crate::args::HowArgs;

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use gossip_api::{Distance, GetInfo, GetRtt, GetStatus, Health, Info, ListMembers, Member, Problem, Status};
+use gossip_api::current::{Distance, GetInfo, GetRtt, GetStatus, Health, Info, ListMembers, Member, Problem, Status};
 
 use super::work::Work;
 use crate::client::{Client, Reply, route};
@@ -106,7 +106,7 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Json as _;
+    use gossip_api::current::Json as _;
     use serde_json::json;
 
     use super::*;
@@ -117,7 +117,7 @@ mod tests {
             Member::from_json(&json!({ "id": name, "name": name, "status": status })).unwrap()
         };
         let mut members = [member("a", "alive"), member("b", "left"), member("c", "alive"), member("d", "down")];
-        members[2].route = Some(gossip_api::MemberRoute { via: Some("a".into()), ..Default::default() });
+        members[2].route = Some(gossip_api::current::MemberRoute { via: Some("a".into()), ..Default::default() });
         let lagging = json!([{ "name": "c", "writes": 5, "lag_ms": 3200 }]);
         let convergence = json!({ "holding": 2, "known": 3, "lagging": lagging });
         let problems = json!([{ "problem": "1 member is down: d", "next": "look" }]);

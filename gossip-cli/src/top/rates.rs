@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use gossip_api::Info;
+use gossip_api::current::Info;
 
 /// Number of rates that are kept for the curves.
 const KEPT: usize = 240;
@@ -53,7 +53,7 @@ impl Rates {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Json as _;
+    use gossip_api::current::Json as _;
     use serde_json::json;
 
     use super::*;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use gossip_api::Status;
+use gossip_api::current::Status;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
@@ -181,7 +181,7 @@ fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::{Member, Task};
+    use gossip_api::current::{Member, Task};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
     use serde_json::json;
@@ -190,7 +190,7 @@ mod tests {
     use crate::client::Reply;
 
     fn member(name: &str, status: Status) -> Member {
-        Member { id: name.into(), name: name.into(), status, addr: "a:1".into(), ..Member::default() }
+        filled!(Member { id: name.into(), name: name.into(), status, addr: "a:1".into() })
     }
 
     fn screen(view: &mut View, width: u16, height: u16) -> String {
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn eighty_columns_show_why_a_task_waits_and_that_locks_may_be_old() {
         let why = "3 workers can \"translate\": 1 are hot, 1 are avoided, and any others are busy";
-        let task = Task { task: "6e87284d.1763700000000.t42".into(), why: Some(why.into()), ..Task::default() };
+        let task = filled!(Task { task: "6e87284d.1763700000000.t42".into(), why: Some(why.into()) });
         let mut view = View { shows_work: true, ..View::default() };
         view.cluster.work.tasks = vec![task];
         view.cluster.work.is_stale = true;

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use gossip_api::{Choice, Decision, GetCommittee, ListDecisions, ListLocks, ListTasks, ListWorkers};
-use gossip_api::{Info, Lock, Mode, Outcome, Task, Worker};
-use serde_json::Value;
+use gossip_api::current::{Choice, Decision, GetCommittee, ListDecisions, ListLocks, ListTasks, ListWorkers};
+use gossip_api::current::{Info, Lock, Mode, Outcome, StateCounts, Task, Worker};
 
 use crate::client::{BusySlots, Client};
 use crate::exit::Failure;
@@ -21,7 +20,7 @@ const MAX_NOTE: usize = 200;
 pub(super) struct Work {
     pub(super) tasks: Vec<Task>,
     /// The numbers of all tasks by state. An older agent sends none.
-    pub(super) task_counts: Value,
+    pub(super) task_counts: Option<StateCounts>,
     /// Number of tasks that are not listed.
     more_tasks: usize,
     /// The least trusted first.
@@ -46,7 +45,7 @@ impl Work {
         let mut workers = client.call(&ListWorkers).await?.typed.workers;
         workers.sort_by(|a, b| a.trust.total_cmp(&b.trust).then_with(|| a.name.cmp(&b.name)));
         let mut work = Self {
-            task_counts: listed.json["counts"].clone(),
+            task_counts: listed.counts.clone(),
             more_tasks: listed.more,
             tasks: listed.typed.tasks,
             workers,
@@ -63,7 +62,7 @@ impl Work {
     async fn ask_committee(&mut self, client: &Client) -> Result<(), Failure> {
         let all = ListDecisions::default();
         let (locks, decisions) = tokio::try_join!(client.call(&ListLocks), client.call(&all))?;
-        self.is_stale = locks.json["stale"] == true || decisions.json["stale"] == true;
+        self.is_stale = locks.stale || decisions.stale;
         self.locks = locks.typed.locks;
         self.votes = decisions.typed.decisions;
         self.votes.retain(|decision| decision.outcome == Outcome::Open);
@@ -107,10 +106,8 @@ impl Work {
     }
 
     fn tasks_in_words(&self) -> Option<String> {
-        let [waiting, running, copies, ended] =
-            ["waiting", "running", "copies", "ended"].map(|name| self.task_counts[name].as_u64());
-        let all =
-            format!("{} waiting, {} running, {} kept for other members, {} ended", waiting?, running?, copies?, ended?);
+        let StateCounts { waiting, running, copies, ended, .. } = self.task_counts.as_ref()?;
+        let all = format!("{waiting} waiting, {running} running, {copies} kept for other members, {ended} ended");
         let more = if self.more_tasks > 0 { format!("; {} not listed", self.more_tasks) } else { String::new() };
         (!self.tasks.is_empty()).then(|| all + &more)
     }

@@ -12,6 +12,7 @@ use gossip_tasks::{Extras, SubmitError, Task, TaskId};
 use tokio::sync::Notify;
 
 use super::Queue;
+use super::submission::Submission;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock;
 use crate::transport::Address;
@@ -20,6 +21,8 @@ use crate::transport::Address;
 const SAFE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often a submitter with an idempotency key checks whether duplicates can be recognised yet.
 const DUPLICATE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How often the owners of tasks from other members are asked for their state.
+const FOREIGN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An update on one task of a [`Batch`]. If no field is set, its worker has reported progress or streamed
 /// output.
@@ -55,15 +58,38 @@ impl Follower {
 pub struct Batch<P: Address = SocketAddr> {
     queue: Queue<P>,
     ids: Vec<TaskId>,
+    duplicates: Vec<bool>,
     refusal: Option<SubmitError>,
     follower: Arc<Follower>,
     /// The tasks for which [`Update::safe`] has not been reported yet.
     pending: BTreeSet<TaskId>,
     /// When the pending tasks are reported as timed out.
     deadline: Instant,
+    /// The unfinished tasks from other members that idempotency keys have returned. No event tells of their ends.
+    foreign: BTreeSet<TaskId>,
+    /// When their owners are asked next.
+    poll_at: Instant,
 }
 
 impl<P: Address> Queue<P> {
+    /// As [`Self::submit_all`], once duplicates can be recognised and there is memory for the first input.
+    ///
+    /// # Errors
+    /// As [`Submission::check`]. Nothing is submitted then.
+    pub async fn enqueue_all(&self, submissions: Vec<Submission>) -> Result<Option<Batch<P>>> {
+        let mut all = Vec::with_capacity(submissions.len());
+        for submission in submissions {
+            let may_be_repeated = submission.may_be_repeated;
+            let (task, extras) = submission.into_parts()?;
+            if may_be_repeated {
+                self.await_original(&extras).await;
+            }
+            all.push((task, extras));
+        }
+        self.room_for_input(all.first().map_or(0, |(task, _)| task.payload.len())).await;
+        Ok(self.submit_all(all))
+    }
+
     /// Waits until a task with an idempotency key can be submitted without the risk of a duplicate.
     ///
     /// In its first six seconds, a member may not have its earlier tasks back from their replicas. A caller that has
@@ -82,22 +108,36 @@ impl<P: Address> Queue<P> {
     /// disk. `None` means that the member is leaving.
     pub fn submit_all(&self, all: impl IntoIterator<Item = (Task, Extras)>) -> Option<Batch<P>> {
         let mut ids = Vec::new();
+        let mut duplicates = Vec::new();
         let follower = Arc::default();
         let mut clients = lock(&self.0.tasks);
         if clients.is_closed {
             return None;
         }
         let submitted = self.with(|tasks, node, now| {
-            all.into_iter()
-                .try_for_each(|(task, extras)| tasks.submit_with(node, now, task, extras).map(|id| ids.push(id)))
+            for (task, extras) in all {
+                let is_duplicate = tasks.duplicate_of(&extras).is_some();
+                ids.push(tasks.submit_with(node, now, task, extras)?);
+                duplicates.push(is_duplicate);
+            }
+            Ok(())
         });
 
         for id in &ids {
             clients.followers.entry(*id).or_default().push(Arc::clone(&follower));
         }
-        let pending = ids.iter().copied().collect();
-        let deadline = self.now() + SAFE_TIMEOUT;
-        Some(Batch { queue: self.clone(), ids, refusal: submitted.err(), follower, pending, deadline })
+        let (me, now) = self.0.handle.inspect(|node, now| (node.identity().id, now));
+        Some(Batch {
+            queue: self.clone(),
+            pending: ids.iter().copied().collect(),
+            deadline: now + SAFE_TIMEOUT,
+            foreign: ids.iter().copied().filter(|id| id.origin.id != me).collect(),
+            poll_at: now,
+            ids,
+            duplicates,
+            refusal: submitted.err(),
+            follower,
+        })
     }
 
     fn now(&self) -> Instant {
@@ -109,6 +149,11 @@ impl<P: Address> Batch<P> {
     /// The ids of the tasks that were accepted, in their order.
     pub fn ids(&self) -> &[TaskId] {
         &self.ids
+    }
+
+    /// Tells for each of [`Self::ids`] whether an idempotency key has returned an earlier task.
+    pub fn duplicates(&self) -> &[bool] {
+        &self.duplicates
     }
 
     /// Returns why the first task after the accepted ones was refused, if one was.
@@ -129,14 +174,43 @@ impl<P: Address> Batch<P> {
             }
 
             let notified = self.follower.notify.notified();
-            if self.pending.is_empty() {
+            let deadline = (!self.pending.is_empty()).then_some(self.deadline);
+            let poll_at = (!self.foreign.is_empty()).then_some(self.poll_at);
+            let Some(wake_at) = deadline.into_iter().chain(poll_at).min() else {
                 notified.await;
-            } else if self.queue.0.runtime.timeout(self.deadline.since(self.queue.now()), notified).await.is_none() {
-                for id in &self.pending {
-                    self.follower.update(*id, |update| _ = update.safe.get_or_insert_with(|| Err(timeout_error(*id))));
-                }
+                continue;
+            };
+            if self.queue.0.runtime.timeout(wake_at.since(self.queue.now()), notified).await.is_some() {
+                continue;
+            }
+            if deadline == Some(wake_at) {
+                self.time_out();
+            } else {
+                self.poll_foreign();
             }
         }
+    }
+
+    fn time_out(&self) {
+        for id in &self.pending {
+            self.follower.update(*id, |update| _ = update.safe.get_or_insert_with(|| Err(timeout_error(*id))));
+        }
+    }
+
+    /// Reports the tasks from other members that have ended or are forgotten, and asks for the state of the rest.
+    fn poll_foreign(&mut self) {
+        self.queue.with(|tasks, node, now| {
+            self.poll_at = now + FOREIGN_POLL_INTERVAL;
+            self.foreign.retain(|id| {
+                let is_open = tasks.get(*id).map_or_else(|| tasks.is_fetching(*id), |record| !record.has_ended());
+                if is_open {
+                    tasks.fetch(node, now, *id);
+                } else {
+                    self.follower.update(*id, |update| update.has_ended = true);
+                }
+                is_open
+            });
+        });
     }
 
     /// Waits until each task is on disk and has its copies, for 20 s at most. Returns the outcomes in the order of

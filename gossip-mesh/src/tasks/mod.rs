@@ -10,6 +10,7 @@ mod lifetime;
 mod load;
 mod parts;
 mod runs;
+mod submission;
 mod trust;
 mod view;
 mod worker;
@@ -37,6 +38,8 @@ pub use parts::Cursor;
 pub use parts::{Part, Parts};
 #[doc(hidden)]
 pub use runs::{Run, RunError};
+pub use submission::Submission;
+use submission::parse_skill;
 #[doc(hidden)]
 pub use view::View;
 pub use worker::{Job, Worker};
@@ -49,6 +52,7 @@ const STATE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Submitted<P: Address = SocketAddr> {
     mesh: Mesh<P>,
     id: TaskId,
+    is_duplicate: bool,
 }
 
 impl<P: Address> Mesh<P> {
@@ -65,89 +69,92 @@ impl<P: Address> Mesh<P> {
     /// # Ok(()) });
     /// ```
     ///
+    /// # Errors
     /// If the skill is invalid, the input is too long, or too many tasks are unfinished. [`ErrorKind::Timeout`] if a
     /// live replica or the disk has not stored the task after 20 s. The task still runs in that case.
     pub async fn submit(&self, skill: &str, input: impl Into<Bytes>) -> Result<Submitted<P>> {
-        self.submit_task(Task::new(parse_skill(skill)?, &input.into())).await
+        self.enqueue(Submission::new(skill, input.into())).await
     }
 
-    /// As [`Mesh::submit`], with a priority, time limits or another number of retries.
-    ///
-    /// ```
-    /// # gossip_mesh::testing::Network::check(1, async |net| {
-    /// # let [mesh] = net.start(["a"]).await?;
-    /// use gossip_mesh::tasks::Task;
-    ///
-    /// let mut task = Task::new("resize".parse()?, b"photo-17");
-    /// task.timeout = Some(std::time::Duration::from_secs(60));
-    /// mesh.submit_task(task).await?;
-    /// # Ok(()) });
-    /// ```
-    ///
-    /// As [`Mesh::submit`]. A task with [`Task::needs_permit`] also fails if the cluster has no committee to grant
-    /// permits.
-    pub async fn submit_task(&self, task: Task) -> Result<Submitted<P>> {
-        self.submit_all([(task, Extras::default())]).await.pop().unwrap_or_else(|| Err(Error::stopped()))
-    }
-
-    /// As [`Mesh::submit_task`], for a task that starts no sooner than after a delay. The delay survives restarts, and the
-    /// loss of this member.
+    /// As [`Mesh::submit`], with options.
     ///
     /// ```
     /// # use std::time::Duration;
-    /// # use gossip_mesh::tasks::Task;
     /// # gossip_mesh::testing::Network::check(1, async |net| {
     /// # let [mesh] = net.start(["a"]).await?;
-    /// # mesh.work("remind", 1, |job| async move { Ok(job.input) })?;
-    /// # let before = tokio::time::Instant::now();
-    /// let task = mesh.submit_after(Task::new("remind".parse()?, b"tea"), Duration::from_secs(180)).await?;
-    /// task.result().await?;
-    /// # assert_eq!(before.elapsed().as_secs(), 180);
+    /// use gossip_mesh::tasks::Submission;
+    ///
+    /// let reminder = Submission::new("remind", "tea").delay(Duration::from_secs(180)).idempotency_key("order-17");
+    /// let task = mesh.enqueue(reminder.clone()).await?;
+    /// assert_eq!(mesh.enqueue(reminder).await?.id(), task.id());
     /// # Ok(()) });
     /// ```
     ///
     /// # Errors
+    /// As [`Mesh::submit`] and [`Submission::check`]. [`ErrorKind::Conflict`] if the idempotency key names a task of
+    /// another skill. [`Submission::once`] fails if the cluster has no committee.
+    pub async fn enqueue(&self, submission: Submission) -> Result<Submitted<P>> {
+        self.enqueue_all([submission]).await.pop().unwrap_or_else(|| Err(Error::stopped()))
+    }
+
+    /// Submits many tasks. They share their messages and their write to the disk.
+    ///
+    /// Returns a result for each task, as [`Mesh::enqueue`] does. If the member refuses a task, all later ones get the
+    /// same error and are not submitted. An invalid option or a missing committee fails all tasks.
+    pub async fn enqueue_all(&self, submissions: impl IntoIterator<Item = Submission>) -> Vec<Result<Submitted<P>>> {
+        let submissions: Vec<_> = submissions.into_iter().collect();
+        let count = submissions.len();
+        let batch = match self.begin_batch(submissions).await {
+            Ok(batch) => batch,
+            Err(error) => return vec![Err(error); count],
+        };
+        let refusal = batch.refusal().map(refusal_error);
+        let duplicates = batch.duplicates().to_vec();
+
+        let outcomes = batch.safe().await.into_iter().zip(duplicates);
+        let mut results: Vec<_> =
+            outcomes.map(|(id, is_duplicate)| Ok(Submitted { mesh: self.clone(), id: id?, is_duplicate })).collect();
+        if let Some(error) = refusal {
+            results.resize(count, Err(error));
+        }
+        results
+    }
+
+    async fn begin_batch(&self, submissions: Vec<Submission>) -> Result<Batch<P>> {
+        if submissions.iter().any(Submission::needs_permit) {
+            // An invalid option is reported without the wait for the committee.
+            submissions.iter().try_for_each(Submission::check)?;
+            self.require_committee().await?;
+        }
+        self.task_queue().enqueue_all(submissions).await?.ok_or_else(Error::stopped)
+    }
+
+    /// As [`Mesh::submit`], with a priority, time limits or another number of retries.
+    ///
+    /// # Errors
+    /// As [`Mesh::submit`]. A task with [`Task::needs_permit`] also fails if the cluster has no committee.
+    #[deprecated(note = "use `enqueue`, which takes all options")]
+    pub async fn submit_task(&self, task: Task) -> Result<Submitted<P>> {
+        self.enqueue(Submission::from_parts(task, Extras::default())).await
+    }
+
+    /// As [`Mesh::submit_task`], for a task that starts no sooner than after a delay.
+    ///
+    /// # Errors
     /// As [`Mesh::submit_task`].
+    #[deprecated(note = "use `enqueue`, which takes all options")]
     pub async fn submit_after(&self, task: Task, delay: Duration) -> Result<Submitted<P>> {
         let mut extras = Extras::default();
         extras.set_delay(delay);
-        self.submit_all([(task, extras)]).await.pop().unwrap_or_else(|| Err(Error::stopped()))
+        self.enqueue(Submission::from_parts(task, extras)).await
     }
 
-    /// Submits many tasks, each with further settings such as an idempotency key. They share their messages and their
-    /// write to the disk.
-    ///
-    /// Returns a result for each task, as [`Mesh::submit_task`] does. If a task is refused, all later ones get the same
-    /// error and are not submitted.
-    ///
-    /// In the first seconds after this member has started, a task with an idempotency key makes the call wait. The
-    /// member first has to get its earlier tasks back from their replicas, to recognise a duplicate.
+    /// As [`Mesh::enqueue_all`], for tasks with their further settings.
+    #[deprecated(note = "use `enqueue_all`")]
     pub async fn submit_all(&self, tasks: impl IntoIterator<Item = (Task, Extras)>) -> Vec<Result<Submitted<P>>> {
-        let tasks: Vec<_> = tasks.into_iter().collect();
-        let task_count = tasks.len();
-        if tasks.iter().any(|(task, _)| task.needs_permit)
-            && let Err(error) = self.require_committee().await
-        {
-            return vec![Err(error); task_count];
-        }
-
-        // Wait until duplicates can be recognised, and until there is memory for the first input.
-        let queue = self.task_queue();
-        for (_, extras) in &tasks {
-            queue.await_original(extras).await;
-        }
-        let first_input_len = tasks.first().map_or(0, |(task, _)| task.payload.len());
-        queue.room_for_input(first_input_len).await;
-
-        let Some(batch) = queue.submit_all(tasks) else { return vec![Err(Error::stopped()); task_count] };
-        let refusal = batch.refusal().map(refusal_error);
-
-        // Wait for the disk and the replicas. The tasks that were not accepted all get the error of the first one.
-        let mut results = batch.safe().await;
-        if let Some(error) = refusal {
-            results.resize(task_count, Err(error));
-        }
-        results.into_iter().map(|result| result.map(|id| Submitted { mesh: self.clone(), id })).collect()
+        let submissions: Vec<_> =
+            tasks.into_iter().map(|(task, extras)| Submission::from_parts(task, extras)).collect();
+        self.enqueue_all(submissions).await
     }
 
     /// Fails unless the cluster has a committee, the consensus group that grants the permits for tasks to start.
@@ -170,11 +177,12 @@ impl<P: Address> Mesh<P> {
     /// # Ok(()) });
     /// ```
     ///
+    /// # Errors
     /// If the text is not a valid task id. An id of a task that does not exist is an error only in
     /// [`Submitted::result`].
     pub fn task(&self, id: &str) -> Result<Submitted<P>> {
         let found = self.task_queue().find(id).or_else(|| TaskId::partial(id));
-        Ok(Submitted { mesh: self.clone(), id: found.ok_or_else(|| unknown_task_error(id))? })
+        Ok(Submitted { mesh: self.clone(), id: found.ok_or_else(|| unknown_task_error(id))?, is_duplicate: false })
     }
 
     /// Replaces the weights by which this member chooses among workers: see [`TasksConfig::weights`].
@@ -199,6 +207,12 @@ impl<P: Address> Submitted<P> {
             return self.id;
         }
         self.mesh.task_queue().find(&self.id.to_string()).unwrap_or(self.id)
+    }
+
+    /// Whether the submission made no new task, because its idempotency key named this earlier one. That task keeps its
+    /// own input and options, and may have failed.
+    pub fn is_duplicate(&self) -> bool {
+        self.is_duplicate
     }
 
     /// Returns the full id. If only a prefix of the submitter's node id is known, this asks other members for the rest.
@@ -228,6 +242,7 @@ impl<P: Address> Submitted<P> {
 
     /// Waits until the task has ended, and returns its worker's output. Cancel safe.
     ///
+    /// # Errors
     /// [`ErrorKind::Remote`] if the task has failed or expired, or was cancelled or lost. [`ErrorKind::NotFound`] if no
     /// member has a record of it any more.
     pub async fn result(&self) -> Result<Bytes> {
@@ -272,10 +287,6 @@ fn refusal_error(error: SubmitError) -> Error {
         SubmitError::TooLarge { .. } => Error::invalid(error).hint("store the data elsewhere, and submit its location"),
         _ => Error::new(ErrorKind::Busy, error).hint("nothing was submitted: try again when some tasks have ended"),
     }
-}
-
-pub(crate) fn parse_skill(text: &str) -> Result<Skill> {
-    text.parse().map_err(|error| Error::invalid(format!("{text:?}: {error}")))
 }
 
 fn unknown_task_error(id: &str) -> Error {

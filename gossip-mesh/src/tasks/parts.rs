@@ -56,7 +56,7 @@ impl<P: Address> Submitted<P> {
 impl<P: Address> Parts<P> {
     /// Waits for the next part. `None` once no more can come. Cancel safe.
     pub async fn next(&mut self) -> Option<Part> {
-        let Submitted { mesh, id } = &self.task;
+        let Submitted { mesh, id, .. } = &self.task;
         loop {
             let (part, has_ended) = mesh
                 .task_queue()

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use gossip_core::NodeId;
 use gossip_tasks::{Extras, Needs, RateError, Score, Task, TaskId, Verdict, rank_for_key};
 
+use super::submission::Submission;
 use super::{Queue, Submitted, parse_skill, unknown_task_error};
 use crate::error::{Error, Result};
 use crate::members::Member;
@@ -16,10 +17,11 @@ impl<P: Address> Mesh<P> {
     ///
     /// # Errors
     /// As [`Mesh::submit_task`], and if the needs break a limit.
+    #[deprecated(note = "use `enqueue`, which takes all options")]
     pub async fn submit_with(&self, task: Task, needs: &Needs) -> Result<Submitted<P>> {
         let mut extras = Extras::default();
         extras.set_needs(needs).map_err(Error::invalid)?;
-        self.submit_all([(task, extras)]).await.pop().unwrap_or_else(|| Err(Error::stopped()))
+        self.enqueue(Submission::from_parts(task, extras)).await
     }
 
     /// This member's trust in another one, and its sources.

@@ -10,7 +10,7 @@ use super::Value;
 use crate::codec::Codec;
 use crate::error::{BoxError, Result};
 use crate::mesh::Mesh;
-use crate::tasks::{self, Job, Task, Worker, parse_skill};
+use crate::tasks::{self, Job, Submission, Task, Worker};
 use crate::transport::Address;
 
 /// The tasks of one skill, with input `I` and result `O`, from [`Mesh::typed_skill`].
@@ -78,18 +78,39 @@ impl<I: Value, O: Value, P: Address> Skill<I, O, P> {
     /// # Errors
     /// The same, and if JSON cannot hold the input.
     pub async fn submit(&self, input: impl Borrow<I>) -> Result<Submitted<O, P>> {
-        self.submit_with(input, |_| {}).await
+        self.enqueue(input, |task| task).await
+    }
+
+    /// As [`Skill::submit`], with options.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// let hour = std::time::Duration::from_secs(3600);
+    /// let remind = mesh.typed_skill::<u64, ()>("remind");
+    /// remind.enqueue(17, |task| task.delay(hour).idempotency_key("order-17")).await?;
+    /// # Ok(()) });
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Mesh::enqueue`], and if JSON cannot hold the input.
+    pub async fn enqueue(
+        &self,
+        input: impl Borrow<I>,
+        options: impl FnOnce(Submission) -> Submission,
+    ) -> Result<Submitted<O, P>> {
+        let input = self.input.encode(input.borrow(), || "the input".into())?;
+        let submission = options(Submission::new(&self.name, input));
+        Ok(Submitted { task: self.mesh.enqueue(submission).await?, output: self.output })
     }
 
     /// As [`Skill::submit`]. `adjust` sets the priority, the time limits or the retries of the task.
     ///
     /// # Errors
     /// As [`Mesh::submit_task`].
+    #[deprecated(note = "use `enqueue`, which takes all options")]
     pub async fn submit_with(&self, input: impl Borrow<I>, adjust: impl FnOnce(&mut Task)) -> Result<Submitted<O, P>> {
-        let input = self.input.encode(input.borrow(), || "the input".into())?;
-        let mut task = Task::new(parse_skill(&self.name)?, &input);
-        adjust(&mut task);
-        Ok(Submitted { task: self.mesh.submit_task(task).await?, output: self.output })
+        self.enqueue(input, |task| task.change(adjust)).await
     }
 
     /// As [`Mesh::task`].

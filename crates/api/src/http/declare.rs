@@ -66,29 +66,31 @@ macro_rules! bodies {
     )*};
 }
 
-/// Bodies that have got further fields since their release. Programs may name all fields of the released struct, so it
-/// stays as it is. A second struct has all fields. It is the one that the agent reads, and that the document describes.
-macro_rules! grown_bodies {
-    ($(
-        $(#[$meta:meta])* pub struct $name:ident { $($(#[$about:meta])* pub $field:ident: $type:ty,)* }
-        pub struct $grown:ident as $schema:literal adds { $($(#[$new_about:meta])* pub $new:ident: $new_type:ty,)* }
-    )*) => {$(
-        bodies! {
+/// Types that have got further fields since their release, and types that contain those. Each block names its kind.
+///
+/// Programs may name all fields of a released struct, so it stays as it is. The module `grown` gets a type of the same
+/// name with the fields behind `adds`, which `current` exports.
+macro_rules! grown {
+    ($($kind:ident {
+        $($(#[$meta:meta])* pub $item:ident $name:ident { $($released:tt)* } $(adds { $($added:tt)* })?)*
+    })*) => {
+        $($kind! {$(
             $(#[$meta])*
-            pub struct $name { $($(#[$about])* pub $field: $type,)* }
+            #[deprecated(note = "use the type of this name in `gossip_api::current`, which has all fields")]
+            pub $item $name { $($released)* }
+        )*})*
 
-            $(#[$meta])*
-            #[non_exhaustive]
-            #[cfg_attr(feature = "routes", schemars(rename = $schema))]
-            pub struct $grown { $($(#[$about])* pub $field: $type,)* $($(#[$new_about])* pub $new: $new_type,)* }
-        }
+        pub(in crate::http) mod grown {
+            #[allow(unused_imports, reason = "the fields may need no other type")]
+            use super::*;
 
-        impl From<$name> for $grown {
-            fn from(released: $name) -> Self {
-                Self { $($field: released.$field,)* ..Self::default() }
-            }
+            $($kind! {$(
+                $(#[$meta])*
+                #[non_exhaustive]
+                pub $item $name { $($released)* $($($added)*)? }
+            )*})*
         }
-    )*};
+    };
 }
 
 /// Answers and their parts. A field that an older agent does not send gets its default.

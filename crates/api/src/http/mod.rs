@@ -1,15 +1,32 @@
 //! Requests and answers: their types, their routes, and the document that describes them.
 
+#![allow(deprecated, reason = "the released names are declared here")]
+
 #[macro_use]
 mod declare;
+mod aliases;
 mod codec;
+mod latest;
 #[cfg(feature = "routes")]
 mod openapi;
 mod routes;
 mod types;
 
+pub use aliases::{ErrorAnswer, NewTask, NewTasks, RunEnd, RunEnds};
 pub use codec::{Encoded, Invalid, Json, Lines, Text, millis};
 #[cfg(feature = "routes")]
 pub use openapi::openapi;
-pub use routes::{LaterOperation, Operation, ROUTES, Request, Route};
+pub use routes::released::{LaterOperation, Operation, Request};
+pub use routes::{ROUTES, Route};
 pub use types::*;
+
+/// The whole API, with every field that the agent serves. Import from here.
+///
+/// A type that has grown is `#[non_exhaustive]` here. Create it by `Default`, and then set its fields.
+pub mod current {
+    pub use super::codec::{Encoded, Invalid, Json, Lines, Text, millis};
+    pub use super::latest::*;
+    #[cfg(feature = "routes")]
+    pub use super::openapi::openapi;
+    pub use super::routes::{Operation, ROUTES, Request, Route};
+}

@@ -8,8 +8,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
 use super::codec::{Lines, Text};
-use super::routes::{ROUTES, Route};
-use super::types::ErrorAnswer;
+use super::latest::Error;
+use super::routes::{Operation, ROUTES, Route};
 use crate::change::{Bytes, Change};
 
 const ABOUT: &str = "Requests that a gossip agent answers at its Unix socket and, with --http, at a TCP port. With \
@@ -19,8 +19,6 @@ const ABOUT: &str = "Requests that a gossip agent answers at its Unix socket and
     address. A write needs the header Content-Type: application/json or X-Gossip-Request.";
 const MARK: &str = "Any value. It shows that no web page sent the request. Not needed at the Unix socket, or with \
     Content-Type: application/json.";
-const VERSION: &str = "Version of the member's program; null for 0.1.2 and earlier, and while it is not known.";
-const HAS_DATA_DIR: &str = "Whether the member has a data directory; null as for `version`.";
 const REFUSED: &str = "Refused: 400 invalid input, 401 token missing or wrong, 403 client not allowed, 404 not found, \
     405 wrong method, 409 not possible now, 412 the key does not match the condition, 413 too large, 503 busy or not ready.";
 
@@ -35,14 +33,9 @@ pub fn openapi(config: &Value) -> Value {
     for route in ROUTES {
         paths[route.path][route.method.to_lowercase()] = operation(route, &mut requests, &mut answers);
     }
-    let error = answers.subschema_for::<ErrorAnswer>();
+    let error = answers.subschema_for::<Error>();
     let mut schemas = answers.take_definitions(true);
     schemas.extend(requests.take_definitions(true));
-    // The released Rust type cannot get another field.
-    if let Some(member) = schemas.get_mut("Member") {
-        member["properties"]["version"] = json!({ "type": ["string", "null"], "description": VERSION });
-        member["properties"]["has_data_dir"] = json!({ "type": ["boolean", "null"], "description": HAS_DATA_DIR });
-    }
     let mut config = schema_like(config);
     if let Some(kind) = config.pointer_mut("/properties/agent/properties/committee/type") {
         *kind = json!(["array", "integer"]);
@@ -73,7 +66,7 @@ pub fn openapi(config: &Value) -> Value {
 }
 
 fn operation(route: &Route, requests: &mut SchemaGenerator, answers: &mut SchemaGenerator) -> Value {
-    let mut request = route.request_schema(requests);
+    let mut request = (route.request)(requests);
     RecursiveTransform(tidy).transform(&mut request);
     let comment = request.remove("description").unwrap_or_default();
     let comment = comment.as_str().unwrap_or_default();
@@ -96,7 +89,7 @@ fn operation(route: &Route, requests: &mut SchemaGenerator, answers: &mut Schema
         let mark = (route.method != "GET").then(|| json!({ "$ref": "#/components/parameters/mark" }));
         operation["parameters"] = parameters(request).chain(mark).collect();
     }
-    if route.later_operation == Some(crate::LaterOperation::RestoreSnapshot) {
+    if route.operation() == Operation::RestoreSnapshot {
         let file = json!({ "schema": { "type": "string", "format": "binary" } });
         operation["requestBody"] = json!({ "required": true, "content": { (super::routes::BYTES): file } });
     }

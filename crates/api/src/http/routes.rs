@@ -4,7 +4,7 @@
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 use super::codec::{Encoded, Input, Invalid, Lines, Text};
-use super::types::*;
+use super::latest::*;
 
 const JSON: &str = "application/json";
 const LINES: &str = "application/x-ndjson";
@@ -12,26 +12,17 @@ const HTML: &str = "text/html; charset=utf-8";
 pub(crate) const BYTES: &str = "application/octet-stream";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// A request to the agent.
-pub trait Request: Sized {
-    /// The answer with status 200. Any other status comes with an [`ErrorAnswer`].
-    type Answer;
-
-    /// Converts the request to a method, a target and a body.
-    fn encode(&self) -> Encoded;
-
-    /// Reads the request from its query, without the question mark, and its body.
-    fn decode(query: &str, body: &[u8]) -> Result<Self, Invalid>;
-}
-
 /// An operation, with its place and its formats.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Route {
+    exact_operation: Operation,
     /// For a route that came after version 0.1.2, this is the operation that is most like it.
-    pub operation: Operation,
+    #[deprecated(note = "use the method `operation`")]
+    pub operation: released::Operation,
     /// The exact operation of such a route.
-    pub later_operation: Option<LaterOperation>,
+    #[deprecated(note = "use the method `operation`")]
+    pub later_operation: Option<released::LaterOperation>,
     pub method: &'static str,
     pub path: &'static str,
     /// Whether the request has a JSON body.
@@ -48,6 +39,11 @@ pub struct Route {
 }
 
 impl Route {
+    /// The operation of this route.
+    pub fn operation(&self) -> Operation {
+        self.exact_operation
+    }
+
     /// Whether the answer goes on while the client reads.
     pub fn is_stream(&self) -> bool {
         self.media_type == LINES
@@ -64,31 +60,53 @@ macro_rules! routes {
         @later
         $($later_method:ident $later_path:literal as $later_id:literal: $later:ident => $later_answer:ty, $later_media_type:ident, like $like:ident;)*
     ) => {
-        /// The operations of version 0.1.2, each named like its request.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Operation {
-            $($request,)*
-        }
+        /// The routes with the released forms of their types.
+        pub(super) mod released {
+            use super::{Encoded, Input, Invalid, Lines, Text, target};
+            use crate::http::types::*;
 
-        /// The operations of later versions. [`Operation`] does not grow, because programs may match all its variants.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[non_exhaustive]
-        pub enum LaterOperation {
-            $($later,)*
+            /// The operations of version 0.1.2, each named like its request.
+            #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+            #[deprecated(note = "use `gossip_api::current::Operation`")]
+            pub enum Operation {
+                $($request,)*
+            }
+
+            /// The operations of later versions. [`Operation`] does not grow, because programs may match all its variants.
+            #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+            #[non_exhaustive]
+            #[deprecated(note = "use `gossip_api::current::Operation`")]
+            pub enum LaterOperation {
+                $($later,)*
+            }
+
+            requests! {
+                #[deprecated(note = "use `gossip_api::current::Request`, whose answers have all fields")]
+                $($method $path $request, $answer;)*
+                $($later_method $later_path $later, $later_answer;)*
+            }
         }
 
         table! {
             $($method $path $id $request, $answer, $media_type, $request, None;)*
-            $($later_method $later_path $later_id $later, $later_answer, $later_media_type, $like, Some(LaterOperation::$later);)*
+            $($later_method $later_path $later_id $later, $later_answer, $later_media_type, $like, Some(released::LaterOperation::$later);)*
         }
     };
 }
 
 macro_rules! table {
     ($($method:ident $path:literal $id:literal $request:ident, $answer:ty, $media_type:ident, $operation:ident, $later:expr;)*) => {
+        /// The operations, each named like its request.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub enum Operation {
+            $($request,)*
+        }
+
         /// All routes of the agent.
         pub static ROUTES: &[Route] = &[$(Route {
-            operation: Operation::$operation,
+            exact_operation: Operation::$request,
+            operation: released::Operation::$operation,
             later_operation: $later,
             method: stringify!($method),
             path: $path,
@@ -101,6 +119,26 @@ macro_rules! table {
             #[cfg(feature = "routes")]
             answer: SchemaGenerator::subschema_for::<$answer>,
         }),*];
+
+        requests! { $($method $path $request, $answer;)* }
+    };
+}
+
+/// Declares the trait `Request`, and implements it for the types that these names have in the calling module.
+macro_rules! requests {
+    ($(#[$meta:meta])* $($method:ident $path:literal $request:ident, $answer:ty;)*) => {
+        /// A request to the agent.
+        $(#[$meta])*
+        pub trait Request: Sized {
+            /// The answer with status 200. Any other status comes with an [`Error`].
+            type Answer;
+
+            /// Converts the request to a method, a target and a body.
+            fn encode(&self) -> Encoded;
+
+            /// Reads the request from its query, without the question mark, and its body.
+            fn decode(query: &str, body: &[u8]) -> Result<Self, Invalid>;
+        }
 
         $(#[doc = concat!("`", stringify!($method), " ", $path, "`")]
         impl Request for $request {
@@ -196,41 +234,6 @@ routes! {
     GET "/v1/snapshot" as "saveSnapshot": SaveSnapshot => Text, BYTES, like ListKeys;
     POST "/v1/snapshot/restore" as "restoreSnapshot": RestoreSnapshot => SnapshotRestored, JSON, like ImportKeys;
     POST "/v1/tasks/standby" as "standBy": StandBy => Lines<Order>, LINES, like ReserveTask;
-}
-
-/// Lets a struct with further fields take the route of the released one.
-macro_rules! grown {
-    ($($grown:ident takes $released:ident;)*) => {
-        $(impl Request for $grown {
-            type Answer = <$released as Request>::Answer;
-
-            fn encode(&self) -> Encoded {
-                Encoded { body: self.body(), ..$released::default().encode() }
-            }
-
-            fn decode(query: &str, body: &[u8]) -> Result<Self, Invalid> {
-                Self::read(query, body)
-            }
-        })*
-
-        #[cfg(feature = "routes")]
-        impl Route {
-            /// The schema of the request, with all its present fields.
-            pub(super) fn request_schema(&self, generator: &mut SchemaGenerator) -> Schema {
-                match (self.operation, self.later_operation) {
-                    $((Operation::$released, None) => $grown::json_schema(generator),)*
-                    _ => (self.request)(generator),
-                }
-            }
-        }
-    };
-}
-
-grown! {
-    NewTask takes SubmitTask;
-    NewTasks takes SubmitTasks;
-    RunEnd takes EndTask;
-    RunEnds takes EndTasks;
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::net::SocketAddr;
 
-use gossip_api::Invalid;
+use gossip_api::current::Invalid;
 use gossip_core::broadcast::BroadcastError;
 use gossip_core::kv::KvError;
 use gossip_handle::Handle;

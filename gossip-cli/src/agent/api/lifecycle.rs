@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_api::{self as api, Drained, Operation, Probe, Reloaded};
+use gossip_api::current::{self as api, Drained, Operation, Probe, Reloaded};
 use gossip_mesh::{Awaited, Owed, Phase};
 use hyper::StatusCode;
 use tokio::sync::oneshot;
@@ -25,6 +25,10 @@ pub(super) async fn await_start(state: &State, operation: Operation) {
             | Operation::GetConfig
             | Operation::Join
             | Operation::Leave
+            | Operation::Drain
+            | Operation::Reload
+            | Operation::GetLiveness
+            | Operation::GetReadiness
     );
     let is_listener = matches!(
         operation,
@@ -33,8 +37,12 @@ pub(super) async fn await_start(state: &State, operation: Operation) {
             | Operation::ReadInbox
             | Operation::ReserveMessages
             | Operation::Work
+            | Operation::StandBy
     );
-    if let Some(left) = START_WAIT.checked_sub(state.started.elapsed()).filter(|_| !is_local && !is_listener) {
+    let is_snapshot = matches!(operation, Operation::SaveSnapshot | Operation::RestoreSnapshot);
+    if let Some(left) =
+        START_WAIT.checked_sub(state.started.elapsed()).filter(|_| !is_local && !is_listener && !is_snapshot)
+    {
         _ = tokio::time::timeout(left, state.mesh.ready()).await;
     }
 }

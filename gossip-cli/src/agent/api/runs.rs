@@ -1,6 +1,6 @@
 //! The requests of a worker about the tasks that run here.
 
-use gossip_api::{Accepted, AddPart, Ended, Ends, Progress, ReportProgress, RunEnd, RunEnds, Streamed};
+use gossip_api::current::{Accepted, AddPart, EndTask, EndTasks, Ended, Ends, Progress, ReportProgress, Streamed};
 use gossip_mesh::tasks::{Retry, Run, RunError};
 use hyper::StatusCode;
 
@@ -35,7 +35,7 @@ pub(super) async fn part(state: &State, request: AddPart) -> Result<Streamed, Ap
 }
 
 /// Ends a task.
-pub(super) async fn end(state: &State, request: RunEnd) -> Result<Ended, ApiError> {
+pub(super) async fn end(state: &State, request: EndTask) -> Result<Ended, ApiError> {
     let end = End::read(request)?;
     let outcome = apply(state, std::slice::from_ref(&end)).await.pop();
     let done = outcome.unwrap_or_else(|| Err(unknown(&end.task)))?;
@@ -43,7 +43,7 @@ pub(super) async fn end(state: &State, request: RunEnd) -> Result<Ended, ApiErro
 }
 
 /// Ends many tasks. One that is refused does not keep the others from ending.
-pub(super) async fn end_many(state: &State, request: RunEnds) -> Result<Ends, ApiError> {
+pub(super) async fn end_many(state: &State, request: EndTasks) -> Result<Ends, ApiError> {
     checked_count(request.tasks.len())?;
     let ends = request.tasks.into_iter().map(End::read).collect::<Result<Vec<_>, _>>()?;
     let outcomes = apply(state, &ends).await;
@@ -63,7 +63,7 @@ struct End {
 
 impl End {
     fn read(
-        RunEnd { task, result, result_hex, error, retry_after_ms, is_final, .. }: RunEnd,
+        EndTask { task, result, result_hex, error, retry_after_ms, is_final, .. }: EndTask,
     ) -> Result<Self, ApiError> {
         let retry = match (retry_after_ms, is_final) {
             (None, false) => None,

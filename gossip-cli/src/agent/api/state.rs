@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use gossip_api::{Configuration, Reloaded};
+use gossip_api::current::{Configuration, Reloaded};
 use gossip_core::NodeId;
 use gossip_handle::Handle;
 use gossip_mesh::Mesh;

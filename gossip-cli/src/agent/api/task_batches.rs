@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use gossip_api::{BatchEvent, NewTasks, TaskAccepted, TaskEnded, TaskPart, TaskRefused};
+use gossip_api::current::{BatchEvent, SubmitTasks, TaskAccepted, TaskEnded, TaskPart, TaskRefused};
 use gossip_mesh::Bytes;
 use gossip_mesh::tasks::{Batch, Cursor, Part, Queue, Update, View};
 use gossip_tasks::{Copies, TaskId};
@@ -14,18 +14,19 @@ use super::names::name_of;
 use super::state::State;
 use super::tasks;
 use crate::agent::tasks::{row, shortage, state};
-use crate::exit::{Code, Failure, Kind};
+use crate::exit::{Code, Failure};
 use crate::task;
 
 /// Maximum number of tasks in one request.
 const MAX_TASKS: usize = 1024;
 
-/// A line of the answer, and one more field with its name.
+/// A line of the answer, and its field that may be too long to be copied, with its name.
 type Line = (BatchEvent, Option<(&'static str, Bytes)>);
 
 /// The state of one task in the answer.
 #[derive(Default)]
 struct Open {
+    is_duplicate: bool,
     is_accepted: bool,
     has_ended: bool,
     parts: Cursor,
@@ -40,32 +41,27 @@ struct Answer {
 }
 
 /// Submits tasks, and streams their ids once they are safe, and their results on request.
-pub(super) async fn submit(state: &State, request: NewTasks) -> Result<Stream<BatchEvent>, ApiError> {
+pub(super) async fn submit(state: &State, request: SubmitTasks) -> Result<Stream<BatchEvent>, ApiError> {
     let count = checked_count(request.tasks.len())?;
     let mut all = Vec::with_capacity(count);
     let mut invalid = None;
     for body in request.tasks {
-        let is_repeated = body.repeated;
-        match tasks::task_of(state, body) {
-            Ok((task, extras)) => {
-                if is_repeated {
-                    state.tasks.await_original(&extras).await;
-                }
-                all.push((task, extras));
-            }
+        match tasks::submission_of(state, body) {
+            Ok(submission) => all.push(submission),
             Err(error) => {
                 invalid = Some(error);
                 break;
             }
         }
     }
-    state.tasks.room_for_input(all.first().map_or(0, |(task, _)| task.payload.len())).await;
-    let batch = state.tasks.submit_all(all).ok_or_else(tasks::stopping)?;
+    let batch = state.tasks.enqueue_all(all).await?.ok_or_else(tasks::stopping)?;
     let refusal = batch.refusal().map(tasks::refused).or(invalid).map(ApiError::into_failure);
     let refusals =
         refusal.iter().flat_map(|first| (batch.ids().len()..count).enumerate().map(move |it| refused(first, it)));
     let lines = refusals.collect();
-    let open = batch.ids().iter().enumerate().map(|(index, id)| ((*id, index), Open::default())).collect();
+    let places = batch.ids().iter().copied().zip(0..);
+    let open =
+        places.zip(batch.duplicates().iter().map(|&is_duplicate| Open { is_duplicate, ..Open::default() })).collect();
     let (to, stream) = stream::writer();
     let answer = Answer { open, waits: request.wait, has_details: request.details };
     task::spawn(answer.write(state.tasks.clone(), batch, lines, to));
@@ -83,12 +79,9 @@ fn refused(first: &Failure, (after, index): (usize, usize)) -> Line {
         true => Failure::failed("an earlier task of the request was refused"),
         false => first.clone(),
     };
-    let line = TaskRefused { index, error: message, hint, exit: code.number() };
-    (BatchEvent::Refused(line), Some(kind_field(&kind)))
-}
-
-fn kind_field(kind: &Kind) -> (&'static str, Bytes) {
-    ("kind", kind.name().into())
+    let line =
+        filled!(TaskRefused { index, error: message, hint, exit: code.number(), kind: Some(kind.name().into()) });
+    (BatchEvent::Refused(line), None)
 }
 
 impl Answer {
@@ -143,10 +136,18 @@ impl Answer {
         if let Some((safe, details)) = accepted {
             let warning = cx.view.tasks().copies(cx.view.node, id).filter(Copies::is_short).map(shortage);
             let failure = safe.err().map(|problem| tasks::unsafe_task(id, &problem));
-            let kind = failure.as_ref().map(|failure| kind_field(&failure.kind));
+            let kind = failure.as_ref().map(|failure| failure.kind.name().into());
             let error = failure.map(|failure| failure.message);
-            let line = TaskAccepted { index, task: id.to_string(), warning, error, details };
-            cx.lines.push((BatchEvent::Accepted(line), kind));
+            let line = filled!(TaskAccepted {
+                index,
+                task: id.to_string(),
+                warning,
+                error,
+                details,
+                kind,
+                duplicate: open.is_duplicate
+            });
+            cx.lines.push((BatchEvent::Accepted(line), None));
         }
         if let Some(Part { attempt, offset, data, .. }) =
             (self.waits && open.is_accepted).then(|| open.parts.read(cx.view.tasks(), id)).flatten()
@@ -158,16 +159,14 @@ impl Answer {
         if let Some(record) = cx.view.tasks().get(id).filter(|_| ends)
             && let gossip_tasks::State::Ended { by, result, .. } = &record.state
         {
-            let line = TaskEnded {
+            let line = filled!(TaskEnded {
                 index,
                 task: id.to_string(),
                 state: state(record),
                 worker: name_of(&cx.view.node.members(), *by),
                 attempt: record.starts,
                 details,
-                result: None,
-                result_hex: None,
-            };
+            });
             cx.lines.push((BatchEvent::Ended(line), Some(("result", Bytes::from_owner(Arc::clone(result))))));
         }
         if ends || open.is_accepted && !self.waits {

@@ -2,11 +2,9 @@
 
 use std::cmp::Reverse;
 
-use gossip_api::{Json as _, ListTasks, Tasks};
-use serde::Serialize;
+use gossip_api::current::{ListTasks, StateCounts, Tasks};
 
 use super::error::ApiError;
-use super::http::answer::{Answer, Reply};
 use super::state::State;
 use super::tasks::skill;
 use crate::agent::tasks::row;
@@ -14,31 +12,8 @@ use crate::agent::tasks::row;
 /// Default for the maximum number of tasks in a list.
 const LIMIT: u64 = 1000;
 
-/// The first tasks of a selection, and the numbers of all of them.
-pub(super) struct List {
-    first: Tasks,
-    counts: Counts,
-}
-
-#[derive(Default, Serialize)]
-struct Counts {
-    waiting: usize,
-    running: usize,
-    /// Unfinished tasks that another member owns.
-    copies: usize,
-    ended: usize,
-}
-
-impl Reply<Tasks> for List {
-    fn into_answer(self) -> Answer {
-        let mut json = self.first.to_json();
-        json["counts"] = serde_json::json!(self.counts);
-        Answer::Json(json)
-    }
-}
-
 /// Lists tasks: unfinished ones first, then the latest ends.
-pub(super) fn list(state: &State, request: &ListTasks) -> Result<List, ApiError> {
+pub(super) fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError> {
     let can = request.can.as_deref().map(skill).transpose()?;
     let limit = usize::try_from(request.limit.unwrap_or(LIMIT)).unwrap_or(usize::MAX);
     Ok(state.tasks.inspect(|view| {
@@ -51,7 +26,7 @@ pub(super) fn list(state: &State, request: &ListTasks) -> Result<List, ApiError>
             })
             .collect();
 
-        let mut counts = Counts::default();
+        let mut counts = StateCounts::default();
         selected.retain(|(ended, _, id, is_running)| {
             let is_own = id.origin.id == state.me
                 || view.keepers(id.origin.id).first().is_some_and(|owner| owner.id == state.me);
@@ -68,6 +43,6 @@ pub(super) fn list(state: &State, request: &ListTasks) -> Result<List, ApiError>
 
         selected.sort_unstable();
         let rows: Vec<_> = selected.iter().take(limit).filter_map(|(_, _, id, _)| row(view, *id)).collect();
-        List { first: Tasks { more: selected.len() - rows.len(), tasks: rows }, counts }
+        filled!(Tasks { more: selected.len() - rows.len(), tasks: rows, counts: Some(counts) })
     }))
 }

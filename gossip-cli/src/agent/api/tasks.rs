@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::{self as api, NewTask, Run, SetSlots, Slots};
-use gossip_api::{Json as _, TaskPart, Work, Workers, millis};
-use gossip_mesh::tasks::{Cursor, Order, Queue};
-use gossip_tasks::{Extras, InvalidSkill, Needs, Skill, SubmitError, Task, TaskId};
+use gossip_api::current::{self as api, Run, SetSlots, Slots, SubmitTask};
+use gossip_api::current::{Json as _, TaskPart, Work, Workers, millis};
+use gossip_mesh::tasks::{Cursor, Order, Queue, Submission};
+use gossip_tasks::{InvalidSkill, Needs, Skill, SubmitError, TaskId};
 use hyper::StatusCode;
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -25,64 +25,59 @@ use crate::{digits, task};
 /// Reasons why a task is not safe.
 const LATE: &str = "not all copies were made in time";
 pub(super) const STOPPED: &str = "the agent stopped before all copies were made";
-/// Maximum length of an idempotency key, in bytes.
-const MAX_KEY: usize = 128;
-/// Maximum delay of a task, and of a retry.
-const MAX_PAUSE: Duration = Duration::from_secs(366 * 24 * 3600);
 /// Results up to this length are shown in one piece.
 const SHORT: usize = 64 << 10;
 /// Interval at which a client that watches a task of another member gets its state.
 const REFRESH: Duration = Duration::from_secs(1);
 
 /// Submits a task, and answers once it is safe.
-pub(super) async fn submit(state: &State, body: NewTask) -> Result<api::Task, ApiError> {
-    let is_repeated = body.repeated;
-    let (task, extras) = task_of(state, body)?;
-    if is_repeated {
-        state.tasks.await_original(&extras).await;
-    }
-    submit_task(state, task, extras).await
+pub(super) async fn submit(state: &State, body: SubmitTask) -> Result<api::Task, ApiError> {
+    enqueue(state, submission_of(state, body)?).await
 }
 
 /// Reads and checks a submission.
-pub(super) fn task_of(state: &State, body: NewTask) -> Result<(Task, Extras), ApiError> {
-    let mut task = Task::new(skill(&body.can)?, &bytes("data", body.data, body.data_hex)?);
-    task.choose_best = body.best;
-    task.priority = body.priority;
-    task.retries = body.retries.unwrap_or(if body.once { 0 } else { task.retries });
-    task.needs_permit = body.once;
-    if body.once && task.retries > 0 {
-        return Err(ApiError::input("a task that starts once has no retries"));
+pub(super) fn submission_of(state: &State, body: SubmitTask) -> Result<Submission, ApiError> {
+    let times = |millis: Option<u64>| millis.into_iter().map(Duration::from_millis);
+    let mut task = Submission::new(&body.can, bytes("data", body.data, body.data_hex)?).priority(body.priority);
+    task = body.retries.into_iter().fold(task, Submission::retries);
+    task = times(body.expires_ms).fold(task, Submission::expires);
+    task = times(body.timeout_ms).fold(task, Submission::timeout);
+    task = times(body.delay_ms).fold(task, Submission::delay);
+    task = body.idempotency_key.into_iter().fold(task, Submission::idempotency_key);
+    if !body.repeated {
+        task = task.first_attempt();
     }
+    if body.once {
+        task = task.once();
+    }
+
+    task = body.skills.iter().fold(task, |task, skill| task.skill(skill));
+    task = body.share.into_iter().fold(task, Submission::share);
+    task = body.tags.into_iter().fold(task, |task, (key, value)| task.tag(key, value));
+    task = body.key.into_iter().fold(task, Submission::routing_key);
+    task = body.min_trust.into_iter().fold(task, Submission::min_trust);
+    if body.best {
+        task = task.choose_best();
+    }
+
+    task.check()?;
     if body.once && state.committee.inspect(|layer, _| layer.seats().is_empty()) {
         return Err(ApiError::failed("there is no committee, which has to permit the start")
             .hint("create one with `gossip committee NAME NAME NAME`, best with three or five members"));
     }
-    task.expires = body.expires_ms.map(Duration::from_millis);
-    task.timeout = body.timeout_ms.map(Duration::from_millis);
-    let mut extras = Extras::default();
-    extras.set_delay(body.delay_ms.map(|delay| pause("delay_ms", delay)).transpose()?.unwrap_or_default());
-    let mut needs = needs(&body.skills, body.share, body.tags, body.key)?;
-    needs.min_trust = body.min_trust.unwrap_or_default();
-    extras.set_needs(&needs).map_err(ApiError::input)?;
-    match body.idempotency_key {
-        Some(key) if (1..=MAX_KEY).contains(&key.len()) => extras.set_idempotency_key(key.as_bytes()),
-        Some(_) => return Err(ApiError::input(format!("`idempotency_key` must have 1 to {MAX_KEY} bytes"))),
-        None => {}
-    }
-    Ok((task, extras))
+    Ok(task)
 }
 
 /// Checks a time for which a task does not start. A longer one is most likely a date, or has the wrong unit.
 pub(super) fn pause(field: &str, millis: u64) -> Result<Duration, ApiError> {
     let pause = Duration::from_millis(millis);
-    if pause > MAX_PAUSE {
+    if pause > Submission::MAX_DELAY {
         return Err(ApiError::input(format!("`{field}` must be a year at most, not {millis} ms")));
     }
     Ok(pause)
 }
 
-/// Reads and checks the needs that tasks and questions for owners have in common.
+/// Reads and checks the needs in a question for owners.
 pub(super) fn needs(
     skills: &[String],
     share: Option<u8>,
@@ -96,14 +91,16 @@ pub(super) fn needs(
     Ok(needs)
 }
 
-async fn submit_task(state: &State, task: Task, extras: Extras) -> Result<api::Task, ApiError> {
-    state.tasks.room_for_input(task.payload.len()).await;
-    let batch = state.tasks.submit_all([(task, extras)]).ok_or_else(stopping)?;
+async fn enqueue(state: &State, submission: Submission) -> Result<api::Task, ApiError> {
+    let batch = state.tasks.enqueue_all(vec![submission]).await?.ok_or_else(stopping)?;
     let Some(&id) = batch.ids().first() else { return Err(batch.refusal().map_or_else(stopping, refused)) };
-    match &batch.safe().await[..] {
-        [Err(error)] => Err(unsafe_task(id, &not_safe(error)).into()),
-        _ => show_task(&state.tasks, id),
+    let is_duplicate = batch.duplicates() == [true];
+    if let [Err(error)] = &batch.safe().await[..] {
+        return Err(unsafe_task(id, &not_safe(error)).into());
     }
+    let mut task = show_task(&state.tasks, id)?;
+    task.duplicate = is_duplicate;
+    Ok(task)
 }
 
 pub(super) fn not_safe(error: &gossip_mesh::Error) -> String {
@@ -236,7 +233,7 @@ pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiE
         }
         Some((Some(_), (task, mut extras))) => {
             extras.set_delay(Duration::ZERO);
-            submit_task(state, task, extras).await
+            enqueue(state, Submission::from_parts(task, extras)).await
         }
     }
 }
@@ -306,7 +303,7 @@ async fn write_order(to: &mut Writer<api::Order>, order: Order) {
 }
 
 /// Changes the number of slots of a program that runs tasks. With none, it gets no more.
-pub(super) fn set_slots(state: &State, &SetSlots { seat, slots }: &SetSlots) -> Result<Slots, ApiError> {
+pub(super) fn set_slots(state: &State, &SetSlots { seat, slots, .. }: &SetSlots) -> Result<Slots, ApiError> {
     state.tasks.set_slots(seat, slots).map_err(|error| of_key("work", error))?;
     Ok(Slots { seat, slots })
 }
@@ -318,7 +315,7 @@ pub(super) fn workers(state: &State) -> Workers {
         let all: Vec<_> = view.tasks().workers().map(|(id, advert, evidence)| (id, advert.clone(), evidence)).collect();
         let rows =
             all.iter().map(|(id, advert, evidence)| worker(view, name_of(&members, *id), *id, advert, *evidence));
-        Workers { workers: rows.collect() }
+        filled!(Workers { workers: rows.collect() })
     })
 }
 

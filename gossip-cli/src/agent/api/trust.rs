@@ -1,6 +1,6 @@
 //! Verdicts, scores, and the owners of keys.
 
-use gossip_api::{self as api, GetOwners, GetTrust, Owner, Owners, RateTask, Rated, TrustScore, TrustScores};
+use gossip_api::current::{self as api, GetOwners, GetTrust, Owner, Owners, RateTask, Rated, TrustScore, TrustScores};
 use gossip_core::NodeId;
 use gossip_tasks::{RateError, Score, Verdict};
 

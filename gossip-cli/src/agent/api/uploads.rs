@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::Operation;
+use gossip_api::current::Operation;
 use hyper::StatusCode;
 use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 

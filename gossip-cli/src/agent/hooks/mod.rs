@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::{supervisor, task};
-use gossip_api::EventKind;
+use gossip_api::current::EventKind;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 

@@ -1,6 +1,6 @@
 //! Parses one `--on-event`: `CMD`, or `KIND[,KIND]=CMD`.
 
-use gossip_api::EventKind;
+use gossip_api::current::EventKind;
 
 use crate::exit::Failure;
 use crate::profile::split_assignment;

@@ -1,6 +1,6 @@
 //! Sums samples of the agent up by the hour. It has no I/O and no clock.
 
-use gossip_api::{Counters, Period, Report};
+use gossip_api::current::{Counters, Period, Report};
 
 use super::problems::{Problems, Sighting};
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use gossip_api::{Counters, Report, millis};
+use gossip_api::current::{Counters, Report, millis};
 use gossip_core::Status;
 use gossip_mesh::Mesh;
 use gossip_mesh::health::{Kind, Problem};

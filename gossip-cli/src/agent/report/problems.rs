@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use gossip_api::PastProblem;
+use gossip_api::current::PastProblem;
 
 use crate::client::span;
 

@@ -1,6 +1,6 @@
 //! Commands `set`, `get`, `delete` and `list` with `--agreed`.
 
-use gossip_api::{Agreed, DeleteAgreed, GetAgreed, ListAgreed, SetAgreed, millis};
+use gossip_api::current::{Agreed, DeleteAgreed, GetAgreed, ListAgreed, SetAgreed, millis};
 
 use crate::args::{DeleteArgs, GetArgs, ListArgs, SetArgs};
 use crate::client::http::Client;
@@ -31,7 +31,7 @@ pub(in crate::client) async fn list(client: &Client, args: ListArgs, json: bool)
     let line =
         |it: &Agreed| output::line(&format!("{}\t{}", output::printable(&it.key), output::printable_bytes(&value(it))));
     let answer = client.call(&ListAgreed { prefix: Some(args.prefix) }).await?;
-    super::show::warn_if_stale(&answer.json);
+    super::show::warn_if_stale(answer.stale);
     answer.show(json, |it| it.entries.iter().try_for_each(line))
 }
 

@@ -3,7 +3,7 @@
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use gossip_api::{ClaimLine, ClaimLock, GetCommittee, Mode, millis};
+use gossip_api::current::{ClaimLine, ClaimLock, GetCommittee, Mode, millis};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::http::Client;

@@ -1,6 +1,6 @@
 //! A lock that stays held between the calls of an MCP client.
 
-use gossip_api::ClaimLine;
+use gossip_api::current::ClaimLine;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;

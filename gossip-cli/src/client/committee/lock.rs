@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use gossip_api::ClaimLine;
+use gossip_api::current::ClaimLine;
 use tokio::time::{Instant, sleep};
 
 use super::claim::{Claim, Wish, now};

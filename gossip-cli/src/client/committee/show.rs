@@ -1,6 +1,8 @@
 //! Commands `committee` and `locks`.
 
-use gossip_api::{Committee, CommitteeMember, GetCommittee, Liar, ListLocks, Lock, Mode, SetCommittee, millis};
+use gossip_api::current::{
+    Committee, CommitteeMember, GetCommittee, Liar, ListLocks, Lock, Mode, SetCommittee, millis,
+};
 
 use crate::args::CommitteeArgs;
 use crate::client::http::Client;
@@ -53,8 +55,8 @@ fn print(Committee { members, liars, spare, .. }: &Committee) -> Result<(), Fail
 }
 
 /// Warns of a list that the agent has marked as possibly old.
-pub(super) fn warn_if_stale(answer: &serde_json::Value) {
-    if answer["stale"] == true {
+pub(super) fn warn_if_stale(is_stale: bool) {
+    if is_stale {
         output::warn(
             "this list may be out of date: no majority of the committee has confirmed it; see `gossip status`",
         );
@@ -76,7 +78,7 @@ pub(in crate::client) async fn locks(client: &Client, json: bool) -> Result<(), 
         ]
     };
     let answer = client.call(&ListLocks).await?;
-    warn_if_stale(&answer.json);
+    warn_if_stale(answer.stale);
     answer.show(json, |answer| {
         let rows: Vec<Vec<String>> = answer.locks.iter().cloned().map(row).collect();
         output::table(&["NAME", "KIND", "HOLDER", "TOKEN", "WAITING", "NOTE"], &["TOKEN"], &rows)

@@ -1,6 +1,6 @@
 //! Commands `propose`, `vote` and `decisions`.
 
-use gossip_api::{self as api, Decision, GetCommittee, ListDecisions, Outcome, Propose, Vote, millis};
+use gossip_api::current::{self as api, Decision, GetCommittee, ListDecisions, Outcome, Propose, Vote, millis};
 use tokio::time::Instant;
 
 use crate::args::{Ballot, ProposeArgs, Share, VoteArgs};
@@ -69,7 +69,7 @@ pub(in crate::client) async fn decisions(client: &Client, json: bool) -> Result<
         vec![id.to_string(), outcome.to_string(), by.clone(), first.to_owned(), votes.join("; ")]
     };
     let answer = client.call(&ListDecisions::default()).await?;
-    super::show::warn_if_stale(&answer.json);
+    super::show::warn_if_stale(answer.stale);
     answer.show(json, |answer| {
         let rows: Vec<Vec<String>> = answer.decisions.iter().map(row).collect();
         output::table(&["ID", "OUTCOME", "BY", "PROPOSAL", "VOTES"], &["ID"], &rows)

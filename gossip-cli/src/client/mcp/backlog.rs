@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use gossip_api::{Event, Json as _};
+use gossip_api::current::{Event, Json as _};
 use serde_json::Value;
 use tokio::sync::watch;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::{
+use gossip_api::current::{
     self as api, Decision, GetCommittee, GetConfig, GetInfo, GetStatus, ListDecisions, ListLocks, ListMembers, Mode,
     millis,
 };
@@ -84,7 +84,7 @@ impl Mesh {
         }
         sleep(FOUNDING_DELAY).await;
         // The agent calls its knowledge stale while it has not joined its cluster.
-        let has_joined = self.request(&ListLocks).await?.json["stale"] != true;
+        let has_joined = !self.request(&ListLocks).await?.stale;
         let members = self.request(&GetStatus).await?.typed.members;
         let declared = self.request(&GetConfig).await?.typed.config["agent"]["committee"].take();
         let is_declared = declared.is_number() || declared.as_array().is_some_and(|names| !names.is_empty());
@@ -112,8 +112,8 @@ impl Mesh {
 
     /// Clients come and go all day, and often together. So they get seats only if no member has a data directory.
     async fn committee_size(&self) -> Result<u64, Failure> {
-        let members = self.request(&ListMembers::default()).await?.json["members"].take();
-        let lasting = members.as_array().into_iter().flatten().filter(|member| member["has_data_dir"] == true).count();
+        let members = self.request(&ListMembers::default()).await?.typed.members;
+        let lasting = members.iter().filter(|member| member.has_data_dir == Some(true)).count();
         Ok(if (1..SEATS).contains(&(lasting as u64)) { 1 } else { SEATS })
     }
 

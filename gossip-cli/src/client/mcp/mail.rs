@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::{AcknowledgeMessages, Event, EventKind, Json, Received, ReserveMessages, WatchEvents};
+use gossip_api::current::{AcknowledgeMessages, Event, EventKind, Json, Received, ReserveMessages, WatchEvents};
 use rmcp::model::RequestId;
 use serde_json::json;
 use tokio::sync::{Mutex, OwnedMutexGuard};

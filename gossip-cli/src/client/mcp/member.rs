@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use gossip_api::{Drain, Request as _};
+use gossip_api::current::{Drain, Request as _};
 use gossip_mesh::Invite;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, ChildStdin, Command};

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use gossip_api::{GetReadiness, Json, Request};
+use gossip_api::current::{GetReadiness, Json, Request};
 use rmcp::handler::server::router::tool::ToolRouter;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;

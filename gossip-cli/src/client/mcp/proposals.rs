@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use gossip_api::{Decision, EventKind, GetCommittee, GetInfo, Json as _, ListDecisions, Mode, Outcome, WatchEvents};
+use gossip_api::current::{
+    Decision, EventKind, GetCommittee, GetInfo, Json as _, ListDecisions, Mode, Outcome, WatchEvents,
+};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
@@ -101,7 +103,7 @@ fn news(known: &mut BTreeSet<u64>, me: &str, decision: &Decision) -> Option<Valu
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Ballot;
+    use gossip_api::current::Ballot;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use gossip_api::{Order, ReserveTask, Run};
+use gossip_api::current::{Order, ReserveTask, Run};
 use tokio::time::{Instant, sleep_until};
 
 use super::super::http::Client;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_api::StandBy;
+use gossip_api::current::StandBy;
 use gossip_tasks::Skill;
 use tokio::sync::watch;
 use tokio::time::sleep;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip_api::{self as api, ListTasks, NewTask, ShowTask, Task};
+use gossip_api::current::{self as api, ListTasks, ShowTask, Task};
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::{CallToolResult, RequestId};
 use rmcp::service::RequestContext;
@@ -73,7 +73,7 @@ impl Mesh {
 
 impl Mesh {
     async fn submit(&self, args: SubmitTask) -> Result<Reply<Task>, Failure> {
-        let task = api::SubmitTask {
+        let request = filled!(api::SubmitTask {
             can: args.skill,
             skills: args.more_skills,
             tags: parse_tags(&args.tags)?,
@@ -81,10 +81,8 @@ impl Mesh {
             min_trust: args.min_trust,
             data: Some(args.text),
             timeout_ms: milliseconds(args.timeout_seconds),
-            ..api::SubmitTask::default()
-        };
-        let mut request = NewTask::from(task);
-        request.delay_ms = milliseconds(args.delay_seconds);
+            delay_ms: milliseconds(args.delay_seconds)
+        });
 
         let _in_flight = self.submitted.begin().await;
         let submitted = self.request(&request).await;

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use gossip_api::{Task, WatchTask};
+use gossip_api::current::{Task, WatchTask};
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, RwLock, RwLockReadGuard, Semaphore};
 use tokio::task::JoinHandle;

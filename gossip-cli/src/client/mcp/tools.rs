@@ -1,6 +1,6 @@
 //! The tools for members, keys and messages.
 
-use gossip_api::{
+use gossip_api::current::{
     self as api, DeleteKey, ListKeys, ListMembers, ListWorkers, Query, QueryCounts, QueryLine, SetKey, Written, millis,
 };
 use rmcp::handler::server::wrapper::Parameters;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::{self as api, AcceptTask, EndTask, ListMembers, Order};
+use gossip_api::current::{self as api, AcceptTask, EndTask, ListMembers, Order};
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::{CallToolResult, RequestId};
 use rmcp::service::RequestContext;
@@ -137,7 +137,7 @@ impl Mesh {
                 .hint("the task is still yours: finish it with a shorter result, such as the location of the data"));
         }
 
-        let request = EndTask { task, result: Some(result), result_hex: None, error };
+        let request = filled!(EndTask { task, result: Some(result), result_hex: None, error });
         let ended = self.request(&request).await?;
         if let Some(taken) = self.taken.lock().await.remove(&request.task) {
             taken.holder.abort();
@@ -162,7 +162,8 @@ async fn interruption(reservation: &mut Reservation, task: &str, limit: Option<D
         Ok(_) => "the agent has stopped".into(),
         Err(_) => {
             let why = format!("it took longer than {limit:?}");
-            let request = EndTask { task: task.into(), result: None, result_hex: None, error: Some(why.clone()) };
+            let request =
+                filled!(EndTask { task: task.into(), result: None, result_hex: None, error: Some(why.clone()) });
             if let Err(failure) = reservation.client.call(&request).await {
                 output::warn(&format!("cannot end the task {task} at its time limit: {}", failure.message));
             }

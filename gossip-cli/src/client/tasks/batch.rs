@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use gossip_api::{Task, TaskState};
+use gossip_api::current::{Task, TaskState};
 use indicatif::ProgressBar;
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -216,7 +216,7 @@ impl<'a> Batch<'a> {
                 output::warn(&format!("{place}{}", failure.message));
                 self.unsafe_tasks += 1;
                 let json = json!({ "task": id, "warning": failure.message });
-                Reply { typed: Task { task: id, ..Task::default() }, json }
+                Reply { typed: filled!(Task { task: id }), json }
             }
             Sent::Refused(failure) => {
                 self.ledger.refused(line);

@@ -1,6 +1,6 @@
 //! Command `card`.
 
-use gossip_api::{GetKey, SetKey};
+use gossip_api::current::{GetKey, SetKey};
 use serde_json::Value;
 
 use crate::args::CardCommand;

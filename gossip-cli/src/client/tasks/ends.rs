@@ -1,6 +1,6 @@
 //! Tells the agent how tasks have ended. Those that end while a request is in flight share the next one.
 
-use gossip_api::{EndTask, EndTasks};
+use gossip_api::current::{EndTask, EndTasks};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
 use crate::client::http::{Client, is_unknown_request};

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use gossip_api::Run;
+use gossip_api::current::Run;
 use tokio::sync::mpsc;
 
 use super::input_argument::{runner_of_input, with_input};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use gossip_api::Task;
+use gossip_api::current::Task;
 
 use crate::client::reply::Reply;
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use gossip_api::{Task, WatchTask, millis};
+use gossip_api::current::{Task, WatchTask, millis};
 use indicatif::ProgressBar;
 
 use super::result::seconds;

@@ -16,7 +16,7 @@ mod trust;
 mod work;
 mod workers;
 
-use gossip_api::{CancelTask, ListTasks, ReportProgress, RetryTask, ShowTask, Task};
+use gossip_api::current::{CancelTask, ListTasks, ReportProgress, RetryTask, ShowTask, Task};
 
 pub(super) use batch::batch;
 pub(super) use card::card;

@@ -1,6 +1,6 @@
 //! Parts of a result: a worker passes them on, and a submitter prints them.
 
-use gossip_api::{AddPart, Run, TaskPart};
+use gossip_api::current::{AddPart, Run, TaskPart};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 

@@ -1,6 +1,6 @@
 //! The end of a task, and its output.
 
-use gossip_api::{Task, TaskState};
+use gossip_api::current::{Task, TaskState};
 
 use crate::client::reply::Reply;
 use crate::exit::Failure;

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use gossip_api::{BatchEvent, NewTask, NewTasks, Task, TaskAccepted, TaskEnded, TaskRefused};
+use gossip_api::current::{BatchEvent, SubmitTask, SubmitTasks, Task, TaskAccepted, TaskEnded, TaskRefused};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
@@ -33,7 +33,7 @@ pub(super) enum Sent {
 pub(super) enum Step {
     Sent(Sent),
     /// The task has to be submitted alone.
-    Again(Box<NewTask>),
+    Again(Box<SubmitTask>),
     Ended(Box<Reply<Task>>),
     /// The task has to be watched alone.
     Watch(String),
@@ -68,12 +68,9 @@ impl Sender {
     }
 
     /// Submits tasks in one request, and reports their steps with their places. `json` asks for all fields of a task.
-    pub(super) async fn send_all(&self, tasks: Vec<NewTask>, json: bool, report: impl Fn(usize, Step)) {
+    pub(super) async fn send_all(&self, tasks: Vec<SubmitTask>, json: bool, report: impl Fn(usize, Step)) {
         drop(self.room.lock().await);
-        let mut request = NewTasks::default();
-        request.tasks = tasks;
-        request.wait = self.waits;
-        request.details = json;
+        let request = filled!(SubmitTasks { tasks, wait: self.waits, details: json });
         let (mut is_open, mut ids) = (vec![true; request.tasks.len()], vec![None; request.tasks.len()]);
         let stream = match self.is_old.load(Relaxed) || self.is_ending.load(Relaxed) {
             true => Ok(Err(None)),
@@ -91,7 +88,7 @@ impl Sender {
                         BatchEvent::Refused(line) if is_open.get(line.index) == Some(&true) => {
                             is_open[line.index] = false;
                             let task = &request.tasks[line.index];
-                            (line.index, refused(line, &json, task))
+                            (line.index, refused(line, task))
                         }
                         BatchEvent::Ended(line) if ids.get_mut(line.index).is_some_and(|id| id.take().is_some()) => {
                             (line.index, Step::Ended(Box::new(ended(line, json))))
@@ -122,7 +119,7 @@ impl Sender {
     }
 
     /// Submits one task. `what` names it in notes.
-    pub(super) async fn send(&self, what: &str, mut body: NewTask) -> Sent {
+    pub(super) async fn send(&self, what: &str, mut body: SubmitTask) -> Sent {
         drop(self.room.lock().await);
         let (mut since, mut turn) = (None, None);
         let is_large = body.data.as_ref().map(String::len).or(body.data_hex.as_ref().map(|hex| hex.len() / 2))
@@ -196,15 +193,15 @@ fn accepted(TaskAccepted { task, warning, error, .. }: TaskAccepted, mut json: V
         return Sent::Unsafe(task.clone(), Failure::unacknowledged(error).of_kind(Kind::TaskNotSafe(task)));
     }
     let json = json.get_mut("details").map_or_else(|| json!({ "task": task }), Value::take);
-    Sent::Task(Box::new(Reply { typed: Task { task, warning, ..Task::default() }, json }))
+    Sent::Task(Box::new(Reply { typed: filled!(Task { task, warning }), json }))
 }
 
-fn refused(line: TaskRefused, json: &Value, task: &NewTask) -> Step {
+fn refused(line: TaskRefused, task: &SubmitTask) -> Step {
     let code = Code::from_number(line.exit.into());
     if code == Code::Busy {
         return Step::Again(Box::new(task.clone()));
     }
-    let kind = json["kind"].as_str().and_then(|name| Kind::read(name, None, None)).unwrap_or(Kind::of_code(code));
+    let kind = line.kind.as_deref().and_then(|name| Kind::read(name, None, None)).unwrap_or(Kind::of_code(code));
     Step::Sent(Sent::Refused(Some(Failure::of_code(code, line.error, line.hint).of_kind(kind))))
 }
 
@@ -215,5 +212,5 @@ fn ended(TaskEnded { task, state, result, result_hex, .. }: TaskEnded, mut line:
             ["result", "result_hex"].into_iter().filter_map(|name| Some((name.into(), line.get_mut(name)?.take()))),
         );
     }
-    Reply { typed: Task { task, state, result, result_hex, ..Task::default() }, json }
+    Reply { typed: filled!(Task { task, state, result, result_hex }), json }
 }

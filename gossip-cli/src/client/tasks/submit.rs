@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_api::{NewTask, SubmitTask, Task, TaskState, millis};
+use gossip_api::current::{SubmitTask, Task, TaskState, millis};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::interrupt::Interrupt;
@@ -92,9 +92,9 @@ fn words(task: &Task) -> String {
 }
 
 /// The request that submits a task.
-pub(super) fn request(args: &SubmitArgs, input: Vec<u8>) -> NewTask {
+pub(super) fn request(args: &SubmitArgs, input: Vec<u8>) -> SubmitTask {
     let (data, data_hex) = text_or_hex(input);
-    let mut task = NewTask::from(SubmitTask {
+    filled!(SubmitTask {
         can: args.can.first().cloned().unwrap_or_default(),
         skills: args.can.iter().skip(1).cloned().collect(),
         share: args.filter.share,
@@ -111,9 +111,8 @@ pub(super) fn request(args: &SubmitArgs, input: Vec<u8>) -> NewTask {
         timeout_ms: args.timeout.map(millis),
         idempotency_key: args.idempotency_key.clone().or_else(|| args.wait.then(random_key)?),
         repeated: args.idempotency_key.is_some(),
-    });
-    task.delay_ms = args.delay.map(millis);
-    task
+        delay_ms: args.delay.map(millis),
+    })
 }
 
 fn random_key() -> Option<String> {

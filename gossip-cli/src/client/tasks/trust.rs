@@ -1,6 +1,6 @@
 //! Commands `trust`, `owners` and `task rate`.
 
-use gossip_api::{self as api, Experience, GetOwners, GetTrust, Opinion, RateTask, TrustScore};
+use gossip_api::current::{self as api, Experience, GetOwners, GetTrust, Opinion, RateTask, TrustScore};
 
 use crate::args::{OwnersArgs, TrustArgs, Verdict};
 use crate::client::http::Client;

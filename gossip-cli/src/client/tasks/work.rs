@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::{self as api, EndTask, GetConfig, Order, SetSlots, Work, millis};
+use gossip_api::current::{self as api, EndTask, GetConfig, Order, SetSlots, Work, millis};
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -233,7 +233,8 @@ impl<'a> Session<'a> {
 
     /// Asks the agent for no more tasks.
     fn close_slots(&self) -> impl Future<Output = ()> + use<> {
-        let (client, body) = (Client::new(self.socket.into()), self.seat.map(|seat| SetSlots { seat, slots: 0 }));
+        let (client, body) =
+            (Client::new(self.socket.into()), self.seat.map(|seat| filled!(SetSlots { seat, slots: 0 })));
         async move {
             // If the agent is gone, the orders end, too.
             if let Some(body) = body
@@ -296,7 +297,8 @@ impl<'a> Session<'a> {
             };
             let error = result.as_ref().err().cloned();
             let (result, result_hex) = result.map(text_or_hex).unwrap_or_default();
-            let is_known = ends.report(EndTask { task: task.clone(), result, result_hex, error: error.clone() }).await;
+            let is_known =
+                ends.report(filled!(EndTask { task: task.clone(), result, result_hex, error: error.clone() })).await;
             let how = error.as_deref().map_or("done".into(), |reason| format!("failed: {}", printable(reason)));
             let line = match json {
                 true => json!({ "task": task, "took_ms": took_ms, "error": error, "counts": is_known }).to_string(),

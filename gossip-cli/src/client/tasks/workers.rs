@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use gossip_api::{GetInfo, Info, ListWorkers, Worker};
+use gossip_api::current::{GetInfo, Info, ListWorkers, Worker};
 
 use super::result::seconds;
 use crate::client::http::Client;

@@ -52,34 +52,29 @@ words! {
     }
 }
 
+grown! {
+    answers {
+        /// The answer with any status other than 200.
+        pub struct Error {
+            pub error: String,
+            pub hint: Option<String>,
+            /// Exit code for the command that sent the request.
+            pub exit: u8,
+        } adds {
+            /// The kind, for programs, such as `not_found`. Later versions add kinds. Agents up to 0.1.2 send none.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub kind: Option<String>,
+            /// With the kind `unknown_field`: the name of the parameter or field.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub field: Option<String>,
+            /// With the kind `task_not_safe`: the id of the task, which exists.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub task: Option<String>,
+        }
+    }
+}
+
 answers! {
-    /// The fields of an [`ErrorAnswer`] that agents of all versions send.
-    pub struct Error {
-        pub error: String,
-        pub hint: Option<String>,
-        /// Exit code for the command that sent the request.
-        pub exit: u8,
-    }
-
-    /// The answer with any status other than 200.
-    #[non_exhaustive]
-    #[cfg_attr(feature = "routes", schemars(rename = "Error"))]
-    pub struct ErrorAnswer {
-        pub error: String,
-        pub hint: Option<String>,
-        /// Exit code for the command that sent the request.
-        pub exit: u8,
-        /// The kind, for programs, such as `not_found`. Later versions add kinds. Agents up to 0.1.2 send none.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        pub kind: Option<String>,
-        /// With the kind `unknown_field`: the name of the parameter or field.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        pub field: Option<String>,
-        /// With the kind `task_not_safe`: the id of the task, which exists.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        pub task: Option<String>,
-    }
-
     pub struct Info {
         pub name: String,
         pub id: String,

@@ -209,6 +209,34 @@ variants! {
     }
 }
 
+grown! {
+    answers {
+        pub struct Locks {
+            pub locks: Vec<Lock>,
+        } adds {
+            /// Set if no majority has confirmed this list, so that it may be out of date.
+            #[serde(skip_serializing_if = "std::ops::Not::not")]
+            pub stale: bool,
+        }
+
+        pub struct Decisions {
+            pub decisions: Vec<Decision>,
+        } adds {
+            /// Set if no majority has confirmed this list, so that it may be out of date.
+            #[serde(skip_serializing_if = "std::ops::Not::not")]
+            pub stale: bool,
+        }
+
+        pub struct AgreedKeys {
+            pub entries: Vec<Agreed>,
+        } adds {
+            /// Set if no majority has confirmed this list, so that it may be out of date.
+            #[serde(skip_serializing_if = "std::ops::Not::not")]
+            pub stale: bool,
+        }
+    }
+}
+
 answers! {
     pub struct Committee {
         pub members: Vec<CommitteeMember>,
@@ -249,11 +277,6 @@ answers! {
         pub height: u64,
     }
 
-    /// The JSON also has `"stale": true` if no majority has confirmed this list.
-    pub struct Locks {
-        pub locks: Vec<Lock>,
-    }
-
     pub struct Lock {
         pub name: String,
         /// Whether it is a role, for which members are elected.
@@ -284,11 +307,6 @@ answers! {
         pub vote: Choice,
     }
 
-    /// The JSON also has `"stale": true` if no majority has confirmed this list.
-    pub struct Decisions {
-        pub decisions: Vec<Decision>,
-    }
-
     pub struct Decision {
         pub id: u64,
         pub by: String,
@@ -303,11 +321,6 @@ answers! {
         pub member: String,
         pub vote: Option<Choice>,
         pub reason: Option<String>,
-    }
-
-    /// The JSON also has `"stale": true` if no majority has confirmed this list.
-    pub struct AgreedKeys {
-        pub entries: Vec<Agreed>,
     }
 
     pub struct Agreed {

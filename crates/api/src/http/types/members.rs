@@ -81,37 +81,46 @@ impl Scalar for Status {
     }
 }
 
+grown! {
+    answers {
+        pub struct Members {
+            pub members: Vec<Member>,
+        }
+
+        pub struct Member {
+            pub name: String,
+            /// 128 bits as hexadecimal digits.
+            pub id: String,
+            pub addr: String,
+            /// Number that is higher in each run of the member.
+            pub generation: u64,
+            pub incarnation: u64,
+            pub status: Status,
+            pub tags: BTreeMap<String, String>,
+            /// Whether it is this agent.
+            pub local: bool,
+            /// Zone of the member; empty if it has none or is not known yet.
+            pub zone: String,
+            /// Whether it is a neighbour of this agent in broadcast's overlay.
+            pub neighbour: bool,
+            /// Whether the member has a key pair; missing if this agent has none.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub signed: Option<bool>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub why: Option<Why>,
+            /// How this agent reaches the member; missing if it is simply reached at its address, or is not live.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub route: Option<MemberRoute>,
+        } adds {
+            /// Version of the member's program; null for 0.1.2 and earlier, and while it is not known.
+            pub version: Option<String>,
+            /// Whether the member has a data directory; null as for `version`.
+            pub has_data_dir: Option<bool>,
+        }
+    }
+}
+
 answers! {
-    pub struct Members {
-        pub members: Vec<Member>,
-    }
-
-    pub struct Member {
-        pub name: String,
-        /// 128 bits as hexadecimal digits.
-        pub id: String,
-        pub addr: String,
-        /// Number that is higher in each run of the member.
-        pub generation: u64,
-        pub incarnation: u64,
-        pub status: Status,
-        pub tags: BTreeMap<String, String>,
-        /// Whether it is this agent.
-        pub local: bool,
-        /// Zone of the member; empty if it has none or is not known yet.
-        pub zone: String,
-        /// Whether it is a neighbour of this agent in broadcast's overlay.
-        pub neighbour: bool,
-        /// Whether the member has a key pair; missing if this agent has none.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        pub signed: Option<bool>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        pub why: Option<Why>,
-        /// How this agent reaches the member; missing if it is simply reached at its address, or is not live.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        pub route: Option<MemberRoute>,
-    }
-
     /// The way to a member behind a cut link or NAT. In this agent's own row: the way to this agent.
     pub struct MemberRoute {
         /// Id of the member that relays the packets; null if they need none.

@@ -1,18 +1,19 @@
 //! The types of all requests and answers, by topic.
 
-mod agent;
+pub(super) mod agent;
 mod aggregates;
-mod committee;
+pub(super) mod committee;
 mod events;
 mod keys;
 mod lifecycle;
-mod members;
+pub(super) mod members;
 mod messages;
 mod report;
 mod snapshot;
-mod tasks;
+pub(super) mod tasks;
 mod trust;
 mod values;
+pub(super) mod workers;
 
 pub use agent::*;
 pub use aggregates::*;
@@ -27,3 +28,4 @@ pub use snapshot::*;
 pub use tasks::*;
 pub use trust::*;
 pub use values::*;
+pub use workers::*;

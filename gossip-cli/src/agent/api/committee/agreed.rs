@@ -1,13 +1,12 @@
 //! Keys that only the committee writes.
 
-use gossip_api::{self as api, AgreedKeys, AgreedWrite, DeleteAgreed, GetAgreed, ListAgreed, SetAgreed};
+use gossip_api::current::{self as api, AgreedKeys, AgreedWrite, DeleteAgreed, GetAgreed, ListAgreed, SetAgreed};
 use gossip_committee::registry::{Agreed, Command, Condition, Reply};
 use gossip_core::Members;
 use gossip_core::reserved::agreed::{GROWTH, PERMITS};
 use gossip_mesh::committee::is_internal_agreed;
 use hyper::StatusCode;
 
-use super::listing::Listing;
 use super::seats::time;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::http::request::bytes;
@@ -42,7 +41,7 @@ pub(crate) async fn delete(state: &State, request: DeleteAgreed) -> Result<Agree
 }
 
 /// Lists the keys that this agent knows.
-pub(crate) async fn list(state: &State, request: ListAgreed) -> Result<Listing<AgreedKeys>, ApiError> {
+pub(crate) async fn list(state: &State, request: ListAgreed) -> Result<AgreedKeys, ApiError> {
     let is_current = state.committee.refresh().await;
     let prefix = request.prefix.as_deref().unwrap_or_default();
     let rows = state.committee.read(time(None), |registry, members| {
@@ -52,7 +51,7 @@ pub(crate) async fn list(state: &State, request: ListAgreed) -> Result<Listing<A
         let keys = keys.filter(|(key, _)| shows_internal || !is_internal_agreed(key));
         keys.map(|(key, agreed)| row(key, agreed, members)).collect::<Vec<_>>()
     });
-    Ok(Listing { list: AgreedKeys { entries: rows.await?.unwrap_or_default() }, is_current })
+    Ok(filled!(AgreedKeys { entries: rows.await?.unwrap_or_default(), stale: !is_current }))
 }
 
 async fn write(

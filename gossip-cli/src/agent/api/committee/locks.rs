@@ -3,14 +3,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use gossip_api::{self as api, ClaimLine, ClaimLock, Locks, Waiter, millis};
+use gossip_api::current::{self as api, ClaimLine, ClaimLock, Locks, Waiter, millis};
 use gossip_committee::registry::{ClaimId, Kind, Lock, Name};
 use gossip_committee_handle::{Claim, Held};
 use gossip_core::Members;
 use gossip_mesh::committee::{Committee, TIME_TO_STOP};
 use tokio::time::Instant;
 
-use super::listing::Listing;
 use super::seats::time;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::http::stream::{self, Sender, Stream};
@@ -24,12 +23,12 @@ const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mill
 const WAITING: usize = 16;
 
 /// Lists locks and roles, with those that have them and those that wait.
-pub(crate) async fn locks(state: &State) -> Result<Listing<Locks>, ApiError> {
+pub(crate) async fn locks(state: &State) -> Result<Locks, ApiError> {
     let is_current = state.committee.refresh().await;
     let locks = state.committee.read(time(None), |registry, members| {
         registry.locks.iter().map(|(name, lock)| described(name, lock, members)).collect::<Vec<_>>()
     });
-    Ok(Listing { list: Locks { locks: locks.await?.unwrap_or_default() }, is_current })
+    Ok(filled!(Locks { locks: locks.await?.unwrap_or_default(), stale: !is_current }))
 }
 
 fn described(name: &Name, lock: &Lock, members: &Members<'_, SocketAddr>) -> api::Lock {

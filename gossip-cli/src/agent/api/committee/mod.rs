@@ -1,7 +1,6 @@
 //! The committee: its members, locks, votes and agreed keys.
 
 pub(super) mod agreed;
-mod listing;
 pub(super) mod locks;
 pub(super) mod seats;
 pub(super) mod snapshot;

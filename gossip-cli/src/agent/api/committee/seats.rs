@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_api::{self as api, CommitteeMember, Liar, SetCommittee};
+use gossip_api::current::{self as api, CommitteeMember, Liar, SetCommittee};
 use gossip_committee::{Faults, MAX_SEATS, Proof};
 use gossip_core::NodeId;
 use gossip_mesh::committee::Growth;

@@ -1,6 +1,6 @@
 //! Saves and restores snapshots.
 
-use gossip_api::{RestoreSnapshot, SnapshotRestored};
+use gossip_api::current::{RestoreSnapshot, SnapshotRestored};
 use gossip_mesh::committee::Snapshot;
 use hyper::body::Bytes;
 use tokio::sync::mpsc;

@@ -3,12 +3,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use gossip_api::{Ballot, Choice, Decision, Decisions, ListDecisions, Propose, Proposed, Vote, Voted};
+use gossip_api::current::{Ballot, Choice, Decision, Decisions, ListDecisions, Propose, Proposed, Vote, Voted};
 use gossip_committee::registry::{Command, Outcome, Poll, Reply};
 use gossip_core::Members;
 use tokio::time::Instant;
 
-use super::listing::Listing;
 use super::seats::time;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::names::{name_of, names_of};
@@ -66,7 +65,7 @@ pub(crate) async fn vote(state: &State, request: Vote) -> Result<Voted, ApiError
 }
 
 /// Lists proposals. With `id` only that one; with `wait_ms` once it has an outcome, or after that time.
-pub(crate) async fn decisions(state: &State, request: ListDecisions) -> Result<Listing<Decisions>, ApiError> {
+pub(crate) async fn decisions(state: &State, request: ListDecisions) -> Result<Decisions, ApiError> {
     let (id, wait) = (request.id, request.wait_ms.unwrap_or(0).min(LONGEST_WAIT_MS));
     let deadline = Instant::now() + Duration::from_millis(wait);
     let is_current = state.committee.refresh().await;
@@ -82,7 +81,7 @@ pub(crate) async fn decisions(state: &State, request: ListDecisions) -> Result<L
         if ends || tokio::time::timeout_at(deadline, changes.next()).await.is_err() {
             return match id {
                 Some(id) if found.is_empty() => Err(no_proposal(id)),
-                _ => Ok(Listing { list: Decisions { decisions: found }, is_current }),
+                _ => Ok(filled!(Decisions { decisions: found, stale: !is_current })),
             };
         }
     }

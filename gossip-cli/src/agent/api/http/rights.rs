@@ -1,6 +1,6 @@
 //! The rights of the socket for applications. It refuses to show the cluster's key, and to change members, seats or the agent.
 
-use gossip_api::{LaterOperation, Operation, Route};
+use gossip_api::current::Route;
 use gossip_member::{is_internal_agreed, is_internal_key};
 
 use super::guard::{Guard, Refusal};
@@ -9,25 +9,9 @@ use crate::agent::api::state::State;
 use crate::agent::keyname;
 
 impl Guard {
-    pub(super) fn check_route(self, state: &State, route: &Route) -> Result<(), ApiError> {
-        let is_for_operators = match route.later_operation {
-            Some(
-                LaterOperation::GetLiveness
-                | LaterOperation::GetReadiness
-                | LaterOperation::SaveSnapshot
-                | LaterOperation::StandBy,
-            ) => false,
-            Some(_) => true,
-            None => matches!(
-                route.operation,
-                Operation::GetInvite
-                    | Operation::Join
-                    | Operation::Leave
-                    | Operation::ForceLeave
-                    | Operation::SetCommittee
-            ),
-        };
-        self.refuse_if(is_for_operators, state, || format!("{} {}", route.method, route.path))
+    /// Checks a request for a route that only operators may use.
+    pub(crate) fn check_operator(self, state: &State, route: &Route) -> Result<(), ApiError> {
+        self.refuse_if(true, state, || format!("{} {}", route.method, route.path))
     }
 
     /// Checks a write of a key, as a user wrote it. Internal ones name the committee, and hold opinions on workers.

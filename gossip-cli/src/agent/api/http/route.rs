@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip_api::{PHASE_HEADER, ROUTES, Route, UNCONFIRMED_HEADER};
+use gossip_api::current::{Operation, PHASE_HEADER, ROUTES, Route, UNCONFIRMED_HEADER};
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Method, Request, Response, StatusCode};
@@ -73,18 +73,12 @@ async fn answer(
     let (head, body) = request.into_parts();
     guard.check(&head, &state.http)?;
     let route = route(&head.method, head.uri.path())?;
-    guard.check_route(state, route)?;
-    if let Some(operation) = route.later_operation {
-        let is_snapshot = operation == gossip_api::LaterOperation::RestoreSnapshot;
-        let body =
-            request::Body::new(body, if is_snapshot { guard.max_snapshot() } else { guard.max_body() }, exchange);
-        return dispatch::answer_later(state, operation, head.uri.query().unwrap_or_default(), body).await;
-    }
     // HEAD asks for the headers only, so no stream begins and nothing is taken out of the inbox.
     if head.method == Method::HEAD && route.is_stream() {
         return Ok(Answer::Stream(mpsc::channel(1).1));
     }
-    let body = request::Body::new(body, guard.max_body(), exchange);
+    let max_len = if route.operation() == Operation::RestoreSnapshot { guard.max_snapshot() } else { guard.max_body() };
+    let body = request::Body::new(body, max_len, exchange);
     dispatch::answer(state, guard, route, head.uri.query().unwrap_or_default(), body).await
 }
 

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::marker::PhantomData;
 
-use gossip_api::{Json, Lines};
+use gossip_api::current::{Json, Lines};
 use hyper::body::Bytes;
 use serde::Serialize;
 use tokio::sync::mpsc;

@@ -1,7 +1,9 @@
 //! Aggregates over the values that the live members contribute.
 
-use gossip_api::{self as api, AggregateName, AggregateType, Aggregates, Bin, Contribute, Contributed, GetAggregates};
-use gossip_api::{Quantile, Summary, TopNumber, TopText, millis};
+use gossip_api::current::{
+    self as api, AggregateName, AggregateType, Aggregates, Bin, Contribute, Contributed, GetAggregates,
+};
+use gossip_api::current::{Quantile, Summary, TopNumber, TopText, millis};
 use gossip_core::aggregate::{Aggregate, AggregateError, Contribution, Quality, Values};
 use gossip_core::{Member, Members};
 use hyper::StatusCode;

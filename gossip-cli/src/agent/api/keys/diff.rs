@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_api::{self as api, DiffMethod, Difference};
+use gossip_api::current::{self as api, DiffMethod, Difference};
 use gossip_core::kv::{Cost, Diff, End, KvError, Version, Way};
 use hyper::StatusCode;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use gossip_api::{ImportKeys, ImportOutcome, Imported};
+use gossip_api::current::{ImportKeys, ImportOutcome, Imported};
 use gossip_core::kv::{Holding, KvError, KvMut, Scope, Version};
 use gossip_core::{Instant, Node};
 use gossip_mesh::keys::{Written, is_hidden};

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use gossip_api::{Entries, Entry, Json as _, ListKeys};
+use gossip_api::current::{Entries, Entry, Json as _, ListKeys};
 use gossip_handle::Handle;
 use hyper::body::Bytes;
 use tokio::sync::mpsc;

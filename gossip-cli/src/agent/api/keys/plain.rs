@@ -1,6 +1,6 @@
 //! Reads, sets and deletes one key of the store.
 
-use gossip_api::{DeleteKey, Entry, GetKey, SetKey, Written};
+use gossip_api::current::{DeleteKey, Entry, GetKey, SetKey, Written};
 use gossip_core::kv::{Holding, KvError};
 use hyper::StatusCode;
 

@@ -1,6 +1,6 @@
 //! Changes typed values: counters, sets, maps and so on.
 
-use gossip_api::{ChangeKey, Written};
+use gossip_api::current::{ChangeKey, Written};
 use gossip_core::kv::KvError;
 
 use super::terms::Terms;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use gossip_api::{self as api, Acks};
+use gossip_api::current::{self as api, Acks};
 use gossip_core::kv::Quorum;
 use gossip_handle::Awaited;
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use gossip_api::{KeyChange, WatchKeys, WatchLine};
+use gossip_api::current::{KeyChange, WatchKeys, WatchLine};
 use gossip_core::kv::Scope;
 use gossip_handle::Handle;
 use gossip_mesh::keys::{ChangeLog, Tip};

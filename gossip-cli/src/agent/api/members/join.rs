@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use gossip_api::{Join, JoinOutcome, Joined};
+use gossip_api::current::{Join, JoinOutcome, Joined};
 use tokio::task::JoinSet;
 
 use crate::agent::api::error::ApiError;

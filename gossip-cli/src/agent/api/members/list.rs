@@ -3,12 +3,11 @@
 use std::collections::HashSet;
 use std::net::SocketAddr;
 
-use gossip_api::{self as api, ListMembers, MarkedLeft, MemberCounts, Person, Verdict, Why, millis};
+use gossip_api::current::{self as api, ListMembers, MarkedLeft, MemberCounts, Person, Verdict, Why, millis};
 use gossip_core::{CommandError, Instant, Members, NodeId, Route, Status};
 use gossip_member::Placement;
 
 use crate::agent::api::error::ApiError;
-use crate::agent::api::http::answer::{Answer, Reply};
 use crate::agent::api::names::{member_named, name_of};
 use crate::agent::api::state::State;
 use crate::agent::api::status::card;
@@ -21,7 +20,7 @@ struct Filter {
     tags: Vec<(String, String)>,
 }
 
-pub(crate) fn members(state: &State, request: &ListMembers) -> Result<Versioned, ApiError> {
+pub(crate) fn members(state: &State, request: &ListMembers) -> Result<api::Members, ApiError> {
     let filter = Filter::new(request)?;
     let skilled = request.skill.as_deref().map(|skill| card::skilled(state, skill));
     let only =
@@ -33,47 +32,31 @@ pub(crate) fn members(state: &State, request: &ListMembers) -> Result<Versioned,
         let neighbours: HashSet<&SocketAddr> = node.neighbours().collect();
         let rows = members.iter().filter(|member| is_asked(member.id)).filter_map(|member| {
             let (profile, status) = (Profile::decode(member.id, member.metadata), status_of(member.status));
-            filter.matches(&profile, status).then(|| api::Member {
-                name: profile.name,
-                id: member.id.to_string(),
-                addr: member.addr.to_string(),
-                generation: member.generation,
-                incarnation: member.incarnation,
-                status,
-                tags: profile.tags,
-                local: member.id == state.me,
-                zone: String::from_utf8_lossy(member.zone).into_owned(),
-                neighbour: neighbours.contains(member.addr),
-                signed: node.takes_unsigned().map(|_| node.is_signed(member.id)),
-                why: request.why.as_ref().map(|_| why(&members, member.id, now)),
-                route: node.route(member.id).map(|route| route_of(&route)),
+            let placement = Placement::of(&member);
+            filter.matches(&profile, status).then(|| {
+                filled!(api::Member {
+                    name: profile.name,
+                    id: member.id.to_string(),
+                    addr: member.addr.to_string(),
+                    generation: member.generation,
+                    incarnation: member.incarnation,
+                    status,
+                    tags: profile.tags,
+                    local: member.id == state.me,
+                    zone: String::from_utf8_lossy(member.zone).into_owned(),
+                    neighbour: neighbours.contains(member.addr),
+                    signed: node.takes_unsigned().map(|_| node.is_signed(member.id)),
+                    why: request.why.as_ref().map(|_| why(&members, member.id, now)),
+                    route: node.route(member.id).map(|route| route_of(&route)),
+                    version: placement.version,
+                    has_data_dir: placement.has_disk,
+                })
             })
         });
         rows.collect()
     });
     members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
-    let placements = state.handle.inspect(|node, _| {
-        let placement = |member: &api::Member| Some(Placement::of(&node.members().get(member.id.parse().ok()?)?));
-        members.iter().map(|member| placement(member).unwrap_or_default()).collect()
-    });
-    Ok(Versioned { list: api::Members { members }, placements })
-}
-
-/// The members, and the version and the disk of each. The released type has no fields for those.
-pub(crate) struct Versioned {
-    pub(crate) list: api::Members,
-    placements: Vec<Placement>,
-}
-
-impl Reply<api::Members> for Versioned {
-    fn into_answer(self) -> Answer {
-        let mut json = api::Json::to_json(&self.list);
-        for (member, placement) in json["members"].as_array_mut().into_iter().flatten().zip(self.placements) {
-            member["version"] = placement.version.into();
-            member["has_data_dir"] = placement.has_disk.into();
-        }
-        Answer::Json(json)
-    }
+    Ok(filled!(api::Members { members }))
 }
 
 fn route_of(route: &Route<SocketAddr>) -> api::MemberRoute {
@@ -172,7 +155,7 @@ fn matches(pattern: &str, name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Request as _;
+    use gossip_api::current::Request as _;
 
     use super::*;
 

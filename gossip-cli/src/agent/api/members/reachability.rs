@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_api::{BrokenLink, Contested, Reachability, RelayedLink, TestReachability};
+use gossip_api::current::{BrokenLink, Contested, Reachability, RelayedLink, TestReachability};
 use gossip_member::reach::MAX_TARGETS;
 
 use crate::agent::api::error::ApiError;

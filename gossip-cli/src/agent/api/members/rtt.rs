@@ -1,6 +1,6 @@
 //! Shows the round-trip times between members.
 
-use gossip_api::{Distance, Distances, GetRtt};
+use gossip_api::current::{Distance, Distances, GetRtt};
 use gossip_core::NodeId;
 
 use crate::agent::api::error::ApiError;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_api::{self as api, Cancelled, Coverage, Publish, PublishMany, Published, PublishedMany};
+use gossip_api::current::{self as api, Cancelled, Coverage, Publish, PublishMany, Published, PublishedMany};
 use gossip_core::broadcast::{BroadcastError, Class, MessageId, SendOptions};
 use gossip_core::reserved;
 use gossip_mesh::Bytes;

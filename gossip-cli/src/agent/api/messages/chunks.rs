@@ -76,7 +76,7 @@ impl Chunks {
         text.into()
     }
 
-    /// Writes the same line as `gossip_api::Event::Message` has.
+    /// Writes the same line as `gossip_api::current::Event::Message` has.
     fn write(&mut self, message: &Message, text: &mut Vec<u8>) {
         text.extend_from_slice(br#"{"event":"message","from":""#);
         escape(message.from.as_bytes(), text);

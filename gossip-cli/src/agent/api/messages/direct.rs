@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use gossip_api::{Delivered, Query, QueryCounts, QueryLine, SendMessage};
+use gossip_api::current::{Delivered, Query, QueryCounts, QueryLine, SendMessage};
 use gossip_core::direct::Undelivered;
 use gossip_core::{CommandError, NodeId};
 use gossip_handle::{Handle, SendFailure};

@@ -1,6 +1,6 @@
 //! The stream of events.
 
-use gossip_api::{Event, EventKind, WatchEvents};
+use gossip_api::current::{Event, EventKind, WatchEvents};
 
 use super::chunks::Chunks;
 use crate::agent::api::http::stream::{Sender, Stream, channel};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::{ReadInbox, Received, Removed, ReserveMessages};
+use gossip_api::current::{ReadInbox, Received, Removed, ReserveMessages};
 
 use crate::agent::api::error::ApiError;
 use crate::agent::api::http::stream::{Stream, channel};

@@ -1,6 +1,6 @@
 //! Programs that answer queries over a stream.
 
-use gossip_api::{AnswerQuestion, Answered, Question, ServeQuery};
+use gossip_api::current::{AnswerQuestion, Answered, Question, ServeQuery};
 use gossip_mesh::BoxError;
 use gossip_mesh::queries::Request;
 use tokio::sync::{mpsc, oneshot};

@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 use std::net::SocketAddr;
 
-use gossip_api::{BytesByProtocol, Condition, Convergence, Health, Lag, Problem, RecentCoverage, Traffic, millis};
+use gossip_api::current::{
+    BytesByProtocol, Condition, Convergence, Health, Lag, Problem, RecentCoverage, Traffic, millis,
+};
 use gossip_core::{Node, Stats, Status};
 
 use crate::agent::api::members::list::{count_members, status_of};

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use gossip_api::{BroadcastInfo, Counters, DirectInfo, DiskInfo, Info, KvInfo};
+use gossip_api::current::{BroadcastInfo, Counters, DirectInfo, DiskInfo, Info, KvInfo};
 use gossip_core::{CounterInfo, Stats};
 use gossip_handle::TransportStats;
 use gossip_mesh::health::DiskState;

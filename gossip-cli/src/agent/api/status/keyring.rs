@@ -1,6 +1,6 @@
 //! Shows which members use which line of the keyring, and passes the keyring on as an invite.
 
-use gossip_api::{Invite, Keyring, KeyringLine as Line};
+use gossip_api::current::{Invite, Keyring, KeyringLine as Line};
 use gossip_core::{NodeId, Status};
 
 use crate::agent::api::error::ApiError;

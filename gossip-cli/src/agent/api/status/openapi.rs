@@ -17,7 +17,7 @@ mod tests {
 
     #[test]
     fn the_document_is_that_of_the_present_types() {
-        let mut generated = gossip_api::openapi(&serde_json::to_value(File::default()).unwrap());
+        let mut generated = gossip_api::current::openapi(&serde_json::to_value(File::default()).unwrap());
         if std::env::var_os("GOSSIP_WRITE_OPENAPI").is_some() {
             generated["info"]["version"] = "".into();
             return std::fs::write("src/agent/api/status/openapi.json", format!("{generated:#}\n")).unwrap();

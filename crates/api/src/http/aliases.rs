@@ -1,0 +1,85 @@
+//! The names under which version 0.1.3 has released grown types.
+
+use super::codec::{Encoded, Invalid};
+use super::routes::{Request, released};
+use super::{latest, types};
+
+#[deprecated(note = "use `gossip_api::current::Error`")]
+pub type ErrorAnswer = latest::Error;
+#[deprecated(note = "use `gossip_api::current::SubmitTask`")]
+pub type NewTask = latest::SubmitTask;
+#[deprecated(note = "use `gossip_api::current::SubmitTasks`")]
+pub type NewTasks = latest::SubmitTasks;
+#[deprecated(note = "use `gossip_api::current::EndTask`")]
+pub type RunEnd = latest::EndTask;
+#[deprecated(note = "use `gossip_api::current::EndTasks`")]
+pub type RunEnds = latest::EndTasks;
+
+/// Lets grown requests take the released trait, with the released answers.
+macro_rules! released_requests {
+    ($($name:ident),*) => {$(
+        impl released::Request for latest::$name {
+            type Answer = <types::$name as released::Request>::Answer;
+
+            fn encode(&self) -> Encoded {
+                Request::encode(self)
+            }
+
+            fn decode(query: &str, body: &[u8]) -> Result<Self, Invalid> {
+                Request::decode(query, body)
+            }
+        }
+    )*};
+}
+
+released_requests!(SubmitTask, SubmitTasks, EndTask, EndTasks);
+
+impl From<types::SubmitTask> for latest::SubmitTask {
+    fn from(released: types::SubmitTask) -> Self {
+        Self {
+            can: released.can,
+            skills: released.skills,
+            share: released.share,
+            tags: released.tags,
+            key: released.key,
+            min_trust: released.min_trust,
+            data: released.data,
+            data_hex: released.data_hex,
+            best: released.best,
+            priority: released.priority,
+            retries: released.retries,
+            once: released.once,
+            expires_ms: released.expires_ms,
+            timeout_ms: released.timeout_ms,
+            idempotency_key: released.idempotency_key,
+            repeated: released.repeated,
+            ..Self::default()
+        }
+    }
+}
+
+impl From<types::EndTask> for latest::EndTask {
+    fn from(types::EndTask { task, result, result_hex, error }: types::EndTask) -> Self {
+        Self { task, result, result_hex, error, ..Self::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::{Json as _, ListLocks, Locks, NewTask, Request, SubmitTask, Task};
+
+    #[test]
+    fn released_names_keep_their_fields_and_their_answers() {
+        let mut request = NewTask::from(SubmitTask { can: "x".into(), ..SubmitTask::default() });
+        request.delay_ms = Some(5);
+        let body = request.encode().body.unwrap();
+        assert_eq!(body, r#"{"best":false,"can":"x","delay_ms":5,"once":false,"priority":0}"#);
+        assert!(SubmitTask::decode("", body.as_bytes()).is_err());
+
+        let _: Task = <NewTask as Request>::Answer::default();
+        let Locks { locks } = <ListLocks as Request>::Answer::from_json(&json!({ "stale": true })).unwrap();
+        assert!(locks.is_empty());
+    }
+}

@@ -1,0 +1,183 @@
+//! A task with all its options, and their checks. The library, typed skills and the agent all submit this type.
+
+use std::time::Duration;
+
+use gossip_tasks::{Extras, Needs, Skill, Task};
+
+use crate::error::{Error, Result};
+
+/// Maximum length of an idempotency key, in bytes.
+const MAX_KEY_LEN: usize = 128;
+
+/// A task and its options, for [`Mesh::enqueue`](crate::Mesh::enqueue). That call reports an invalid option.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Submission {
+    /// The task, or the error of the first invalid option.
+    task: Result<Task>,
+    extras: Extras,
+    needs: Needs,
+    /// The number of retries, if the caller has chosen one.
+    retries: Option<u8>,
+    is_once: bool,
+    /// Whether an earlier generation of this member may have seen the idempotency key.
+    pub(super) may_be_repeated: bool,
+}
+
+impl Submission {
+    /// The longest delay. A longer one is most likely a date, or has the wrong unit.
+    pub const MAX_DELAY: Duration = Duration::from_secs(366 * 24 * 3600);
+
+    /// Begins a task for a worker that has `skill`.
+    pub fn new(skill: &str, input: impl AsRef<[u8]>) -> Self {
+        Self::of(parse_skill(skill).map(|skill| Task::new(skill, input.as_ref())), Extras::default())
+    }
+
+    /// Takes a task and its settings as they are, without the checks of the options.
+    #[doc(hidden)]
+    pub fn from_parts(task: Task, extras: Extras) -> Self {
+        Self::of(Ok(task), extras)
+    }
+
+    fn of(task: Result<Task>, extras: Extras) -> Self {
+        Self { task, extras, needs: Needs::default(), retries: None, is_once: false, may_be_repeated: true }
+    }
+
+    /// Sets the priority. Tasks of a higher one start first. Default 0.
+    pub fn priority(self, priority: u8) -> Self {
+        self.change(|task| task.priority = priority)
+    }
+
+    /// Sets how often the task may start again after a failure. Default 2.
+    pub fn retries(mut self, retries: u8) -> Self {
+        self.retries = Some(retries);
+        self.change(|task| task.retries = retries)
+    }
+
+    /// Lets the task start at most once, even in a partition. It needs a committee, and has no retries.
+    pub fn once(mut self) -> Self {
+        self.is_once = true;
+        self.change(|task| {
+            task.needs_permit = true;
+            task.retries = 0;
+        })
+    }
+
+    /// Sets the time after which a run has failed.
+    pub fn timeout(self, limit: Duration) -> Self {
+        self.change(|task| task.timeout = Some(limit))
+    }
+
+    /// Ends the task as expired if it has to wait longer than this. The time counts from the end of its delay.
+    pub fn expires(self, limit: Duration) -> Self {
+        self.change(|task| task.expires = Some(limit))
+    }
+
+    /// Lets the task start no sooner than after this time, of a year at most. The delay survives restarts, and the loss
+    /// of this member.
+    pub fn delay(mut self, delay: Duration) -> Self {
+        if delay > Self::MAX_DELAY {
+            return self
+                .fail(Error::invalid(format!("the delay must be a year at most, not {} ms", delay.as_millis())));
+        }
+        self.extras.set_delay(delay);
+        self
+    }
+
+    /// Makes the submission safe to repeat, by a key of 1 to 128 bytes. While this member remembers a task with that key,
+    /// it returns that task: see [`Submitted::is_duplicate`](super::Submitted::is_duplicate). With [`Self::once`] the key
+    /// holds in the whole cluster.
+    ///
+    /// In a member's first six seconds, the submission waits until its earlier tasks are back from their replicas.
+    pub fn idempotency_key(mut self, key: impl AsRef<[u8]>) -> Self {
+        if !(1..=MAX_KEY_LEN).contains(&key.as_ref().len()) {
+            return self.fail(Error::invalid(format!("`idempotency_key` must have 1 to {MAX_KEY_LEN} bytes")));
+        }
+        self.extras.set_idempotency_key(key.as_ref());
+        self
+    }
+
+    /// Says that the idempotency key was just generated, so that a member that has just started need not wait.
+    pub fn first_attempt(mut self) -> Self {
+        self.may_be_repeated = false;
+        self
+    }
+
+    /// Compares some free workers, and gives the task to the best one. Otherwise the first one gets it.
+    pub fn choose_best(self) -> Self {
+        self.change(|task| task.choose_best = true)
+    }
+
+    /// Adds one of up to 15 further skills: see [`Self::share`].
+    pub fn skill(mut self, skill: &str) -> Self {
+        match parse_skill(skill) {
+            Ok(skill) => self.needs.skills.push(skill),
+            Err(error) => return self.fail(error),
+        }
+        self
+    }
+
+    /// Requires a worker with more than this percentage of the skills, or with all of them. Default 70.
+    pub fn share(mut self, percent: u8) -> Self {
+        self.needs.share = percent;
+        self
+    }
+
+    /// Requires a worker whose member has this tag.
+    pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.needs.tags.insert(key.into(), value.into());
+        self
+    }
+
+    /// Sends tasks with the same key, of 1 to 256 bytes, to the same worker while it lives.
+    pub fn routing_key(mut self, key: impl Into<String>) -> Self {
+        self.needs.key = Some(key.into());
+        self
+    }
+
+    /// Requires this much trust in the worker, from 0 to 1. An unknown worker has 0.5.
+    pub fn min_trust(mut self, trust: f64) -> Self {
+        self.needs.min_trust = trust;
+        self
+    }
+
+    /// Checks the options, and submits nothing.
+    ///
+    /// # Errors
+    /// [`Invalid`](crate::ErrorKind::Invalid) if an option is out of range, or two exclude each other.
+    pub fn check(&self) -> Result<()> {
+        self.task.as_ref().map_err(Error::clone)?;
+        if self.is_once && self.retries.is_some_and(|retries| retries > 0) {
+            return Err(Error::invalid("a task that starts once has no retries"));
+        }
+        self.needs.check().map_err(Error::invalid)
+    }
+
+    pub(super) fn needs_permit(&self) -> bool {
+        self.task.as_ref().is_ok_and(|task| task.needs_permit)
+    }
+
+    pub(super) fn into_parts(mut self) -> Result<(Task, Extras)> {
+        self.check()?;
+        if self.needs != Needs::default() {
+            self.extras.set_needs(&self.needs).map_err(Error::invalid)?;
+        }
+        Ok((self.task?, self.extras))
+    }
+
+    pub(crate) fn change(mut self, change: impl FnOnce(&mut Task)) -> Self {
+        if let Ok(task) = &mut self.task {
+            change(task);
+        }
+        self
+    }
+
+    fn fail(mut self, error: Error) -> Self {
+        self.task = self.task.and(Err(error));
+        self
+    }
+}
+
+pub(crate) fn parse_skill(text: &str) -> Result<Skill> {
+    text.parse().map_err(|error| Error::invalid(format!("{text:?}: {error}")))
+}
