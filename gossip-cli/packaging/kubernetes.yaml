@@ -39,6 +39,7 @@ spec:
       labels: {app: gossip}
     spec:
       automountServiceAccountToken: false
+      # The drain time below, and 25 s to hand over and leave. Raise both for longer tasks.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -64,6 +65,7 @@ spec:
             - --data-dir=/var/lib/gossip
             - --committee=gossip-0,gossip-1,gossip-2
             - --socket-mode=660
+            - --drain-time=35s
           env:
             - name: POD_NAME
               valueFrom:

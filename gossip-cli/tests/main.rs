@@ -44,6 +44,7 @@ mod mixed_versions;
 mod openapi;
 mod packaging;
 mod page;
+mod planned_stops;
 mod procedures;
 #[cfg(target_os = "linux")]
 mod processes;

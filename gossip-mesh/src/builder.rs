@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 #[cfg(any(feature = "data-dir", feature = "encryption"))]
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use gossip_core::config::TransportConfig;
 use gossip_core::{Config, ExtraConfig};
@@ -39,6 +40,7 @@ pub(crate) struct Wishes {
     pub(crate) has_inbox: bool,
     pub(crate) has_own_thread: bool,
     pub(crate) relay_limit: u64,
+    pub(crate) drain_time: Option<Duration>,
     pub(crate) extra: ExtraConfig,
     #[cfg(feature = "encryption")]
     pub(crate) secrets: Secrets,
@@ -91,6 +93,7 @@ impl<T: Transport> Builder<T> {
             has_inbox: false,
             has_own_thread: false,
             relay_limit: gossip_core::DEFAULT_RELAY_LIMIT,
+            drain_time: None,
             extra: ExtraConfig::default(),
             #[cfg(feature = "encryption")]
             secrets: Secrets::default(),
@@ -165,6 +168,12 @@ impl<T: Transport> Builder<T> {
     /// nothing, and still uses relays itself. Default 16 MiB.
     pub fn relay_limit(mut self, bytes_per_second: u64) -> Self {
         self.wishes.relay_limit = bytes_per_second;
+        self
+    }
+
+    /// Sets how long running work may go on in [`Mesh::drain`]. An idle member does not wait. Default 5 s.
+    pub fn drain_time(mut self, time: Duration) -> Self {
+        self.wishes.drain_time = Some(time);
         self
     }
 

@@ -1,5 +1,7 @@
 //! The start and the end of a member.
 
+use std::time::Duration;
+
 pub use gossip_member::{Awaited, Owed, Phase};
 
 use crate::error::{Error, Result};
@@ -41,11 +43,16 @@ impl<P: Address> Mesh<P> {
         if *self.shared.phase.borrow() == Progress::Running { Ok(()) } else { Err(Error::stopped()) }
     }
 
+    /// Changes the [drain time](crate::Builder::drain_time). Call it before [`Mesh::drain`].
+    pub fn set_drain_time(&self, time: Duration) {
+        self.with(|services, _, _| services.set_drain_time(time));
+    }
+
     /// Stops the member in good order, and returns what it could not hand over. It takes no new work, finishes running
     /// tasks and requests, hands its tasks, seat, writes and messages over, says goodbye, and makes the last writes.
     ///
-    /// That takes 20 s at most, plus `membership.leave_timeout` and the time of the disk. The member goes on leaving if
-    /// this future is dropped.
+    /// That takes at most the [drain time](crate::Builder::drain_time) and 15 s, plus `membership.leave_timeout` and the
+    /// time of the disk. The member goes on leaving if this future is dropped.
     pub async fn drain(&self) -> Vec<Owed> {
         if self.shared.advance_phase(Progress::Leaving) {
             #[cfg(feature = "tasks")]

@@ -110,8 +110,11 @@ impl Start {
             }
             None => Member::open(settings, None, seed, now),
         };
-        let Member { mut node, services } = opened.map_err(|error| refused(error, files.as_ref()))?;
+        let Member { mut node, mut services } = opened.map_err(|error| refused(error, files.as_ref()))?;
         node.set_relay_limit(wishes.relay_limit);
+        if let Some(time) = wishes.drain_time {
+            services.set_drain_time(time);
+        }
         Ok((node, Layers { name: wishes.name, services, files, runtime, span }))
     }
 }

@@ -143,3 +143,16 @@ class WorkerTest(Case):
         await self.line(program)
         program.terminate()
         self.assertIn(b"stops 1 running tasks", (await soon(program.communicate()))[1])
+
+    async def test_a_run_that_outlasts_its_grace_uses_no_try(self) -> None:
+        a = await self.member("a")
+        task = await a.submit("pay", retries=1)
+        for _ in range(2):
+            program = await self.program(
+                SERVING["asyncio"].replace("GRACE", "0").replace("sys.stdin.readline", "signal.pause")
+            )
+            await self.line(program)
+            program.terminate()
+            await soon(program.communicate())
+        a.worker("pay")(lambda: "paid")
+        self.assertEqual(await soon(task.result()), "paid")

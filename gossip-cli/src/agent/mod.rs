@@ -135,6 +135,7 @@ fn announce(state: &State, json: bool) -> Result<(), Failure> {
             "addr": addr.to_string(),
             "bind": state.mesh.local_addr().to_string(),
             "socket": socket,
+            "drain_seconds": state.config().number("agent", "drain_seconds"),
             "http": state.http_addr(Port::Full).map(|addr| addr.to_string()),
             "http_read_only": state.http_addr(Port::ReadOnly).map(|addr| addr.to_string()),
         }));

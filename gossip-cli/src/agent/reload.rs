@@ -104,6 +104,7 @@ impl Reloader {
         self.state.changes.set_max(new.file.agent.watch_history);
         self.state.mesh.set_task_weights(new.file.agent.task_weights);
         self.state.mesh.set_relay_limit(new.file.agent.relay_bytes_per_second);
+        self.state.mesh.set_drain_time(new.file.agent.drain_time());
         self.hooks.send_replace(new.hooks.clone());
         self.state.mesh.set_contacts(&new.file.agent.join);
         self.state.set_config(new.in_effect());

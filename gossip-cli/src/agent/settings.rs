@@ -126,6 +126,10 @@ fn overlay(file: &mut File, args: &AgentArgs) -> Result<Vec<String>, Failure> {
         file.agent.log = log;
         overridden.push("agent.log".to_string());
     }
+    if let Some(time) = args.drain_time {
+        file.agent.set_drain_time(time).map_err(|problem| Failure::input(format!("--drain-time {problem}")))?;
+        overridden.push("agent.drain_seconds".to_string());
+    }
     for (key, value) in parse_tags(&args.tag)? {
         overridden.push(format!("agent.tags.{key}"));
         file.agent.tags.insert(key, value);

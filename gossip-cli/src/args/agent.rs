@@ -1,7 +1,9 @@
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
+use gossip_cli_common::duration;
 use serde::{Deserialize, Serialize};
 
 const EXAMPLES: &str = "\
@@ -114,6 +116,9 @@ pub(crate) struct AgentArgs {
     /// A second socket for the agent's group, which cannot print the invite, or change members or the committee
     #[arg(long, value_name = "PATH")]
     pub(crate) app_socket: Option<PathBuf>,
+    /// Time for running tasks to end when the agent stops, up to 24h. Let a supervisor wait 25s longer. Default: 5s
+    #[arg(long, value_name = "TIME", value_parser = duration::parse_or_zero, overrides_with = "drain_time")]
+    pub(crate) drain_time: Option<Duration>,
     /// Leave the cluster and end when the parent process has ended, or when a pipe at standard input closes
     #[arg(long)]
     pub(crate) end_with_parent: bool,

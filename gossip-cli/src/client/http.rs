@@ -28,11 +28,17 @@ const MAX_ANSWER: usize = 256 << 20;
 #[derive(Clone)]
 pub(crate) struct Client {
     socket: PathBuf,
+    timeout: Duration,
 }
 
 impl Client {
     pub(crate) fn new(socket: PathBuf) -> Self {
-        Self { socket }
+        Self { socket, timeout: PATIENCE }
+    }
+
+    /// Returns a client that waits this much longer for each answer.
+    pub(super) fn waiting_longer(&self, time: Duration) -> Self {
+        Self { socket: self.socket.clone(), timeout: self.timeout.saturating_add(time) }
     }
 
     /// Requests an answer that arrives line by line.
@@ -66,7 +72,7 @@ impl Client {
     }
 
     pub(super) async fn with_timeout<T>(&self, answer: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-        tokio::time::timeout(PATIENCE, answer).await.map_err(|_| {
+        tokio::time::timeout(self.timeout, answer).await.map_err(|_| {
             Failure::failed(format!("the agent at {} does not answer", self.socket.display()))
                 .hint("see its log; if it hangs, end it with SIGKILL and start it again")
         })?

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gossip_api::current::{Drain, GetReadiness, Leave, Reload, Request as _};
+use gossip_api::current::{Drain, GetConfig, GetReadiness, Leave, Reload, Request as _};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -61,7 +61,8 @@ pub(super) async fn reload(client: &Client, json: bool) -> Result<(), Failure> {
 
 pub(super) async fn leave(client: &Client, json: bool) -> Result<(), Failure> {
     const LEFT: &str = "left the cluster; the agent stops";
-    match client.call(&Drain).await {
+    let drain_seconds = client.call(&GetConfig).await?.number("agent", "drain_seconds").unwrap_or_default();
+    match client.waiting_longer(Duration::from_secs(drain_seconds)).call(&Drain).await {
         Err(failure) if is_unknown_request(&failure) => client.call(&Leave).await?.show(json, |_| output::line(LEFT)),
         answer => answer?.show(json, |drained| {
             for owed in &drained.owed {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use toml::Value;
@@ -19,6 +20,8 @@ const WAITING: RangeInclusive<usize> = 1..=65_536;
 const WATCHED: RangeInclusive<usize> = 16..=1_048_576;
 /// Allowed running time of a handler, in seconds.
 const SECONDS: RangeInclusive<u64> = 1..=3_600;
+/// Allowed drain time, in seconds.
+const DRAIN_SECONDS: RangeInclusive<u64> = 0..=86_400;
 
 /// Fields of the table. A command-line option with the same meaning overrides a field.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -44,6 +47,8 @@ pub(crate) struct AgentTable {
     pub(crate) on_event_grace_seconds: u64,
     pub(crate) on_event_history: bool,
     pub(crate) watch_history: usize,
+    /// `--drain-time`.
+    pub(crate) drain_seconds: u64,
     /// Weights for `gossip submit --choose best`.
     pub(crate) task_weights: [u16; 4],
     /// Limit of the traffic that is passed on for other members; 0 means none.
@@ -74,6 +79,7 @@ impl Default for AgentTable {
             on_event_grace_seconds: 2,
             on_event_history: false,
             watch_history: 16_384,
+            drain_seconds: 5,
             task_weights: [40, 30, 20, 10],
             relay_bytes_per_second: gossip_core::DEFAULT_RELAY_LIMIT,
             http: String::new(),
@@ -93,6 +99,17 @@ impl AgentTable {
         within("agent.on_event_seconds", read.on_event_seconds, &SECONDS)?;
         within("agent.on_event_grace_seconds", read.on_event_grace_seconds, &(0..=*SECONDS.end()))?;
         within("agent.watch_history", read.watch_history, &WATCHED)?;
+        within("agent.drain_seconds", read.drain_seconds, &DRAIN_SECONDS)?;
         Ok(read)
+    }
+
+    pub(crate) fn drain_time(&self) -> Duration {
+        Duration::from_secs(self.drain_seconds)
+    }
+
+    /// Sets the drain time, rounded up to seconds.
+    pub(crate) fn set_drain_time(&mut self, time: Duration) -> Result<(), &'static str> {
+        self.drain_seconds = time.as_secs() + u64::from(time.subsec_nanos() > 0);
+        if DRAIN_SECONDS.contains(&self.drain_seconds) { Ok(()) } else { Err("must be 24h at most") }
     }
 }

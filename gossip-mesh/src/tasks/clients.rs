@@ -4,7 +4,7 @@
 //! A *seat* is the id of one worker that is registered at this member. An *order* tells such a worker to run or stop a
 //! task.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,6 +51,8 @@ pub enum Order {
 pub(crate) struct Clients {
     /// The channel to each registered worker, by its id.
     seats: BTreeMap<u64, mpsc::UnboundedSender<Order>>,
+    /// The registered workers that have announced a planned stop.
+    stopping: BTreeSet<u64>,
     /// For each task, the event collectors of the batches that submitted it.
     pub(super) followers: BTreeMap<TaskId, Vec<Arc<Follower>>>,
     /// For each watched task, the channel that signals its changes.
@@ -205,10 +207,23 @@ impl<P: Address> Queue<P> {
         Ok((seat, orders))
     }
 
+    /// Notes that a worker is about to stop as planned. The runs that [`Self::stop_work`] then takes from it use no try.
+    pub fn announce_stop(&self, seat: u64) {
+        let mut clients = lock(&self.0.tasks);
+        if clients.seats.contains_key(&seat) {
+            clients.stopping.insert(seat);
+        }
+    }
+
     /// Removes a worker. Its running tasks start elsewhere if they have a retry left.
     pub fn stop_work(&self, seat: u64) {
-        lock(&self.0.tasks).seats.remove(&seat);
-        if let Err(error) = self.with(|tasks, node, now| tasks.stop_work(node, now, seat)) {
+        let is_planned = {
+            let mut clients = lock(&self.0.tasks);
+            clients.seats.remove(&seat);
+            clients.stopping.remove(&seat)
+        };
+        let stop = if is_planned { Tasks::give_back } else { Tasks::stop_work };
+        if let Err(error) = self.with(|tasks, node, now| stop(tasks, node, now, seat)) {
             tracing::warn!("cannot withdraw the advert for tasks: {error}");
         }
     }

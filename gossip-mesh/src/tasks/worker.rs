@@ -108,15 +108,18 @@ impl<P: Address> Worker<P> {
         Meter::new(limit).map(|meter| self.queue.follow_load(self.seat, meter, limit))
     }
 
-    /// Removes the worker, and drops the futures of its running tasks. Those start elsewhere if they have a retry left.
+    /// Removes the worker, and drops the futures of its running tasks. Those start elsewhere without using a try. A task
+    /// without retries ends as lost.
     pub fn stop(self) {
+        self.queue.announce_stop(self.seat);
         self.queue.stop_work(self.seat);
     }
 }
 
 impl<P: Address> Mesh<P> {
     /// Runs the tasks of a skill from now on, up to `slots` at a time. An error or a panic of the handler fails the attempt.
-    /// Its future is dropped when the task is cancelled or out of time, and five seconds after [`Mesh::leave`].
+    /// Its future is dropped when the task is cancelled or out of time, and when the
+    /// [drain time](crate::Builder::drain_time) is over.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use gossip_mesh::tasks::{Task, TasksConfig};
+use gossip_mesh::tasks::{Submission, Task, TasksConfig};
 use gossip_mesh::testing::Network;
 use gossip_mesh::{BoxError, Bytes, Mesh, Owed};
 
@@ -185,6 +185,25 @@ fn a_last_try_that_is_broken_off_is_owed() {
         submit(&a, &mut ids).await?;
         net.until(|| b.task_queue().inspect(|view| view.tasks().running()) == 2).await;
         assert_eq!(drain(&b).await, 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_long_task_ends_within_the_drain_time() {
+    Network::run(1, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let b = net.member("b").drain_time(600 * S).start().await?;
+        b.work("slow", 1, |job| async move {
+            tokio::time::sleep(100 * S).await;
+            Ok(job.input)
+        })?;
+        let task = a.enqueue(Submission::new("slow", "x").retries(0)).await?;
+        net.sleep(10 * S).await;
+
+        assert_eq!(b.drain().await, []);
+        assert!(net.elapsed() < 130 * S);
+        assert_eq!(task.result().await?, "x");
         Ok(())
     });
 }

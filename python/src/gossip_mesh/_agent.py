@@ -18,8 +18,8 @@ from .errors import Error, from_agent
 
 log = logging.getLogger("gossip_mesh.agent")
 
-# An agent needs up to 20 s to hand its work over, and then says goodbye.
-_STOP_SECONDS = 30
+# After its drain time, an agent needs up to 15 s to hand its work over, and then says goodbye.
+_LEAVE_SECONDS = 25
 
 
 def find_binary() -> str:
@@ -61,6 +61,7 @@ class Agent:
         self.invite, self._options, self._more = invite, options, more
         self.socket = str(socket_folder() / f"python-{os.urandom(6).hex()}.sock")
         self._process: subprocess.Popen[bytes] | None = None
+        self._drain_seconds = 5
 
     async def start(self) -> None:
         command = [find_binary(), "--json", "--socket", self.socket, "agent", "--end-with-parent", *self._more]
@@ -80,6 +81,7 @@ class Agent:
         if not line.get("ready"):
             raise from_agent(line)
         self._options |= {"name": line["name"], "bind": line["bind"]}
+        self._drain_seconds = line.get("drain_seconds", self._drain_seconds)
 
     async def supervise(self) -> None:
         while (code := await asyncio.shield(self._ended)) < 0:
@@ -93,7 +95,7 @@ class Agent:
         if process := self._process:
             process.terminate()
             try:
-                await asyncio.wait([self._ended], timeout=_STOP_SECONDS)
+                await asyncio.wait([self._ended], timeout=self._drain_seconds + _LEAVE_SECONDS)
             finally:
                 process.kill()
                 assert process.stdin

@@ -115,6 +115,16 @@ class Worker:
             await self._offer()
             await asyncio.sleep(_IN_FLIGHT_SECONDS)
 
+    async def announce_stop(self) -> None:
+        """Retires before a planned stop. The runs that the stop cuts short use no try."""
+        self.is_retired = True
+        async with self._offering:
+            if self._seat is not None:
+                # Agents up to 0.1.3 refuse the field, and count the tries.
+                with contextlib.suppress(Error):
+                    await self._client.call("PUT /v1/tasks/work", seat=self._seat, slots=0, stopping=True)
+        await self.retire()
+
     async def finished(self, but: CurrentTask | None = None) -> None:
         """Waits until the runs have ended, and the agent has their results."""
         while self.unfinished(but) or self._is_reporting:

@@ -204,7 +204,7 @@ class Mesh(Keys, Messages, Tasks, Committee):
             if self._agent:
                 await self._agent.stop()
 
-    async def _finish_work(self, seconds: float) -> None:
+    async def _finish_work(self, seconds: float, *, is_planned: bool = False) -> None:
         """Takes no more tasks, and waits for the running tasks and handlers. The caller may be one of them."""
         deadline = self._loop.time() + seconds
         workers = list(self._workers)
@@ -215,12 +215,14 @@ class Mesh(Keys, Messages, Tasks, Committee):
 
         # An agent that is away has no work to wait for, so the time for its answer is short.
         if workers:
-            await asyncio.wait([self._spawn(in_service(it.retire)) for it in workers], timeout=1)
+            retiring = [self._spawn(in_service(it.announce_stop if is_planned else it.retire)) for it in workers]
+            await asyncio.wait(retiring, timeout=1)
         finishing = {self._spawn(in_service(functools.partial(it.finished, caller))) for it in workers}
         while (running := answering() | {it for it in finishing if not it.done()}) and self._loop.time() < deadline:
             await asyncio.wait(running, timeout=deadline - self._loop.time())
         if late := len(answering()) + sum(it.unfinished(caller) for it in workers):
-            log.warning("the mesh is closed, which stops %d running tasks or handlers; a task loses a try", late)
+            fate = "a task with retries starts again" if is_planned else "a task loses a try"
+            log.warning("the mesh is closed, which stops %d running tasks or handlers; %s", late, fate)
 
     async def serve(self, *, grace: float = GRACE_SECONDS) -> None:
         """Lets workers and handlers run until the mesh is closed. Raises the error if one of them cannot go on.
@@ -236,7 +238,7 @@ class Mesh(Keys, Messages, Tasks, Committee):
         await self._until(stop.wait())
         if stop.is_set() and not self._ended.done():
             self._has_had_grace = True
-            await self._finish_work(grace)
+            await self._finish_work(grace, is_planned=True)
 
     async def _seated(self) -> None:
         """Waits until the agent has taken all workers."""

@@ -105,7 +105,7 @@ impl State {
         *self.config.lock().unwrap_or_else(PoisonError::into_inner) = config;
     }
 
-    pub(super) fn config(&self) -> Configuration {
+    pub(in crate::agent) fn config(&self) -> Configuration {
         self.config.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 

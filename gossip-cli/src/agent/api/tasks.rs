@@ -303,7 +303,10 @@ async fn write_order(to: &mut Writer<api::Order>, order: Order) {
 }
 
 /// Changes the number of slots of a program that runs tasks. With none, it gets no more.
-pub(super) fn set_slots(state: &State, &SetSlots { seat, slots, .. }: &SetSlots) -> Result<Slots, ApiError> {
+pub(super) fn set_slots(state: &State, &SetSlots { seat, slots, stopping, .. }: &SetSlots) -> Result<Slots, ApiError> {
+    if stopping {
+        state.tasks.announce_stop(seat);
+    }
     state.tasks.set_slots(seat, slots).map_err(|error| of_key("work", error))?;
     Ok(Slots { seat, slots })
 }

@@ -15,7 +15,7 @@ use super::job;
 use super::parts::Streamer;
 use super::result::seconds;
 use crate::args::WorkArgs;
-use crate::client::http::Client;
+use crate::client::http::{Client, is_unknown_field};
 use crate::client::input::text_or_hex;
 use crate::client::reply::Stream;
 use crate::exit::Failure;
@@ -231,15 +231,20 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Asks the agent for no more tasks.
+    /// Asks the agent for no more tasks. After a signal the stop is planned, so the runs that it cuts short use no try.
     fn close_slots(&self) -> impl Future<Output = ()> + use<> {
-        let (client, body) =
-            (Client::new(self.socket.into()), self.seat.map(|seat| filled!(SetSlots { seat, slots: 0 })));
+        let client = Client::new(self.socket.into());
+        let stopping = self.is_ending && self.failure.is_none();
+        let request = self.seat.map(|seat| filled!(SetSlots { seat, slots: 0, stopping }));
         async move {
+            let Some(mut request) = request else { return };
+            let mut answer = client.call(&request).await;
+            if answer.as_ref().is_err_and(|failure| is_unknown_field(failure, "stopping")) {
+                request.stopping = false;
+                answer = client.call(&request).await;
+            }
             // If the agent is gone, the orders end, too.
-            if let Some(body) = body
-                && client.call(&body).await.is_ok()
-            {
+            if answer.is_ok() {
                 sleep(IN_FLIGHT).await;
             }
         }
