@@ -46,3 +46,14 @@ fn a_worker_asks_for_a_later_try_or_for_none() {
     let never = end(json!({ "final": true }));
     assert_eq!([&never["state"], &never["result"], &never["try"]], [&json!("failed"), &json!("status 429"), &json!(1)]);
 }
+
+#[test]
+fn delayed_tasks_have_a_limit_of_their_own() {
+    let site = Site::new();
+    site.file("gossip.toml", "preset = \"local\"\n[tasks]\nmax_tasks = 1\nmax_delayed = 1\n");
+    let agent = site.start("a", &[]);
+    let delayed = ["submit", "--can", "x", "--text", "x", "--delay", "1h"];
+    agent.run(&delayed).ok();
+    agent.run(&delayed).refused(6, &["tasks.max_delayed"]);
+    agent.run(&["submit", "--can", "x", "--text", "x"]).ok();
+}

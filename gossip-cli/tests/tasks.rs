@@ -240,3 +240,17 @@ fn a_refused_line_of_a_batch_has_a_kind() {
     fits(&document, "post", "/v1/tasks/batch", "application/x-ndjson", &line);
     assert_eq!(line["kind"], "invalid");
 }
+
+#[test]
+fn a_used_idempotency_key_is_noted_or_refused() {
+    let site = Site::new();
+    let agent = site.start("a", &["--http", "127.0.0.1:0"]);
+    let first = agent.http_json("POST", "/v1/tasks", &json!({ "can": "pay", "idempotency_key": "k" })).json();
+    let id = first["task"].as_str().unwrap();
+    assert_eq!(first.get("duplicate"), None);
+
+    let submit = |skill| agent.run(&["submit", "--can", skill, "--text", "x", "--idempotency-key", "k"]);
+    let again = submit("pay").ok();
+    assert!(again.stdout.trim() == id && again.stderr.contains("no new task"), "{again:?}");
+    submit("mail").refused(7, &[id, "nothing was submitted"]);
+}

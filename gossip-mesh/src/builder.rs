@@ -46,6 +46,8 @@ pub(crate) struct Wishes {
     pub(crate) secrets: Secrets,
     #[cfg(feature = "tasks")]
     pub(crate) tasks: gossip_tasks::TasksConfig,
+    #[cfg(feature = "tasks")]
+    pub(crate) max_delayed: Option<usize>,
     #[cfg(feature = "committee")]
     pub(crate) committee: Option<gossip_member::Declared>,
 }
@@ -99,6 +101,8 @@ impl<T: Transport> Builder<T> {
             secrets: Secrets::default(),
             #[cfg(feature = "tasks")]
             tasks: gossip_tasks::TasksConfig::default(),
+            #[cfg(feature = "tasks")]
+            max_delayed: None,
             #[cfg(feature = "committee")]
             committee: None,
         };
@@ -238,6 +242,14 @@ impl<T: Transport> Builder<T> {
     #[cfg(feature = "tasks")]
     pub fn task_limits(mut self, limits: gossip_tasks::TasksConfig) -> Self {
         self.wishes.tasks = limits;
+        self
+    }
+
+    /// Sets how many tasks from this member may wait for the end of a delay. They do not count towards `max_tasks`
+    /// meanwhile. Default 100 000.
+    #[cfg(feature = "tasks")]
+    pub fn max_delayed(mut self, tasks: usize) -> Self {
+        self.wishes.max_delayed = Some(tasks);
         self
     }
 

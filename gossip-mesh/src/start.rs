@@ -115,6 +115,10 @@ impl Start {
         if let Some(time) = wishes.drain_time {
             services.set_drain_time(time);
         }
+        #[cfg(feature = "tasks")]
+        if let Some(max) = wishes.max_delayed {
+            services.tasks().set_max_delayed(max);
+        }
         Ok((node, Layers { name: wishes.name, services, files, runtime, span }))
     }
 }

@@ -5,6 +5,7 @@
 mod copies;
 mod draining;
 mod joining;
+mod submissions;
 
 use std::sync::Arc;
 

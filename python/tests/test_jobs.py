@@ -7,7 +7,7 @@ import signal
 import unittest
 from unittest import mock
 
-from gossip_mesh import Busy, Error, Fail, NotFound, Retry, TaskFailed, WaitTimeout, call, current_task
+from gossip_mesh import Busy, Conflict, Error, Fail, NotFound, Retry, TaskFailed, WaitTimeout, call, current_task
 from gossip_mesh._http import Connection
 from gossip_mesh.errors import from_agent
 
@@ -47,6 +47,9 @@ class JobTest(Case):
         first, second = [await a.submit("upper", it, idempotency_key="k", delay=3600) for it in "ab"]
         self.assertEqual(await soon(a.run("upper", "c", delay=0.01)), "C")
         self.assertEqual((first.id, (await first.status()).state), (second.id, "waiting"))
+        self.assertEqual((first.is_duplicate, second.is_duplicate), (False, True))
+        with self.assertRaises(Conflict):
+            await soon(a.submit("lower", "a", idempotency_key="k"))
         await soon(second.cancel())
         self.assertEqual((await first.status()).state, "cancelled")
 

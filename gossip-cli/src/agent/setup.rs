@@ -25,6 +25,7 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
         .stream_lane(file.node.transport.stream.is_some())
         .relay_limit(file.agent.relay_bytes_per_second)
         .drain_time(file.agent.drain_time())
+        .max_delayed(file.tasks.max_delayed)
         .task_limits(file.tasks.with_weights(file.agent.task_weights));
     builder = bind.iter().fold(builder, Builder::bind);
     builder = settings.invite.iter().cloned().fold(builder, Builder::invite);

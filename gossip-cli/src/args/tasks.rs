@@ -147,7 +147,8 @@ pub(crate) struct SubmitArgs {
     /// Give the task up if it has to wait longer than this
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) expires: Option<Duration>,
-    /// Make no second task if one was submitted at this agent with the same key, so that the command can be repeated
+    /// Make no second task if one was submitted at this agent with the same key, so that the command can be repeated.
+    /// The key of a task with another skill is refused
     #[arg(long, value_name = "KEY", conflicts_with = "each_line")]
     pub(crate) idempotency_key: Option<String>,
 }

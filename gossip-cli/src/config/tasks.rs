@@ -14,6 +14,7 @@ const OVERHEAD: usize = 1024;
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct TasksTable {
     max_tasks: usize,
+    pub(crate) max_delayed: usize,
     max_bytes: usize,
     max_payload: usize,
 }
@@ -21,15 +22,21 @@ pub(crate) struct TasksTable {
 impl Default for TasksTable {
     fn default() -> Self {
         let TasksConfig { max_tasks, max_bytes, max_payload, .. } = TasksConfig::default();
-        Self { max_tasks, max_bytes, max_payload }
+        Self { max_tasks, max_delayed: 100_000, max_bytes, max_payload }
     }
 }
 
 impl TasksTable {
     /// Parses and checks the table.
     pub(super) fn read(value: Value) -> Result<Self, Refusal> {
-        let read: Self = table::read("tasks", value)?;
+        let has_max_delayed = value.get("max_delayed").is_some();
+        let mut read: Self = table::read("tasks", value)?;
+        // Up to version 0.1.3, a high `max_tasks` was the way to allow many delayed tasks.
+        if !has_max_delayed {
+            read.max_delayed = read.max_delayed.max(read.max_tasks);
+        }
         within("tasks.max_tasks", read.max_tasks, &(1..=1_048_576))?;
+        within("tasks.max_delayed", read.max_delayed, &(1..=1_048_576))?;
         within("tasks.max_payload", read.max_payload, &(1..=16 << 20))?;
         // One task with its result must fit, or it could never end.
         let one = 2 * (read.max_payload.min(LARGE) + OVERHEAD);
@@ -42,7 +49,7 @@ impl TasksTable {
 
     /// Returns the configuration of tasks with these limits.
     pub(crate) fn with_weights(&self, weights: [u16; 4]) -> TasksConfig {
-        let Self { max_tasks, max_bytes, max_payload } = *self;
+        let Self { max_tasks, max_bytes, max_payload, .. } = *self;
         TasksConfig { max_tasks, max_bytes, max_payload, weights }
     }
 }

@@ -116,7 +116,7 @@ impl<P: Address> Queue<P> {
         }
         let submitted = self.with(|tasks, node, now| {
             for (task, extras) in all {
-                let is_duplicate = tasks.duplicate_of(&extras).is_some();
+                let is_duplicate = tasks.earlier_task(&task, &extras).is_some();
                 ids.push(tasks.submit_with(node, now, task, extras)?);
                 duplicates.push(is_duplicate);
             }

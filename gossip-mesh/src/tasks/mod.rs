@@ -285,6 +285,8 @@ impl<P: Address> Submitted<P> {
 fn refusal_error(error: SubmitError) -> Error {
     match error {
         SubmitError::TooLarge { .. } => Error::invalid(error).hint("store the data elsewhere, and submit its location"),
+        SubmitError::KeyInUse { .. } => Error::new(ErrorKind::Conflict, error)
+            .hint("nothing was submitted: give each job a key of its own, such as SKILL/KEY"),
         _ => Error::new(ErrorKind::Busy, error).hint("nothing was submitted: try again when some tasks have ended"),
     }
 }

@@ -54,6 +54,11 @@ class Task(Generic[T]):
         return self._ticket.id
 
     @property
+    def is_duplicate(self) -> bool:
+        """Whether the idempotency key has returned this earlier task, and no new one was made."""
+        return self._ticket.is_duplicate
+
+    @property
     def worker(self) -> str | None:
         """The member that has ended the task, once this handle has seen the end."""
         return self._ticket.worker

@@ -138,6 +138,8 @@ class Submitter:
                 if any(map(is_due, tickets)):
                     await asyncio.sleep(0.1)
                     await self._prepare_repeat(tickets)
+                    # Delayed tasks have a limit of their own, and must not hold up the tasks behind them.
+                    tickets.sort(key=lambda it: bool(it.fields.get("delay_ms")))
         except Error as error:
             failure = error
             if isinstance(error, InvalidInput) and len(tickets) > 1:
@@ -185,6 +187,8 @@ class Submitter:
                     has_refused = True
 
     def _accept(self, ticket: Ticket, line: Json) -> None:
+        if not ticket.id and ticket.fields.get("idempotency_key") is not None:
+            ticket.is_duplicate = line.get("duplicate", False)
         ticket.id = line["task"]
         ticket.changed.set()
         problem = line.get("error") or line.get("warning")

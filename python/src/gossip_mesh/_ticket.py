@@ -21,6 +21,7 @@ class Ticket:
         self.size = len(data)
         self.created = time.monotonic()
         self.was_sent = False
+        self.is_duplicate = False
         self.is_cancelled = False
         self.worker: str | None = None
         self.output = bytearray()

@@ -111,6 +111,11 @@ class Task(Generic[R]):
         return self._inner.id
 
     @property
+    def is_duplicate(self) -> bool:
+        """Whether the idempotency key has returned this earlier task, and no new one was made."""
+        return self._inner.is_duplicate
+
+    @property
     def worker(self) -> str | None:
         return self._inner.worker
 

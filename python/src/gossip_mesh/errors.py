@@ -29,7 +29,7 @@ class NotFound(Error, LookupError):
 
 
 class Conflict(Error):
-    """Nothing was written, because the key is not as `if_absent` or `if_version` requires."""
+    """The key is not as `if_absent` or `if_version` requires, or an idempotency key names a task of another skill."""
 
 
 class Busy(Error):

@@ -128,6 +128,9 @@ pub(super) fn refused(error: SubmitError) -> ApiError {
             .with_status(StatusCode::PAYLOAD_TOO_LARGE)
             .hint("store the data elsewhere, and submit its location; the limit is tasks.max_payload, and a twelfth of tasks.max_bytes"),
         SubmitError::TooMany { .. } => busy(error, "try again when some tasks have ended, or raise tasks.max_tasks"),
+        SubmitError::TooManyDelayed { .. } => busy(error, "try again when some are due, or raise tasks.max_delayed"),
+        SubmitError::KeyInUse { .. } => ApiError::from(Failure::changed(error))
+            .hint("nothing was submitted: give each job a key of its own, such as SKILL/KEY"),
         _ => busy(error, "try again when some tasks have ended, or raise tasks.max_bytes"),
     }
 }

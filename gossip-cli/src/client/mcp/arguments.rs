@@ -145,6 +145,8 @@ pub(super) struct SubmitTask {
     pub(super) timeout_seconds: Option<u64>,
     /// Seconds until the task may start.
     pub(super) delay_seconds: Option<u64>,
+    /// A repeated call with this key returns the first task.
+    pub(super) idempotency_key: Option<String>,
     /// Seconds to wait for the result: 0 to 50. Default 0. A later result comes by `wait`.
     #[serde(default)]
     pub(super) wait_seconds: u64,

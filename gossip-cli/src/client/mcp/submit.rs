@@ -33,7 +33,13 @@ impl Mesh {
         let submitted = async {
             let deadline = deadline(args.wait_seconds);
             let task = self.submit(args).await?;
-            self.describe(&call.id, self.await_end(task, deadline).await, 0)
+            let is_duplicate = task.duplicate;
+            let (mut note, mut json) = self.describe(&call.id, self.await_end(task, deadline).await, 0)?;
+            if is_duplicate {
+                note.insert_str(0, "No new task was made: the idempotency key names this earlier one. ");
+                json["duplicate"] = true.into();
+            }
+            Ok((note, json))
         };
         answer(submitted.await)
     }
@@ -73,6 +79,8 @@ impl Mesh {
 
 impl Mesh {
     async fn submit(&self, args: SubmitTask) -> Result<Reply<Task>, Failure> {
+        // Models fill unused arguments with empty texts.
+        let idempotency_key = args.idempotency_key.filter(|key| !key.is_empty());
         let request = filled!(api::SubmitTask {
             can: args.skill,
             skills: args.more_skills,
@@ -81,6 +89,8 @@ impl Mesh {
             min_trust: args.min_trust,
             data: Some(args.text),
             timeout_ms: milliseconds(args.timeout_seconds),
+            repeated: idempotency_key.is_some(),
+            idempotency_key,
             delay_ms: milliseconds(args.delay_seconds)
         });
 

@@ -34,6 +34,9 @@ pub(in crate::client) async fn submit(client: Client, args: &SubmitArgs, json: b
         Sent::Unsafe(_, failure) | Sent::Unanswered(failure) => return Err(failure),
         Sent::Refused(failure) => return failure.map_or(Ok(()), Err),
     };
+    if task.duplicate && args.idempotency_key.is_some() && (args.wait || !json) {
+        output::note(&format!("no new task: the idempotency key names {}, whose state is {}", task.task, task.state));
+    }
     warn_of_copies(&task, "");
     if !args.wait {
         return task.show(json, |task| output::line(&task.task));

@@ -1,0 +1,64 @@
+//! The options of a submission.
+
+use gossip_mesh::ErrorKind;
+use gossip_mesh::tasks::Submission;
+use gossip_mesh::testing::Network;
+use tokio::time::timeout;
+
+use crate::S;
+
+#[test]
+fn a_typed_task_has_a_delay_and_an_idempotency_key() {
+    Network::run(1, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let double = a.typed_skill::<u32, u32>("double");
+        double.work(1, |job| async move { Ok(2 * job.input) })?;
+        let options = |task: Submission| task.delay(60 * S).idempotency_key("k");
+        let first = double.enqueue(1, options).await?;
+        let second = double.enqueue(5, options).await?;
+
+        assert!(!first.is_duplicate() && second.is_duplicate());
+        assert_eq!(second.result().await?, 2);
+        assert!(net.elapsed() >= 60 * S);
+        assert_eq!(a.enqueue(options(Submission::new("other", ""))).await.unwrap_err().kind, ErrorKind::Conflict);
+        Ok(())
+    });
+}
+
+#[test]
+fn an_invalid_option_is_refused() {
+    Network::run(1, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let task = || Submission::new("x", "");
+        for invalid in [
+            task().delay(Submission::MAX_DELAY + S),
+            task().idempotency_key(""),
+            task().once().retries(1),
+            task().retries(1).once(),
+            task().skill("?"),
+            task().routing_key(""),
+            task().min_trust(f64::NAN),
+        ] {
+            assert_eq!(a.enqueue(invalid.clone()).await.unwrap_err().kind, ErrorKind::Invalid, "{invalid:?}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_returned_task_of_another_member_can_be_awaited() {
+    Network::run(1, async |net| {
+        let [a, b] = net.start(["a", "b"]).await?;
+        a.found_committee(["a"]).await?;
+        let payment = Submission::new("pay", "x").once().idempotency_key("k");
+        let first = a.enqueue(payment.clone()).await?;
+        let second = b.enqueue(payment.clone()).await?;
+        assert!(second.is_duplicate() && second.id() == first.id());
+
+        let mut batch = b.task_queue().enqueue_all(vec![payment]).await?.unwrap();
+        a.work("pay", 1, |job| async move { Ok(job.input) })?;
+        while !timeout(60 * S, batch.next()).await?.unwrap()[&first.id()].has_ended {}
+        assert_eq!(second.result().await?, "x");
+        Ok(())
+    });
+}
