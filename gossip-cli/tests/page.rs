@@ -206,7 +206,7 @@ fn the_page_agrees_with_top_and_breaks_no_word() {
     other.run(&["submit", "--can", "fly", "--text", "x"]).ok();
 
     browser.open(&agent);
-    for line in ["1 waiting, 1 running, 1 kept for other members, 0 ended", "1 worker with 2 slots, 1+ busy"] {
+    for line in ["1 waiting, 1 running, 1 kept for other members, 0 ended", "1 worker with 2 slots, 1 busy"] {
         browser.wait(&format!("document.querySelector('main').textContent.includes('{line}')"));
         assert!(agent.run(&["top"]).ok().stdout.contains(line), "{line}");
     }
@@ -215,6 +215,7 @@ fn the_page_agrees_with_top_and_breaks_no_word() {
         browser.run("return document.getElementById('problems').textContent").as_str()?.contains(&keys).then_some(())
     });
     browser.wait("document.querySelector('#votes-rows th')?.textContent === 'restart all web-servers'");
+    browser.wait("document.querySelector('#skills-rows').lastChild?.textContent === 'slow00100–'");
     browser.wait("document.querySelector('#tasks-rows .copy') && document.querySelector('#map .zone')");
 
     // The dots of the map must not be on their way while they are measured.

@@ -41,7 +41,7 @@ fn it_shows_tasks_workers_locks_and_open_votes() {
 }
 
 #[test]
-fn busy_slots_are_exact_at_the_worker_and_a_lower_bound_elsewhere() {
+fn busy_slots_count_the_tasks_of_all_members() {
     let site = Site::new();
     let agent = site.start("a", &[]);
     let other = site.start("b", &["--join", agent.addr()]);
@@ -51,10 +51,8 @@ fn busy_slots_are_exact_at_the_worker_and_a_lower_bound_elsewhere() {
     for submitter in [&agent, &other] {
         submitter.run(&["submit", "--can", "slow", "--text", "x"]).ok();
     }
-    for (viewer, busy) in [(&agent, "1+"), (&other, "2")] {
-        viewer.poll("the busy slots", |viewer| {
-            viewer.run(&["workers"]).ok().stdout.ends_with(&format!(" {busy}\n")).then_some(())
-        });
+    for viewer in [&agent, &other] {
+        viewer.poll("the busy slots", |viewer| viewer.run(&["workers"]).ok().stdout.ends_with(" 2\n").then_some(()));
     }
     let text = other.run(&["top"]).ok().stdout;
     assert!(text.contains("1 worker with 3 slots, 2 busy\n") && text.contains(" kept for a\n"), "{text}");
@@ -75,4 +73,36 @@ fn text_of_members_is_escaped_once_and_not_in_json() {
     let agent = site.start("a", &[]);
     assert_eq!(agent.ask(&["top"])["members"][0]["zone"], "x\\y\u{1b}");
     assert!(agent.run(&["top", "--once"]).ok().stdout.contains(r" x\\y\u{1b} "));
+}
+
+#[test]
+fn each_skill_has_a_row_in_top_and_in_tasks() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    let _worker = agent.stream_of_text(&["work", "--can", "mail", "--", "false"]);
+    assert_eq!(agent.run(&["submit", "--can", "mail", "--text", "x", "--retries", "0", "--wait"]).code, 1);
+    agent.run(&["submit", "--can", "mail", "--text", "x", "--delay", "1h"]).ok();
+
+    for command in [&["top"][..], &["tasks", "--skills"]] {
+        let text = agent.run(command).ok().stdout;
+        assert!(text.lines().any(|line| line.split_whitespace().eq("mail 0 1 0 1 0 -".split(' '))), "{text}");
+    }
+    let list = agent.run(&["tasks"]).ok().stdout;
+    assert_eq!((list.lines().count(), list.matches(" mail ").count()), (3, 2), "{list}");
+}
+
+#[test]
+fn a_waiting_task_names_the_rest_of_its_worker_at_any_member() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    let other = site.start("b", &["--join", agent.addr()]);
+    agent.wait_for_alive(&["b"]);
+    for submitter in [&agent, &other] {
+        submitter.run_with_input(&["submit", "--can", "mail", "--each-line", "-"], "x\n".repeat(20)).ok();
+    }
+    let _worker = other.stream_of_text(&["work", "--can", "mail", "--slots", "10", "--", "false"]);
+
+    for (viewer, command) in [(&agent, "tasks"), (&other, "tasks"), (&agent, "workers")] {
+        viewer.poll("the rest", |viewer| viewer.run(&[command]).ok().stdout.contains("rests from").then_some(()));
+    }
 }

@@ -87,6 +87,8 @@ impl<P: Address> Mesh<P> {
             tasks(&mut page, services.tasks());
             load(&mut page, services.tasks(), now);
         });
+        #[cfg(feature = "tasks")]
+        skills(&mut page, &self.tasks_by_skill());
         #[cfg(feature = "committee")]
         self.committee().with(|layer, node, _| committee(&mut page, layer, layer.spare(node)));
         let problems = self.problems();
@@ -125,6 +127,28 @@ fn tasks(page: &mut Metrics, tasks: &gossip_tasks::Tasks) {
     ];
     for (result, count) in ended {
         page.sample("tasks_ended_total", &[("result", result)], count);
+    }
+}
+
+#[cfg(feature = "tasks")]
+fn skills(page: &mut Metrics, rows: &[crate::tasks::SkillSummary]) {
+    page.family("skill_tasks", "gauge", "Tasks that this member owns and remembers, by skill and state.");
+    for row in rows {
+        let counts = [
+            ("due", row.due),
+            ("delayed", row.delayed),
+            ("running", row.running),
+            ("failed", row.failed),
+            ("done", row.done),
+        ];
+        for (state, count) in counts {
+            page.sample("skill_tasks", &[("skill", &row.skill), ("state", state)], count);
+        }
+    }
+    page.family("skill_oldest_wait_seconds", "gauge", "Longest time for which a task has been due, by skill.");
+    for row in rows {
+        let seconds = row.oldest_wait.unwrap_or_default().as_secs_f64();
+        page.sample("skill_oldest_wait_seconds", &[("skill", &row.skill)], seconds);
     }
 }
 

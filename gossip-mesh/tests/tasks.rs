@@ -6,6 +6,7 @@ mod copies;
 mod draining;
 mod joining;
 mod submissions;
+mod summaries;
 
 use std::sync::Arc;
 

@@ -20,6 +20,7 @@ mod report;
 mod settings;
 mod setup;
 mod tasks;
+mod workloads;
 
 use std::path::PathBuf;
 use std::pin::pin;

@@ -2,26 +2,38 @@
 
 use gossip_api::current::{Task, TaskCounts, TaskState, Worker, millis};
 use gossip_core::{Instant, NodeId};
-use gossip_mesh::tasks::View;
+use gossip_mesh::tasks::{View, Workload};
 use gossip_tasks::{Advert, Copies, Counters, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Verdict, Why};
 
+use super::workloads::Workloads;
 use crate::client::span;
 use crate::profile::Profile;
 
 /// Maximum length of the reason for a failure in a list. The result of the task has all of it.
 const MAX_COMPLAINT: usize = 200;
 /// The reason why a stand-in leaves a task undecided.
-const HELD: &str = "this agent may be cut off from the one that submitted it; it decides once it hears most members, \
-                    or after `gossip force-leave`";
+const HELD: &str = "it is held: this agent may be cut off from the one that submitted it, or have an old copy; it \
+                    decides once it hears the other members, or after `gossip force-leave`";
 
 /// One task, as far as this agent knows it. It lacks the result.
 pub(super) fn row(view: &mut View<'_>, id: TaskId) -> Option<Task> {
+    row_with(view, id, &Workloads::new())
+}
+
+/// Whether a task waits for workers that do not ask for it. Only they know whether they are busy or rest.
+pub(super) fn awaits_workers(view: &mut View<'_>, id: TaskId) -> bool {
+    let is_due = view.tasks().get(id).is_some_and(|record| record.delay_left(view.now).is_zero());
+    is_due && matches!(view.why(id), Some(Why::Busy { .. }))
+}
+
+/// As [`row`]. The reason why the task waits also names the rests of other members.
+pub(super) fn row_with(view: &mut View<'_>, id: TaskId, workloads: &Workloads) -> Option<Task> {
     let now = view.now;
     let members = view.node.members();
     let name = |id: NodeId| Profile::decode(id, members.get(id).map_or(&[], |member| member.metadata)).name;
     let keepers: Vec<String> = view.keepers(id.origin.id).iter().map(|keeper| name(keeper.id)).collect();
     let held = view.tasks().is_held(id).then(|| HELD.to_owned());
-    let why = view.why(id).and_then(|why| reason(why, id, view, name));
+    let why = view.why(id).and_then(|why| rest(why, id, view, workloads, name).or_else(|| reason(why, id, view, name)));
     let tasks = view.tasks();
     let copies = tasks.copies(view.node, id);
     let record = tasks.get(id)?;
@@ -90,6 +102,27 @@ fn complaint(record: &Record) -> Option<String> {
     text.lines().next().map(str::to_owned)
 }
 
+/// The reason why a task waits, if one of its workers rests from the skill. It names the rest that ends first.
+fn rest(
+    why: Why,
+    id: TaskId,
+    view: &View<'_>,
+    workloads: &Workloads,
+    name: impl Fn(NodeId) -> String,
+) -> Option<String> {
+    let Why::Busy { workers } = why else { return None };
+    let tasks = view.tasks();
+    let skill = &tasks.get(id)?.task.skill;
+    let left_ms = |worker: NodeId| match worker == view.node.identity().id {
+        true => Some(millis(tasks.rest_left(skill))).filter(|left| *left > 0),
+        false => workloads.get(&worker)?.rests_ms.get(&**skill).copied(),
+    };
+    let (left, worker) = tasks.candidates(id).iter().filter_map(|worker| Some((left_ms(*worker)?, *worker))).min()?;
+    let time = span(left.saturating_add(999));
+    let others = if workers > 1 { "; no other worker is free" } else { "" };
+    Some(format!("{} rests from \"{skill}\" for {time} after failures{others}", name(worker)))
+}
+
 fn reason(why: Why, id: TaskId, view: &mut View<'_>, name: impl Fn(NodeId) -> String) -> Option<String> {
     let candidates = view.tasks().candidates(id);
     let avoided = candidates.iter().filter(|worker| view.score(**worker).is_avoided).count();
@@ -141,10 +174,19 @@ pub(super) fn counts(tasks: &Tasks) -> TaskCounts {
 }
 
 /// A worker, and the experience of this agent with it.
-pub(super) fn worker(view: &mut View<'_>, name: String, id: NodeId, advert: &Advert, evidence: Evidence) -> Worker {
+pub(super) fn worker(
+    view: &mut View<'_>,
+    name: String,
+    id: NodeId,
+    advert: &Advert,
+    evidence: Evidence,
+    workloads: &Workloads,
+) -> Worker {
     let count = |thousandths: u32| f64::from(thousandths) / 1000.0;
     let score = view.score(id);
     let tasks = view.tasks();
+    let workload =
+        if id == view.node.identity().id { Some(Workload::of(tasks, id)) } else { workloads.get(&id).cloned() };
     filled!(Worker {
         name,
         id: id.to_string(),
@@ -159,6 +201,9 @@ pub(super) fn worker(view: &mut View<'_>, name: String, id: NodeId, advert: &Adv
         avoided: score.is_avoided,
         hot: tasks.is_hot(id),
         running: tasks.running_at(id),
+        // An answer may be a second old.
+        busy: workload.as_ref().map(|workload| workload.busy.max(tasks.running_at(id))),
+        skill_rests_ms: workload.unwrap_or_default().rests_ms,
     })
 }
 

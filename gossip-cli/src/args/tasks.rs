@@ -50,6 +50,7 @@ const TASKS_EXAMPLES: &str = "\
 Examples:
   gossip tasks
   gossip tasks --can ocr --json | jq -r '.tasks[] | select(.state == \"failed\").task'
+  gossip tasks --skills             one row for each skill
   gossip tasks --all                also the copies that this agent keeps for others
 
 The last column shows why a task waits, or how far it is.";
@@ -61,8 +62,8 @@ Examples:
 The numbers show the experience of this agent with each worker. Old experience fades: after ten minutes a task
 counts half. A worker that fails task after task while others do not gets none for a while.
 
-BUSY is exact for the worker of this agent. Elsewhere it counts only the tasks of this agent, and a + says that tasks
-of other members may run there, too.";
+BUSY counts the tasks of all members. A + says that the worker has not answered, so that only the tasks of this
+agent are counted.";
 const RESULT_EXAMPLES: &str = "\
 Examples:
   gossip task result 6e87284d.1763700000000.t42
@@ -198,6 +199,9 @@ pub(crate) struct TasksArgs {
     /// List only tasks for this skill
     #[arg(long, value_name = "SKILL")]
     pub(crate) can: Option<String>,
+    /// Show only one row for each skill: its numbers of tasks by state, and its oldest wait
+    #[arg(long, conflicts_with_all = ["all", "limit"])]
+    pub(crate) skills: bool,
     /// Maximum number of tasks to list
     #[arg(long, value_name = "N", default_value_t = 1000)]
     pub(crate) limit: u64,

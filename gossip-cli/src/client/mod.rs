@@ -42,7 +42,7 @@ pub(crate) use snapshot::run as snapshot;
 #[cfg(feature = "top")]
 pub(crate) use stream::described;
 #[cfg(feature = "top")]
-pub(crate) use tasks::BusySlots;
+pub(crate) use tasks::{BusySlots, SKILL_HEADER, skill_row};
 
 /// Runs one command against the agent at `socket`.
 pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {

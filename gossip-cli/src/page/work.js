@@ -6,15 +6,16 @@ const TASKS = 50;
 /** Reads and shows tasks and workers. */
 async function sampleTasks() {
   if (readOnly) return;
-  const [info, { tasks, more, counts }, { workers }] = await Promise.all([
+  const [info, { tasks, more, counts, skills }, { workers }] = await Promise.all([
     ask("/v1/info"),
     ask("/v1/tasks", { all: "true", limit: String(TASKS) }),
     ask("/v1/tasks/workers"),
   ]);
+  fill("skills", skills.map(skillRow), "The tasks of this agent. Ended ones count while it remembers them.");
   const taskRows = tasks.map((/** @type {any} */ task) => taskRow(task, info.name));
   fill("tasks", taskRows, `${tasksInWords(counts)}${more ? `; ${more} not listed` : ""}.`);
 
-  for (const worker of workers) worker.busy = busySlots(worker, info);
+  for (const worker of workers) worker.busy = busySlots(worker);
   workers.sort((/** @type {any} */ a, /** @type {any} */ b) => a.trust - b.trust || order(a.name, b.name));
   fill("workers", workers.slice(0, ROWS).map(workerRow), `${workersInWords(workers)}. The least trusted come first.`);
 }
@@ -25,14 +26,12 @@ function tasksInWords({ waiting, running, copies, ended }) {
 }
 
 /**
- * Counts the busy slots of a worker. An agent knows all runs of its own worker, and elsewhere only those of its own tasks.
+ * Counts the busy slots of a worker. Without its answer, an agent knows only the runs of its own tasks there.
  * @param {any} worker
- * @param {any} info
  */
-function busySlots(worker, info) {
-  const isLocal = worker.id === info.id;
-  const slots = Math.min(isLocal ? info.tasks.running : worker.running, worker.slots);
-  return { slots, isExact: isLocal || slots === worker.slots };
+function busySlots(worker) {
+  const slots = Math.min(worker.busy ?? worker.running, worker.slots);
+  return { slots, isExact: worker.busy !== null || slots === worker.slots };
 }
 
 /** @param {any[]} workers */
@@ -86,7 +85,6 @@ function fill(id, rows, note, always = false) {
  * @param {string} me the name of this agent
  */
 function taskRow(task, me) {
-  const seconds = Math.round(task.age_ms / 1000);
   // Only the owner knows whether an unfinished task has started.
   const isCopy = ["waiting", "running"].includes(task.state) && task.owner && task.owner !== me;
   const status = isCopy ? "copy" : task.state;
@@ -97,16 +95,36 @@ function taskRow(task, me) {
     make("th", "", shown([task.can, ...(task.skills ?? [])].join(", "), 40)),
     make("td", `plain state ${status}`, task.try > 1 ? `${status}, try ${task.try}` : status),
     make("td", "", shown(task.worker, 40)),
-    make("td", "number", seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`),
+    make("td", "number", ageInWords(task.age_ms)),
     make("td", "plain", prose(note, 200)),
   );
   row.title = task.task;
   return row;
 }
 
+/** @param {number} ms */
+function ageInWords(ms) {
+  const seconds = Math.round(ms / 1000);
+  return seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
+}
+
+/** @param {any} row */
+function skillRow(row) {
+  return make(
+    "tr",
+    "",
+    make("th", "", shown(row.skill, 40)),
+    ...[row.due, row.delayed, row.running].map((tasks) => make("td", "number", String(tasks))),
+    make("td", row.failed ? "number state failed" : "number", String(row.failed)),
+    make("td", "number", String(row.done)),
+    make("td", "number", row.oldest_wait_ms === null ? "–" : ageInWords(row.oldest_wait_ms)),
+  );
+}
+
 /** @param {any} worker */
 function workerRow(worker) {
   const notes = [worker.avoided && "avoided", worker.hot && "hot", worker.rests_ms > 0 && "rests after failures"];
+  notes.push(...Object.keys(worker.skill_rests_ms ?? {}).map((skill) => `rests from ${prose(skill, 40)}`));
   return make(
     "tr",
     "",

@@ -33,11 +33,11 @@ fn object(cluster: &Cluster, rates: &Rates) -> Value {
         })
     };
     let members: Vec<Value> = cluster.rows.iter().map(member).collect();
-    let Work { tasks, task_counts, workers, locks, votes, is_stale, .. } = &cluster.work;
+    let Work { tasks, task_counts, skills, workers, locks, votes, is_stale, .. } = &cluster.work;
     json!({
         "name": cluster.info.name, "status": cluster.status.json, "rates": rates, "members": members,
         "tasks": tasks, "workers": workers, "locks": locks, "open_votes": votes,
-        "task_counts": task_counts, "stale": is_stale,
+        "task_counts": task_counts, "skills": skills, "stale": is_stale,
     })
 }
 

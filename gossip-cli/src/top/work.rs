@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use gossip_api::current::{Choice, Decision, GetCommittee, ListDecisions, ListLocks, ListTasks, ListWorkers};
-use gossip_api::current::{Info, Lock, Mode, Outcome, StateCounts, Task, Worker};
+use gossip_api::current::{Info, Lock, Mode, Outcome, SkillCounts, StateCounts, Task, Worker};
 
-use crate::client::{BusySlots, Client};
+use crate::client::{BusySlots, Client, SKILL_HEADER, skill_row};
 use crate::exit::Failure;
 
 /// Maximum number of tasks that are listed.
@@ -21,6 +21,7 @@ pub(super) struct Work {
     pub(super) tasks: Vec<Task>,
     /// The numbers of all tasks by state. An older agent sends none.
     pub(super) task_counts: Option<StateCounts>,
+    pub(super) skills: Vec<SkillCounts>,
     /// Number of tasks that are not listed.
     more_tasks: usize,
     /// The least trusted first.
@@ -48,6 +49,7 @@ impl Work {
             task_counts: listed.counts.clone(),
             more_tasks: listed.more,
             tasks: listed.typed.tasks,
+            skills: listed.typed.skills.unwrap_or_default(),
             workers,
             ..Self::default()
         };
@@ -92,7 +94,8 @@ impl Work {
             header: &["TASK", "SKILL", "STATE", "WORKER", "AGE", "NOTE"],
             rows: self.tasks.iter().map(|it| task(it, agent)).collect(),
         };
-        let all = [locks, votes, workers, tasks];
+        let skills = Table { caption: None, header: SKILL_HEADER, rows: self.skills.iter().map(skill_row).collect() };
+        let all = [locks, votes, skills, workers, tasks];
         all.into_iter().filter(|table| table.caption.is_some() || !table.rows.is_empty()).collect()
     }
 
@@ -123,7 +126,7 @@ fn vote(it: &Decision) -> Vec<String> {
 }
 
 fn worker(it: &Worker, agent: &Info) -> Vec<String> {
-    let notes = [(it.avoided, "avoided"), (it.hot, "hot"), (it.rests_ms > 0, "rests")];
+    let notes = [(it.avoided, "avoided"), (it.hot, "hot"), (it.rests_ms > 0 || !it.skill_rests_ms.is_empty(), "rests")];
     vec![
         it.name.clone(),
         cut(&it.can.join(","), MAX_CELL),

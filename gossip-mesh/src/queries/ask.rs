@@ -130,7 +130,7 @@ impl<P: Address> Mesh<P> {
         self.ask(None, query.0)
     }
 
-    fn ask(&self, to: Option<NodeId>, query: query::Query) -> Result<Replies<P>> {
+    pub(super) fn ask(&self, to: Option<NodeId>, query: query::Query) -> Result<Replies<P>> {
         // The replies must not come before the caller is in the list.
         let mut callers = lock(&self.shared.queries.callers);
         if self.handle().is_closed() {

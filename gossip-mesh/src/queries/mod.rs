@@ -3,6 +3,8 @@
 mod ask;
 mod reach;
 mod serve;
+#[cfg(feature = "tasks")]
+mod workloads;
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_lite::FutureExt as _;
+#[cfg(feature = "tasks")]
+use gossip_member::query::Workload;
 use gossip_member::query::{Limits, News, Question};
 
 use super::check_name;
@@ -103,6 +105,12 @@ impl<P: Address> Mesh<P> {
 impl<P: Address> Shared<P> {
     pub(crate) fn deliver_query(self: &Arc<Self>, news: News) {
         match news {
+            #[cfg(feature = "tasks")]
+            News::Question(question) if question.is_request && question.name == Workload::REQUEST => {
+                self.services.with(|services, node, now| {
+                    Workload::of(services.tasks(), node.identity().id).answer(services.queries(), node, now, &question);
+                });
+            }
             // The history that comes with a join has questions that an earlier generation has answered.
             News::Question(question)
                 if question.message.as_ref().is_none_or(|message| self.receive(message).is_new) =>

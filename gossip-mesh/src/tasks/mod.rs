@@ -11,6 +11,7 @@ mod load;
 mod parts;
 mod runs;
 mod submission;
+mod summary;
 mod trust;
 mod view;
 mod worker;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+pub use gossip_member::query::Workload;
 pub use gossip_tasks::{
     Copies, Experience, Extras, Needs, Outcome, Retry, Score, Skill, Task, TaskId, TasksConfig, Verdict,
 };
@@ -39,6 +41,8 @@ pub use parts::{Part, Parts};
 #[doc(hidden)]
 pub use runs::{Run, RunError};
 pub use submission::Submission;
+pub use summary::SkillSummary;
+
 use submission::parse_skill;
 #[doc(hidden)]
 pub use view::View;
@@ -183,6 +187,11 @@ impl<P: Address> Mesh<P> {
     pub fn task(&self, id: &str) -> Result<Submitted<P>> {
         let found = self.task_queue().find(id).or_else(|| TaskId::partial(id));
         Ok(Submitted { mesh: self.clone(), id: found.ok_or_else(|| unknown_task_error(id))?, is_duplicate: false })
+    }
+
+    /// Counts the tasks that this member has submitted or taken over, by skill. It reads all tasks.
+    pub fn tasks_by_skill(&self) -> Vec<SkillSummary> {
+        self.task_queue().inspect(|view| view.by_skill(None))
     }
 
     /// Replaces the weights by which this member chooses among workers: see [`TasksConfig::weights`].

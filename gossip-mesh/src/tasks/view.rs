@@ -4,9 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use gossip_core::{Identity, Instant, Node, NodeId};
-use gossip_tasks::{Score, TaskId, Tasks, Why};
+use gossip_tasks::{Score, Skill, TaskId, Tasks, Why};
 
 use super::Queue;
+use super::summary::{SkillSummary, summarise};
 use crate::transport::Address;
 
 /// The tasks and the node at one moment, from [`Queue::inspect`].
@@ -54,6 +55,11 @@ impl<P: Address> View<'_, P> {
     /// Whether a task that this member lacks may exist all the same, because the member is still joining or asking.
     pub fn is_in_doubt(&self, id: TaskId) -> bool {
         self.tasks.is_joining() || self.tasks.is_fetching(id)
+    }
+
+    /// As [`Mesh::tasks_by_skill`](crate::Mesh::tasks_by_skill), for all skills or only one.
+    pub fn by_skill(&mut self, only: Option<&Skill>) -> Vec<SkillSummary> {
+        summarise(self.tasks, self.node.identity().id, self.now, only)
     }
 
     /// The reason why a task waits.

@@ -192,7 +192,7 @@ impl Queries {
     }
 
     /// Sends a reply that needs no handler. A flood of those must not take all of the node's direct messages.
-    fn refuse<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, question: &Question, reply: &Reply) {
+    pub(super) fn refuse<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, question: &Question, reply: &Reply) {
         if self.sent.len() >= self.limits.waiting.saturating_add(self.running) {
             return self.count(Dropped::Undelivered);
         }

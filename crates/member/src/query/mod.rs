@@ -8,6 +8,8 @@
 mod answer;
 mod ask;
 mod message;
+#[cfg(feature = "tasks")]
+mod workload;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -18,6 +20,8 @@ use gossip_core::{Event, Instant, Layer, Node, NodeId, Peer};
 pub use answer::{Limits, Question};
 pub use ask::{AskError, Counts, Query, max_question};
 pub use message::{Reply, max_answer};
+#[cfg(feature = "tasks")]
+pub use workload::Workload;
 
 /// Maximum number of news that wait for the application. Further questions and replies are dropped.
 const MAX_NEWS: usize = 4096;

@@ -192,7 +192,7 @@ handlers! {
         SaveSnapshot(_) => snapshot::save(state).await?,
 
         // Tasks, workers and their ratings
-        ListTasks(request) => task_list::list(state, &request)?,
+        ListTasks(request) => task_list::list(state, &request).await?,
         SubmitTask(request) => tasks::submit(state, request).await?,
         SubmitTasks(request) => task_batches::submit(state, request).await?,
         ShowTask(request) => tasks::show(state, &request.task).await?,
@@ -208,7 +208,7 @@ handlers! {
         EndTask(request) => runs::end(state, request).await?,
         AddPart(request) => runs::part(state, request).await?,
         EndTasks(request) => runs::end_many(state, request).await?,
-        ListWorkers(_) => tasks::workers(state),
+        ListWorkers(_) => tasks::workers(state).await,
         RateTask(request) => trust::rate(state, request).await?,
         GetTrust(request) => trust::scores(state, &request)?,
         GetOwners(request) => trust::owners(state, request)?,

@@ -22,6 +22,7 @@ use crate::agent::feed::Feed;
 use crate::agent::hooks;
 use crate::agent::questions::Questions;
 use crate::agent::report::Recorder;
+use crate::agent::workloads::WorkloadCache;
 use crate::exit::Failure;
 use crate::mesh_error;
 
@@ -58,6 +59,7 @@ pub(in crate::agent) struct State {
     pub(super) questions: Questions,
     pub(in crate::agent) tasks: Queue,
     pub(in crate::agent) recorder: Recorder,
+    pub(super) workloads: WorkloadCache,
     pub(super) uploads: Uploads,
     pub(super) leave: Notify,
     pub(super) reload_requests: mpsc::Sender<ReloadRequest>,
@@ -91,6 +93,7 @@ impl State {
             queries: Arc::default(),
             questions: Questions::default(),
             tasks: mesh.task_queue(),
+            workloads: WorkloadCache::default(),
             uploads: Uploads::default(),
             committee: mesh.committee(),
             feed: Feed::new(mesh),

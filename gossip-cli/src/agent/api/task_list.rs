@@ -1,21 +1,27 @@
 //! The list of tasks.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
-use gossip_api::current::{ListTasks, StateCounts, Tasks};
+use gossip_api::current::{ListTasks, SkillCounts, StateCounts, Tasks, millis};
+use gossip_mesh::tasks::SkillSummary;
 
 use super::error::ApiError;
 use super::state::State;
 use super::tasks::skill;
-use crate::agent::tasks::row;
+use crate::agent::tasks::row_with;
 
 /// Default for the maximum number of tasks in a list.
 const LIMIT: u64 = 1000;
 
 /// Lists tasks: unfinished ones first, then the latest ends.
-pub(super) fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError> {
+pub(super) async fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError> {
     let can = request.can.as_deref().map(skill).transpose()?;
     let limit = usize::try_from(request.limit.unwrap_or(LIMIT)).unwrap_or(usize::MAX);
+    // Only a worker knows whether it is busy or rests.
+    let needs_workloads = limit > 0 && state.tasks.inspect(|view| view.tasks().waiting() > 0);
+    let workloads = if needs_workloads { state.workloads.get(&state.mesh).await } else { Arc::default() };
+
     Ok(state.tasks.inspect(|view| {
         let of_skill =
             view.tasks().iter().filter(|(_, record)| can.as_ref().is_none_or(|can| *can == record.task.skill));
@@ -42,7 +48,14 @@ pub(super) fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError
         });
 
         selected.sort_unstable();
-        let rows: Vec<_> = selected.iter().take(limit).filter_map(|(_, _, id, _)| row(view, *id)).collect();
-        filled!(Tasks { more: selected.len() - rows.len(), tasks: rows, counts: Some(counts) })
+        let rows: Vec<_> =
+            selected.iter().take(limit).filter_map(|(_, _, id, _)| row_with(view, *id, &workloads)).collect();
+        let skills = view.by_skill(can.as_ref()).into_iter().map(skill_row).collect();
+        filled!(Tasks { more: selected.len() - rows.len(), tasks: rows, counts: Some(counts), skills: Some(skills) })
     }))
+}
+
+fn skill_row(summary: SkillSummary) -> SkillCounts {
+    let SkillSummary { skill, due, delayed, running, failed, done, oldest_wait, .. } = summary;
+    filled!(SkillCounts { skill, due, delayed, running, failed, done, oldest_wait_ms: oldest_wait.map(millis) })
 }

@@ -18,7 +18,8 @@ use super::http::stream::{self, Stream, Writer};
 use super::names::name_of;
 use super::state::State;
 use super::uploads::busy;
-use crate::agent::tasks::{row, worker};
+use crate::agent::tasks::{awaits_workers, row_with, worker};
+use crate::agent::workloads::Workloads;
 use crate::exit::{Failure, Kind};
 use crate::{digits, task};
 
@@ -151,7 +152,9 @@ impl Reply<api::Task> for Shown {
 /// Shows one task with its result, wherever it is.
 pub(super) async fn show(state: &State, text: &str) -> Result<Shown, ApiError> {
     let id = known(&state.tasks, text).await?;
-    let (mut task, result) = current(&state.tasks, id).ok_or_else(|| unknown(text))?;
+    let needs_workloads = state.tasks.inspect(|view| awaits_workers(view, id));
+    let workloads = if needs_workloads { state.workloads.get(&state.mesh).await } else { Arc::default() };
+    let (mut task, result) = current(&state.tasks, id, &workloads).ok_or_else(|| unknown(text))?;
     if let Some(result) = result.clone().filter(|result| result.len() > SHORT) {
         let (mut to, line) = stream::writer();
         task::spawn(async move {
@@ -170,7 +173,7 @@ pub(super) async fn watch(state: &State, text: &str, has_parts: bool) -> Result<
     let id = locate(&queue, text).await?;
     let mut changes = queue.watch(id);
     let mut is_elsewhere = queue.fetch(id).await;
-    let (mut last, mut result) = current(&queue, id).ok_or_else(|| not_found(&queue, id))?;
+    let (mut last, mut result) = current(&queue, id, &Workloads::new()).ok_or_else(|| not_found(&queue, id))?;
     let (mut to, lines) = stream::writer();
     task::spawn(async move {
         let mut cursor = Cursor::default();
@@ -194,7 +197,7 @@ pub(super) async fn watch(state: &State, text: &str, has_parts: bool) -> Result<
                     () = to.closed() => return,
                 }
                 is_elsewhere = queue.fetch(id).await;
-                let Some((mut now, result)) = current(&queue, id) else { return };
+                let Some((mut now, result)) = current(&queue, id, &Workloads::new()) else { return };
                 now.part = next_part();
                 if now.part.is_some()
                     || (now.state, &now.worker, now.attempt, &now.progress)
@@ -315,12 +318,14 @@ pub(super) fn set_slots(state: &State, &SetSlots { seat, slots, stopping, .. }: 
 }
 
 /// Lists the live workers, and the experience of this agent with them.
-pub(super) fn workers(state: &State) -> Workers {
+pub(super) async fn workers(state: &State) -> Workers {
+    let workloads = state.workloads.get(&state.mesh).await;
     state.tasks.inspect(|view| {
         let members = view.node.members();
         let all: Vec<_> = view.tasks().workers().map(|(id, advert, evidence)| (id, advert.clone(), evidence)).collect();
-        let rows =
-            all.iter().map(|(id, advert, evidence)| worker(view, name_of(&members, *id), *id, advert, *evidence));
+        let rows = all
+            .iter()
+            .map(|(id, advert, evidence)| worker(view, name_of(&members, *id), *id, advert, *evidence, &workloads));
         filled!(Workers { workers: rows.collect() })
     })
 }
@@ -359,16 +364,16 @@ pub(super) fn unknown(text: &str) -> ApiError {
 }
 
 /// A task, and its result if it has ended.
-fn current(queue: &Queue, id: TaskId) -> Option<(api::Task, Option<Arc<[u8]>>)> {
+fn current(queue: &Queue, id: TaskId, workloads: &Workloads) -> Option<(api::Task, Option<Arc<[u8]>>)> {
     queue.inspect(|view| {
         let result = match &view.tasks().get(id)?.state {
             gossip_tasks::State::Ended { result, .. } => Some(Arc::clone(result)),
             _ => None,
         };
-        Some((row(view, id)?, result))
+        Some((row_with(view, id, workloads)?, result))
     })
 }
 
 fn show_task(queue: &Queue, id: TaskId) -> Result<api::Task, ApiError> {
-    current(queue, id).map(|(task, _)| task).ok_or_else(|| unknown(&id.to_string()))
+    current(queue, id, &Workloads::new()).map(|(task, _)| task).ok_or_else(|| unknown(&id.to_string()))
 }

@@ -8,6 +8,7 @@ mod interrupt;
 mod job;
 mod ledger;
 mod link;
+mod list;
 mod parts;
 mod result;
 mod sender;
@@ -16,10 +17,13 @@ mod trust;
 mod work;
 mod workers;
 
-use gossip_api::current::{CancelTask, ListTasks, ReportProgress, RetryTask, ShowTask, Task};
+use gossip_api::current::{CancelTask, ReportProgress, RetryTask, ShowTask};
 
 pub(super) use batch::batch;
 pub(super) use card::card;
+pub(super) use list::list;
+#[cfg(feature = "top")]
+pub(crate) use list::{SKILL_HEADER, skill_row};
 pub(super) use submit::submit;
 pub(super) use trust::{owners, trust};
 pub(super) use work::work;
@@ -27,26 +31,11 @@ pub(super) use work::work;
 pub(crate) use workers::BusySlots;
 pub(super) use workers::workers;
 
-use self::result::{seconds, show_result, warn_of_copies};
+use self::result::{show_result, warn_of_copies};
 use super::http::Client;
-use crate::args::{TaskCommand, TasksArgs};
+use crate::args::TaskCommand;
 use crate::exit::Failure;
 use crate::output;
-
-pub(super) async fn list(client: &Client, args: TasksArgs, json: bool) -> Result<(), Failure> {
-    let row = |Task { task, state, worker, state_ms, attempt, progress, why, .. }| {
-        let (worker, note) = (worker.unwrap_or_else(|| "-".into()), progress.or(why).unwrap_or_default());
-        vec![task, state.to_string(), worker, seconds(state_ms), attempt.to_string(), note]
-    };
-    client.call(&ListTasks { all: args.all, can: args.can, limit: Some(args.limit) }).await?.show(json, |answer| {
-        let rows: Vec<Vec<String>> = answer.tasks.iter().cloned().map(row).collect();
-        output::table(&["TASK", "STATE", "AT", "FOR", "TRY", "WHY"], &["FOR", "TRY"], &rows)?;
-        if answer.more > 0 {
-            output::note(&format!("{} more; --limit shows them", answer.more));
-        }
-        Ok(())
-    })
-}
 
 pub(super) async fn task(client: Client, command: TaskCommand, json: bool) -> Result<(), Failure> {
     match command {

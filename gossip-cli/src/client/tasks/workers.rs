@@ -9,7 +9,7 @@ use crate::client::http::Client;
 use crate::exit::Failure;
 use crate::output;
 
-/// The busy slots of a worker. An agent knows all runs of its own worker, and elsewhere only those of its own tasks.
+/// The busy slots of a worker. Without an answer of the worker, an agent knows only the runs of its own tasks there.
 #[derive(Clone, Copy)]
 pub(crate) struct BusySlots {
     pub(crate) slots: usize,
@@ -23,9 +23,9 @@ impl BusySlots {
 
     pub(crate) fn of(worker: &Worker, agent: &Info) -> Self {
         let is_local = worker.id == agent.id;
-        let running = if is_local { agent.tasks.running } else { worker.running };
+        let running = worker.busy.unwrap_or(if is_local { agent.tasks.running } else { worker.running });
         let all = worker.slots as usize;
-        Self { slots: running.min(all), is_exact: is_local || running >= all }
+        Self { slots: running.min(all), is_exact: worker.busy.is_some() || is_local || running >= all }
     }
 }
 
@@ -53,6 +53,11 @@ pub(in crate::client) async fn workers(client: &Client, json: bool) -> Result<()
 
 fn row(worker: &Worker, agent: &Info) -> Vec<String> {
     let rest = (worker.rests_ms > 0).then(|| format!("rests for {} after failures", seconds(worker.rests_ms)));
+    let skill_rests: Vec<String> = worker
+        .skill_rests_ms
+        .iter()
+        .map(|(skill, left)| format!("rests from {skill} for {}", seconds(*left)))
+        .collect();
     let notes = [rest.as_deref(), worker.avoided.then_some("avoided: see `gossip trust`"), worker.hot.then_some("hot")];
     vec![
         worker.name.clone(),
@@ -63,6 +68,6 @@ fn row(worker: &Worker, agent: &Info) -> Vec<String> {
         format!("{:.0}", worker.lost),
         worker.typical_ms.map_or("-".into(), seconds),
         BusySlots::of(worker, agent).to_string(),
-        notes.into_iter().flatten().collect::<Vec<_>>().join("; "),
+        notes.into_iter().flatten().chain(skill_rests.iter().map(String::as_str)).collect::<Vec<_>>().join("; "),
     ]
 }

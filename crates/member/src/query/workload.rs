@@ -1,0 +1,64 @@
+//! A request that each member answers by itself: the state of its workers. Members send it only while somebody looks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+use gossip_tasks::Tasks;
+use serde::{Deserialize, Serialize};
+
+use super::{Queries, Question, Reply};
+
+/// Maximum number of resting skills in an answer, which has to fit a datagram.
+const MAX_RESTS: usize = 8;
+
+/// The state of one member's workers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[non_exhaustive]
+pub struct Workload {
+    /// Number of tasks that run there, from all members.
+    pub busy: usize,
+    /// Up to eight skills of which the member takes no tasks after failures, each with the milliseconds that are left.
+    pub rests_ms: BTreeMap<String, u64>,
+}
+
+impl Workload {
+    /// The name of the request. The names of handlers have no colon. Version 0.1.3 replies that it has no handler.
+    pub const REQUEST: &str = "gossip:workload";
+
+    /// The workload of the local member, which has the id `me`.
+    pub fn of(tasks: &Tasks, me: NodeId) -> Self {
+        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let skills = tasks.workers().filter(|(id, ..)| *id == me).flat_map(|(_, advert, _)| advert.skills.iter());
+        let rests = skills.map(|skill| (skill.to_string(), millis(tasks.rest_left(skill))));
+        Self { busy: tasks.running(), rests_ms: rests.filter(|(_, left)| *left > 0).take(MAX_RESTS).collect() }
+    }
+
+    /// Reads an answer. `None` if it is malformed.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        serde_json::from_slice(bytes).ok().filter(|workload: &Self| workload.rests_ms.len() <= MAX_RESTS)
+    }
+
+    /// Answers the request at once, even if all handlers are busy or the member is draining.
+    pub fn answer<P: Peer>(&self, queries: &mut Queries, node: &mut Node<P>, now: Instant, question: &Question) {
+        queries.refuse(node, now, question, &Reply::Answer(self.encode()));
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        // This cannot fail: the keys of the map are strings.
+        serde_json::to_vec(self).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_has_its_golden_bytes_and_may_grow() {
+        let workload = Workload { busy: 2, rests_ms: [("mail".into(), 4000)].into() };
+        assert_eq!(workload.encode(), br#"{"busy":2,"rests_ms":{"mail":4000}}"#);
+        assert_eq!(Workload::decode(br#"{"busy":2,"rests_ms":{"mail":4000},"later":1}"#), Some(workload));
+        assert_eq!(Workload::decode(b"{}"), None);
+    }
+}

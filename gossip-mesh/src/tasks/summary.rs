@@ -1,0 +1,81 @@
+//! The numbers of a member's tasks, by skill.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+use gossip_tasks::{Outcome, Record, Skill, State, TaskId, Tasks};
+
+/// Maximum number of skills with a row of their own. It bounds the labels of the metrics.
+const MAX_SKILLS: usize = 128;
+/// The name of the row for all further skills. No skill has brackets.
+const OTHER: &str = "(other)";
+
+/// The tasks of one skill. An ended task counts while the member remembers it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SkillSummary {
+    /// The skill. `(other)` stands for all skills behind the first 128, in the order of their names.
+    pub skill: String,
+    /// Tasks that wait, and may start now.
+    pub due: usize,
+    /// Tasks that wait for the end of their delay, or of the pause before a retry.
+    pub delayed: usize,
+    /// Tasks that run at any worker.
+    pub running: usize,
+    /// Tasks that have failed or expired, or were lost.
+    pub failed: usize,
+    /// Tasks that are done.
+    pub done: usize,
+    /// The longest time for which a task has been due.
+    pub oldest_wait: Option<Duration>,
+}
+
+/// Counts the tasks that the member `me` has submitted or taken over.
+pub(super) fn summarise(tasks: &mut Tasks, me: NodeId, now: Instant, only: Option<&Skill>) -> Vec<SkillSummary> {
+    let mut origins = BTreeSet::new();
+    origins.extend(tasks.iter().map(|(id, _)| id.origin.id));
+    origins.retain(|origin| *origin == me || tasks.keepers(*origin).first().is_some_and(|owner| owner.id == me));
+
+    let mut by_skill: BTreeMap<&Skill, SkillSummary> = BTreeMap::new();
+    for (id, record) in tasks.iter() {
+        if origins.contains(&id.origin.id) && only.is_none_or(|only| *only == record.task.skill) {
+            by_skill.entry(&record.task.skill).or_default().count(tasks, now, id, record);
+        }
+    }
+
+    let mut all = by_skill.into_iter().map(|(skill, row)| SkillSummary { skill: skill.to_string(), ..row });
+    let mut rows: Vec<_> = all.by_ref().take(MAX_SKILLS).collect();
+    let rest = all.reduce(|sum, row| sum.plus(&row));
+    rows.extend(rest.map(|row| SkillSummary { skill: OTHER.into(), ..row }));
+    rows
+}
+
+impl SkillSummary {
+    fn count(&mut self, tasks: &Tasks, now: Instant, id: TaskId, record: &Record) {
+        match record.state {
+            State::Waiting if !record.delay_left(now).is_zero() || tasks.retry_at(id) > Some(now) => self.delayed += 1,
+            State::Waiting => {
+                // The age includes the time before a restart, which the time in the present state does not.
+                let overdue = tasks.age(now, id).unwrap_or_default().saturating_sub(record.extras.delay());
+                let wait = if record.starts == 0 { overdue } else { overdue.min(now.since(record.since)) };
+                self.due += 1;
+                self.oldest_wait = self.oldest_wait.max(Some(wait));
+            }
+            State::Running(_) => self.running += 1,
+            State::Ended { outcome: Outcome::Done, .. } => self.done += 1,
+            State::Ended { outcome: Outcome::Cancelled, .. } => {}
+            State::Ended { .. } => self.failed += 1,
+        }
+    }
+
+    fn plus(mut self, other: &Self) -> Self {
+        self.due += other.due;
+        self.delayed += other.delayed;
+        self.running += other.running;
+        self.failed += other.failed;
+        self.done += other.done;
+        self.oldest_wait = self.oldest_wait.max(other.oldest_wait);
+        self
+    }
+}
