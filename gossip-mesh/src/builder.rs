@@ -246,7 +246,7 @@ impl<T: Transport> Builder<T> {
     }
 
     /// Sets how many tasks from this member may wait for the end of a delay. They do not count towards `max_tasks`
-    /// meanwhile. Default 100 000.
+    /// meanwhile. The default is 100 000, or `max_tasks` if that is higher.
     #[cfg(feature = "tasks")]
     pub fn max_delayed(mut self, tasks: usize) -> Self {
         self.wishes.max_delayed = Some(tasks);

@@ -51,8 +51,8 @@ impl<P: Address> Mesh<P> {
     /// Stops the member in good order, and returns what it could not hand over. It takes no new work, finishes running
     /// tasks and requests, hands its tasks, seat, writes and messages over, says goodbye, and makes the last writes.
     ///
-    /// That takes at most the [drain time](crate::Builder::drain_time) and 15 s, plus `membership.leave_timeout` and the
-    /// time of the disk. The member goes on leaving if this future is dropped.
+    /// That takes 20 s at most, or 15 s more than a longer [drain time](crate::Builder::drain_time). Add
+    /// `membership.leave_timeout` and the time of the disk. The member goes on leaving if this future is dropped.
     pub async fn drain(&self) -> Vec<Owed> {
         if self.shared.advance_phase(Progress::Leaving) {
             #[cfg(feature = "tasks")]

@@ -11,9 +11,9 @@ use crate::profile::Profile;
 
 /// Maximum length of the reason for a failure in a list. The result of the task has all of it.
 const MAX_COMPLAINT: usize = 200;
-/// The reason why a stand-in leaves a task undecided.
-const HELD: &str = "it is held: this agent may be cut off from the one that submitted it, or have an old copy; it \
-                    decides once it hears the other members, or after `gossip force-leave`";
+/// The reason why an owner leaves a task undecided.
+const HELD: &str = "it is held, because another member may have started or ended it; this agent decides once it hears \
+                    the others, or after `gossip force-leave`";
 
 /// One task, as far as this agent knows it. It lacks the result.
 pub(super) fn row(view: &mut View<'_>, id: TaskId) -> Option<Task> {

@@ -252,3 +252,14 @@ fn the_agent_refuses_foreign_receipts_and_too_large_reservations() {
     assert_eq!(agent.http_json("POST", "/v1/inbox/reserve", &json!({ "count": 101 })).status, 400);
     assert_eq!(agent.http_json("POST", "/v1/tasks/accept", &json!({ "task": "none" })).status, 404);
 }
+
+#[test]
+fn a_model_learns_that_its_idempotency_key_names_an_earlier_task() {
+    let site = Site::new();
+    let agent = site.start("a", &["--http", "127.0.0.1:0"]);
+    let mut session = Session::new(&site.arg("a.sock"));
+    let first = agent.http_json("POST", "/v1/tasks", &json!({ "can": "pay", "idempotency_key": "k" })).json();
+    let again = session.call("submit_task", &json!({ "skill": "pay", "text": "x", "idempotency_key": "k" }));
+    assert_eq!((&again["task"], &again["duplicate"]), (&first["task"], &json!(true)));
+    session.fail("submit_task", &json!({ "skill": "mail", "text": "x", "idempotency_key": "k" }));
+}

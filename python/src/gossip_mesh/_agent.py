@@ -81,7 +81,7 @@ class Agent:
         if not line.get("ready"):
             raise from_agent(line)
         self._options |= {"name": line["name"], "bind": line["bind"]}
-        self._drain_seconds = line.get("drain_seconds", self._drain_seconds)
+        self._drain_seconds = max(self._drain_seconds, line.get("drain_seconds", 0))
 
     async def supervise(self) -> None:
         while (code := await asyncio.shield(self._ended)) < 0:

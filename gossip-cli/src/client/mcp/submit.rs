@@ -79,8 +79,6 @@ impl Mesh {
 
 impl Mesh {
     async fn submit(&self, args: SubmitTask) -> Result<Reply<Task>, Failure> {
-        // Models fill unused arguments with empty texts.
-        let idempotency_key = args.idempotency_key.filter(|key| !key.is_empty());
         let request = filled!(api::SubmitTask {
             can: args.skill,
             skills: args.more_skills,
@@ -89,8 +87,8 @@ impl Mesh {
             min_trust: args.min_trust,
             data: Some(args.text),
             timeout_ms: milliseconds(args.timeout_seconds),
-            repeated: idempotency_key.is_some(),
-            idempotency_key,
+            repeated: args.idempotency_key.is_some(),
+            idempotency_key: args.idempotency_key,
             delay_ms: milliseconds(args.delay_seconds)
         });
 
