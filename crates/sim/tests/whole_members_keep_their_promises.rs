@@ -19,7 +19,9 @@ fn random_runs_break_no_promise() {
 
 #[test]
 fn tasks_keep_their_promises_under_faults_that_stay() {
-    let outcomes = seeds().map(|seed| examine(draw_lasting_members(seed), &mut |_| ()).outcome);
+    // In the further seeds, a member lags, or meets its cluster one member at a time.
+    let outcomes =
+        seeds().chain([72, 155, 414, 1640]).map(|seed| examine(draw_lasting_members(seed), &mut |_| ()).outcome);
     let broken = outcomes.filter_map(Result::err).map(|error| error.to_string()).collect::<Vec<_>>();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }

@@ -193,6 +193,7 @@ impl Tasks {
             let is_new = match change {
                 MemberChange::Up | MemberChange::Flapping => {
                     came_up.push(member.id);
+                    self.owner.authority.on_member_up();
                     self.cluster.up(member)
                 }
                 MemberChange::Down => self.cluster.down(member.id),
@@ -247,6 +248,7 @@ impl Tasks {
             is_in_minority: node.is_in_minority(),
             has_majority: node.has_majority(),
             has_suspects: node.members().suspects() > 0,
+            forget_after: node.config().membership.forget_after,
         };
         self.owner.authority.observe(now, view);
         let slept = node.slept().saturating_sub(core::mem::replace(&mut self.slept, node.slept()));

@@ -96,3 +96,18 @@ fn a_stop_of_all_loses_no_short_task() {
         assert_eq!(not_done(&mut cluster, 0), 0, "seed {seed}");
     }
 }
+
+#[test]
+fn a_member_that_has_forgotten_its_cluster_starts_no_task_without_retries() {
+    let mut cluster = Cluster::new(1, 2, 0);
+    let mut settings = cluster.world.settings(2);
+    settings.config.membership.forget_after = 60 * S;
+    cluster.start_with(2, 0, settings);
+    let job = cluster.submit_task(0, S, without_retries());
+    cluster.run(5 * S);
+    cluster.world.split_off([2]);
+    work(&mut cluster, 2);
+    cluster.run(150 * S);
+    assert_eq!(cluster.with(2, |_, node, _| node.members().len()), 1);
+    assert_eq!(cluster.jobs[job].starts, []);
+}

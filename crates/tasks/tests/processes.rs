@@ -43,7 +43,7 @@ fn a_failing_skill_stops_no_other_one() {
     cluster.broken.insert(2);
     (0..10).for_each(|number| _ = cluster.submit(number % 2, MS));
     cluster.run(5 * S);
-    assert!(cluster.with(2, |tasks, _, _| tasks.rest_left(&skills[0])) > S);
+    assert!(cluster.with(2, |tasks, _, now| tasks.rest_left(now, &skills[0])) > S);
 
     let job = cluster.submit_task(0, MS, Task::new(skills[1].clone(), b""));
     cluster.run(S / 2);

@@ -114,7 +114,7 @@ fn rest(
     let tasks = view.tasks();
     let skill = &tasks.get(id)?.task.skill;
     let left_ms = |worker: NodeId| match worker == view.node.identity().id {
-        true => Some(millis(tasks.rest_left(skill))).filter(|left| *left > 0),
+        true => Some(millis(tasks.rest_left(view.now, skill))).filter(|left| *left > 0),
         false => workloads.get(&worker)?.rests_ms.get(&**skill).copied(),
     };
     let (left, worker) = tasks.candidates(id).iter().filter_map(|worker| Some((left_ms(*worker)?, *worker))).min()?;
@@ -185,8 +185,11 @@ pub(super) fn worker(
     let count = |thousandths: u32| f64::from(thousandths) / 1000.0;
     let score = view.score(id);
     let tasks = view.tasks();
-    let workload =
-        if id == view.node.identity().id { Some(Workload::of(tasks, id)) } else { workloads.get(&id).cloned() };
+    let workload = if id == view.node.identity().id {
+        Some(Workload::of(tasks, id, view.now))
+    } else {
+        workloads.get(&id).cloned()
+    };
     filled!(Worker {
         name,
         id: id.to_string(),

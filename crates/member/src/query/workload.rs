@@ -27,10 +27,10 @@ impl Workload {
     pub const REQUEST: &str = "gossip:workload";
 
     /// The workload of the local member, which has the id `me`.
-    pub fn of(tasks: &Tasks, me: NodeId) -> Self {
+    pub fn of(tasks: &Tasks, me: NodeId, now: Instant) -> Self {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let skills = tasks.workers().filter(|(id, ..)| *id == me).flat_map(|(_, advert, _)| advert.skills.iter());
-        let rests = skills.map(|skill| (skill.to_string(), millis(tasks.rest_left(skill))));
+        let rests = skills.map(|skill| (skill.to_string(), millis(tasks.rest_left(now, skill))));
         Self { busy: tasks.running(), rests_ms: rests.filter(|(_, left)| *left > 0).take(MAX_RESTS).collect() }
     }
 

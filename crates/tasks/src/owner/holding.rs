@@ -55,7 +55,7 @@ impl Tasks {
         if self.cluster.is_live(member) {
             return;
         }
-        self.owner.authority.has_seen_removal = true;
+        self.owner.authority.on_member_removed();
         for (_, log) in self.store.logs.range_mut(Identity::new(member, 0)..=Identity::new(member, u64::MAX)) {
             log.records.values_mut().for_each(|record| record.is_unconfirmed = false);
         }

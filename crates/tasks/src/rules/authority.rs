@@ -11,6 +11,8 @@ use crate::task::Record;
 
 /// The doubt outlasts a minority by this time. The origin may be among the last members that return.
 const SETTLE_TIME: Duration = Duration::from_secs(5);
+/// Time in which a member that has just been met sends its copies, or the origin follows it.
+const REUNION_TIME: Duration = Duration::from_secs(2);
 /// Time after its start for which a member waits for others to confirm copies from disk.
 const CONFIRMATION_TIME: Duration = Duration::from_secs(600);
 
@@ -32,6 +34,8 @@ pub(crate) struct View {
     pub(crate) has_majority: bool,
     /// More suspects may be about to follow, and leave it in a minority.
     pub(crate) has_suspects: bool,
+    /// The time after which the node forgets members that are down.
+    pub(crate) forget_after: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -41,18 +45,37 @@ pub(crate) struct Authority {
     started_at: Option<Instant>,
     /// The end of [`SETTLE_TIME`] after the last minority.
     settles_at: Instant,
+    /// When this member last met another one.
+    met_at: Instant,
+    /// Since when it has been in a minority, without a member coming or leaving.
+    isolated_since: Option<Instant>,
     /// Whether a member was removed since the start. The join may wait for just that member.
-    pub(crate) has_seen_removal: bool,
+    has_seen_removal: bool,
 }
 
 impl Authority {
     pub(crate) fn observe(&mut self, now: Instant, view: View) {
-        if self.view.is_in_minority {
+        // A minority also ends when the others are forgotten. They may be running all the same.
+        let has_forgotten = self.isolated_since.is_some_and(|since| now >= since + view.forget_after / 2);
+        if self.view.is_in_minority || has_forgotten {
             self.settles_at = now + SETTLE_TIME;
         }
+        self.isolated_since = (view.is_in_minority || has_forgotten).then(|| self.isolated_since.unwrap_or(now));
         self.view = view;
         self.now = now;
         self.started_at.get_or_insert(now);
+    }
+
+    /// Notes that a member is new or has returned.
+    pub(crate) fn on_member_up(&mut self) {
+        self.met_at = self.now;
+        self.isolated_since = None;
+    }
+
+    /// Notes that a member which was down has left.
+    pub(crate) fn on_member_removed(&mut self) {
+        self.has_seen_removal = true;
+        self.isolated_since = None;
     }
 
     pub(crate) fn is_in_doubt(&self) -> bool {
@@ -70,7 +93,7 @@ impl Authority {
                 let relies_on_date = self.awaits_confirmation(record) && !record.extras.delay().is_zero();
                 !may_start_elsewhere && !relies_on_date
             }
-            Title::StandIn if self.awaits_confirmation(record) => false,
+            Title::StandIn if self.awaits_confirmation(record) || self.now < self.met_at + REUNION_TIME => false,
             // The committee settles an even split.
             Title::StandIn if record.task.needs_permit => !self.is_in_doubt(),
             Title::StandIn => record.task.is_repeatable(),
@@ -78,7 +101,10 @@ impl Authority {
     }
 
     pub(crate) fn may_guess(&self, title: Title, record: &Record) -> bool {
-        title == Title::Origin && !self.awaits_confirmation(record) || !self.is_in_doubt() && !self.view.has_suspects
+        // The worker may be among the members that are just returning.
+        let is_reuniting = self.is_in_doubt() && self.now < self.met_at + SETTLE_TIME;
+        let knows_best = title == Title::Origin && !self.awaits_confirmation(record) && !is_reuniting;
+        knows_best || !self.is_in_doubt() && !self.view.has_suspects
     }
 
     /// Whether a failed run uses up a try at all members. A run that no other member can have repeated always does.

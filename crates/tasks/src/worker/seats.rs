@@ -131,8 +131,8 @@ impl Tasks {
     }
 
     /// The time for which this member's workers still take no tasks of a skill, because their last ones have failed.
-    pub fn rest_left(&self, skill: &Skill) -> Duration {
-        self.worker.slots.failures.backoff_until(skill).since(self.now)
+    pub fn rest_left(&self, now: Instant, skill: &Skill) -> Duration {
+        self.worker.slots.failures.backoff_until(skill).since(now)
     }
 
     /// Writes the advert, if it has changed.

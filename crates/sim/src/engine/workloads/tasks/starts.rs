@@ -110,7 +110,9 @@ impl Job {
         let lately = Instant::ZERO + now.since(Instant::ZERO).saturating_sub(SPREAD);
         let can_ask = starters.iter().all(|node| cx.facts.troubles.is_well(*node, lately, now));
         for (witness, view) in self.views.iter().filter(|(_, view)| view.since < lately) {
-            let is_in_reach = starters.contains(witness) || (can_ask && is_available(cx, *witness));
+            // An owner cannot call back a task that is on its way to a lagging worker.
+            let [owner, worker] = starters;
+            let is_in_reach = *witness == worker || can_ask && (*witness == owner || is_available(cx, *witness));
             let record = state(cx, *witness, id);
             match outcome_of(&view.state) {
                 Some(outcome @ (Outcome::Cancelled | Outcome::Done)) if has_only_disk => {
