@@ -132,6 +132,8 @@ pub(crate) struct KvState<P> {
     /// The keys whose remaining lifetime was shortened by the time that this node was off, measured by its wall clock.
     /// That clock may be wrong, so their expiry here must not delete other members' writes elsewhere.
     wall_clock_expiries: data::by_date::ByDate,
+    /// Removes expired keys. It is a pointer, so that a program without a journal links no code for dates.
+    expire: fn(&mut Self, &mut Cx<'_, P>),
     /// The hybrid logical clock whose timestamps decide between concurrent values.
     clock: Clock,
     /// Time of the last `ClockSkew` event.
@@ -188,6 +190,7 @@ impl<P: Peer> KvState<P> {
             context: Context::default(),
             clock: Clock::new(u64::try_from(config.max_clock_drift.as_millis()).unwrap_or(u64::MAX)),
             wall_clock_expiries: data::by_date::ByDate::default(),
+            expire: Self::expire_by_clock,
             skew_reported_at: None,
             writer_salt,
             last_write: Dot::new(placeholder_writer, 0),

@@ -127,6 +127,12 @@ impl<P: Peer> Node<P> {
         self.membership.has_majority(&self.shared.table)
     }
 
+    /// Whether this node hears all of those members.
+    #[doc(hidden)]
+    pub fn hears_all(&self) -> bool {
+        self.membership.hears_all(&self.shared.table)
+    }
+
     /// Announces a new address of this node.
     pub fn set_address(&mut self, now: Instant, addr: P) {
         self.membership.set_address(&mut self.shared.cx(now), addr);

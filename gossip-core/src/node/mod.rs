@@ -138,6 +138,9 @@ struct Shared<P> {
     wall: (Instant, u64),
     /// The time for which the clock has stood still.
     slept: core::time::Duration,
+    /// See [`crate::Node::resumed_at`]. Only layers read it.
+    #[cfg(feature = "direct")]
+    resumed_at: Instant,
     me: Identity,
     config: Config,
     budget: Budget,
@@ -233,6 +236,8 @@ impl<P: Peer> Node<P> {
                 now,
                 wall: (now, 0),
                 slept: core::time::Duration::ZERO,
+                #[cfg(feature = "direct")]
+                resumed_at: Instant::ZERO,
                 me,
                 table: Table::new(key.clone(), &mut rng, me, addr, config.membership.probe_timeout),
                 hashes: key,
@@ -311,6 +316,10 @@ impl<P: Peer> Node<P> {
     #[inline(never)]
     pub fn handle_timeout(&mut self, now: Instant) {
         let due = self.poll_timeout();
+        #[cfg(feature = "direct")]
+        if self.is_standstill(due, now) {
+            self.shared.resumed_at = now;
+        }
         // Relays and membership give each other work, so relays have a turn before the protocols and one after them.
         self.run_relay(now);
         let cx = &mut self.shared.cx(now);
@@ -397,6 +406,19 @@ impl<P: Peer> Node<P> {
     #[doc(hidden)]
     pub fn slept(&self) -> core::time::Duration {
         self.shared.slept
+    }
+
+    /// When this node last went on after a standstill in which others may have declared it down.
+    #[doc(hidden)]
+    #[cfg(feature = "direct")]
+    pub fn resumed_at(&self, now: Instant) -> Instant {
+        if self.is_standstill(self.poll_timeout(), now) { now } else { self.shared.resumed_at }
+    }
+
+    #[cfg(feature = "direct")]
+    fn is_standstill(&self, due: Option<Instant>, now: Instant) -> bool {
+        let interval = self.shared.config.membership.probe_interval;
+        due.is_some_and(|due| now > due + interval + interval)
     }
 
     /// Hints that the transport cannot reach an address at the moment.

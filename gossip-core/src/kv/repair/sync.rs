@@ -204,14 +204,9 @@ impl<P: Peer> KvState<P> {
     /// writes that only that member has seen, so nothing is left of them here either.
     fn take_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         self.hear(cx, from, page);
-        let max = max_writers(cx.config, cx.budget);
         for seen in page.writers.iter() {
-            if !self.context.has_room_for_writer(max, seen.writer) {
-                cx.stats.kv_dropped += 1;
-                continue;
-            }
-            for (first, last) in seen.runs() {
-                cx.stats.kv_postponed += u64::from(!self.context.add(cx.hashes, max, seen.writer, first, last));
+            if self.admits_writer(cx, seen.writer) {
+                seen.runs().for_each(|(first, last)| self.mark_range_seen(cx, (seen.writer, first, last), &[]));
             }
         }
         if page.fingerprints.0 == self.context.fingerprint() {
@@ -338,8 +333,7 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn handle_delta(&mut self, cx: &mut Cx<'_, P>, delta: Delta<'_>) -> bool {
         let writer = delta.writer;
         self.check_identity_conflict(cx, writer, delta.through);
-        if !self.context.has_room_for_writer(max_writers(cx.config, cx.budget), writer) {
-            cx.stats.kv_dropped += 1;
+        if !self.admits_writer(cx, writer) {
             return false;
         }
 
@@ -381,6 +375,13 @@ impl<P: Peer> KvState<P> {
             self.mark_range_seen(cx, (writer, first_unmarked, delta.through), &refused);
         }
         depends_on_missing_writes
+    }
+
+    /// Whether the context has room for a writer. Counts a refusal.
+    fn admits_writer(&self, cx: &mut Cx<'_, P>, writer: Identity) -> bool {
+        let has_room = self.context.has_room_for_writer(max_writers(cx.config, cx.budget), writer);
+        cx.stats.kv_dropped += u64::from(!has_room);
+        has_room
     }
 
     /// Marks a writer's counters from `first` to `last` as seen, without those in `excluded`, which must be sorted.

@@ -31,6 +31,10 @@ impl<P: Peer> Membership<P> {
         2 * table.alive() > self.cluster_size(table)
     }
 
+    pub(crate) fn hears_all(&self, table: &Table<P>) -> bool {
+        table.alive() >= self.cluster_size(table)
+    }
+
     /// Number of known members that have not left.
     fn cluster_size(&self, table: &Table<P>) -> usize {
         let missing_since_restart = self.former.missing() + self.absent.unnamed(table.len());
