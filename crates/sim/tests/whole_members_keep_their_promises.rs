@@ -217,7 +217,7 @@ fn the_rare_situations_of_a_long_service_break_no_promise() {
         (64, "date_wrong_by_days"),
         (69, "permit_deleted"),
         (78, "snapshot_restored_without_majority"),
-        (94, "sleep"),
+        (99, "sleep"),
     ] {
         let report = run(&draw_members(seed).scenario().unwrap(), seed, &mut |_| ()).unwrap();
         let count = report.metrics[format!("reached.{situation}").as_str()].unwrap();

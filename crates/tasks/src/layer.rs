@@ -6,6 +6,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::kv::Scope;
@@ -242,16 +243,8 @@ impl Tasks {
     /// back. Returns whether either has happened.
     #[inline(never)]
     pub(crate) fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
-        self.now = now;
-        let view = View {
-            is_joining: self.is_joining(),
-            is_in_minority: node.is_in_minority(),
-            has_majority: node.has_majority(),
-            has_suspects: node.members().suspects() > 0,
-            forget_after: node.config().membership.forget_after,
-        };
-        self.owner.authority.observe(now, view);
         let slept = node.slept().saturating_sub(core::mem::replace(&mut self.slept, node.slept()));
+        self.observe(node, now, slept);
         if !slept.is_zero() {
             self.store.advance_expiries(slept);
             self.expire_tasks();
@@ -267,6 +260,27 @@ impl Tasks {
         }
         self.rebalance(&BTreeSet::new());
         true
+    }
+
+    /// Sets the clock, and tells the rules how far this member can rely on its view.
+    fn observe<P: Peer>(&mut self, node: &Node<P>, now: Instant, slept: Duration) {
+        let config = &node.config().membership;
+        let before = core::mem::replace(&mut self.now, now);
+        if now.since(before).max(slept) > config.probe_interval && node.members().len() > 1 {
+            let resumed_at = if slept > config.probe_interval { now } else { node.resumed_at(now) };
+            if resumed_at > before || !slept.is_zero() {
+                self.owner.authority.on_resume(resumed_at);
+            }
+        }
+        let view = View {
+            is_joining: self.is_joining(),
+            is_in_minority: node.is_in_minority(),
+            has_majority: node.has_majority(),
+            hears_all: node.hears_all(),
+            has_suspects: node.members().suspects() > 0,
+            forget_after: config.forget_after,
+        };
+        self.owner.authority.observe(now, view);
     }
 
     /// Reads the live members and their adverts from the node.
@@ -347,8 +361,7 @@ mod tests {
     fn a_mark_for_tasks_that_do_not_exist_yet_ends_none_of_them() {
         let (mut node, mut tasks) = start();
         let mark = |last| {
-            let mark =
-                Mark { origin: member(1), numbers: 1..=last, retention_left: core::time::Duration::from_secs(60) };
+            let mark = Mark { origin: member(1), numbers: 1..=last, retention_left: Duration::from_secs(60) };
             Message::Refuse(mark.to_ids().to_vec()).encode(NOW)
         };
         receive(&mut node, &mut tasks, member(2), &mark(1000));

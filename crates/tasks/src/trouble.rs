@@ -15,7 +15,7 @@ const COPY_TIME: Duration = Duration::from_secs(10);
 /// A task without a worker is a trouble after this time. Workers often start a little later than their submitters.
 const WORKER_TIME: Duration = Duration::from_secs(10);
 
-/// Something that does not work, from [`Tasks::troubles`] or [`Tasks::lack_of_workers`].
+/// Something that does not work, from [`Tasks::troubles`], [`Tasks::lack_of_workers`] or [`Tasks::held_tasks`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Trouble {
@@ -41,15 +41,23 @@ pub enum Trouble {
         /// When the first of them began to wait.
         since: Instant,
     },
+    /// Tasks are [held](Tasks::is_held).
+    Held {
+        /// Number of such tasks.
+        tasks: usize,
+        /// When the first of them was held.
+        since: Instant,
+    },
 }
 
 impl Trouble {
     /// When the trouble began.
     pub fn since(&self) -> Instant {
         match self {
-            Self::UnreachableWorker { since, .. } | Self::TooFewCopies { since, .. } | Self::NoWorker { since, .. } => {
-                *since
-            }
+            Self::UnreachableWorker { since, .. }
+            | Self::TooFewCopies { since, .. }
+            | Self::NoWorker { since, .. }
+            | Self::Held { since, .. } => *since,
         }
     }
 }

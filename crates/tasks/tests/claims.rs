@@ -26,10 +26,10 @@ fn not_done(cluster: &mut Cluster, member: usize) -> usize {
 
 #[test]
 fn waiting_tasks_without_retries_survive_a_kill_of_their_owner_and_of_all() {
-    for killed in [1, 3] {
+    for (killed, restarted) in [(1, 0), (3, 3)] {
         let mut cluster = backlog(1, 3);
         (0..killed).for_each(|member| cluster.crash(member));
-        (1..killed).for_each(|member| cluster.start(member, 0));
+        (0..restarted).for_each(|member| cluster.start(member, 0));
         work(&mut cluster, 1);
         cluster.run(40 * S);
         assert_eq!(not_done(&mut cluster, 1), 0);

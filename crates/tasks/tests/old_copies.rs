@@ -5,7 +5,7 @@ use gossip_sim::world::Application;
 use gossip_tasks::{Extras, Outcome, Task};
 
 use crate::cluster::{Cluster, S, skill};
-use crate::stand_ins::{outcome_at, work};
+use crate::stand_ins::{outcome_at, without_retries, work};
 
 /// Member 2 misses the cancellation of a task, and is the first to start after a stop of all.
 fn early_starter() -> Cluster {
@@ -91,4 +91,24 @@ fn the_tasks_of_an_origin_in_a_crash_loop_run() {
         cluster.crash(0);
     }
     assert_eq!(outcome_at(&mut cluster, 1, job), Some(Outcome::Done));
+}
+
+#[test]
+fn a_majority_that_has_stopped_first_does_not_repeat_a_task_without_retries() {
+    let mut cluster = Cluster::with_disks(1, 3);
+    let job = cluster.submit_task(0, S, without_retries());
+    cluster.run(S);
+    cluster.stop(&[0, 1]);
+    work(&mut cluster, 2);
+    cluster.run(10 * S);
+    assert_eq!(cluster.jobs[job].results, 1);
+    cluster.stop(&[2]);
+
+    (0..2).for_each(|member| cluster.start(member, 1));
+    cluster.run(40 * S);
+    let problems = cluster.world.with_member(0, |services, node, now| services.problems(node, now));
+    assert!(problems.iter().any(|problem| problem.kind.name() == "tasks_held"), "{problems:?}");
+    cluster.start(2, 1);
+    cluster.run(10 * S);
+    assert_eq!((cluster.jobs[job].starts.len(), outcome_at(&mut cluster, 0, job)), (1, Some(Outcome::Done)));
 }

@@ -96,3 +96,16 @@ fn old_permits_are_deleted_around_a_task_that_waits_for_weeks() {
     cluster.run(10 * S);
     assert_eq!(cluster.jobs[delayed].results, 1);
 }
+
+#[test]
+fn a_kill_of_the_owner_loses_no_task_that_waits_for_a_committee_without_a_majority() {
+    let mut cluster = with_committee(1, 3, 1);
+    let job = cluster.submit_task(0, S, once());
+    cluster.stop(&[1, 2]);
+    work(&mut cluster, 0);
+    cluster.run(15 * S);
+    cluster.crash(0);
+    (0..3).for_each(|member| start(&mut cluster, member, 1, 1));
+    cluster.run(30 * S);
+    assert_eq!(outcome_at(&mut cluster, 0, job), Some(Outcome::Done));
+}

@@ -49,3 +49,24 @@ fn a_failing_skill_stops_no_other_one() {
     cluster.run(S / 2);
     assert_eq!(cluster.jobs[job].starts.len(), 1);
 }
+
+#[test]
+fn a_broken_worker_leaves_the_backlog_to_a_busy_one() {
+    let (mut node, mut tasks) = alone(TasksConfig::default());
+    let [broken, _] = [8, 2].map(|slots| tasks.work(&mut node, Instant::ZERO, &[skill()], slots).unwrap());
+    (0..60).for_each(|_| _ = tasks.submit(&mut node, Instant::ZERO, Task::new(skill(), b"")).unwrap());
+
+    let mut healthy_runs = Vec::new();
+    for now in (0..40).map(|second| Instant::ZERO + second * S) {
+        healthy_runs.drain(..).for_each(|id| tasks.end(&mut node, now, id, Ok(b"")));
+        tasks.handle_timeout(&mut node, now);
+        while let Some(news) = tasks.poll_news() {
+            match news {
+                News::Run { seat, id, .. } if seat == broken => tasks.end(&mut node, now, id, Err(b"broken")),
+                News::Run { id, .. } => healthy_runs.push(id),
+                _ => {}
+            }
+        }
+    }
+    assert_eq!((tasks.counters().done, tasks.counters().failed), (60, 0));
+}

@@ -107,3 +107,23 @@ fn a_worker_keeps_its_result_for_as_long_as_it_is_cut_off() {
     heal(&mut cluster);
     assert_eq!(outcome_at(&mut cluster, 0, job), Some(Outcome::Done));
 }
+
+#[test]
+fn an_owner_that_has_stood_still_gives_the_others_time_to_report() {
+    let mut cluster = Cluster::new(1, 3, 0);
+    let job = cluster.submit(0, S);
+    cluster.run(S);
+    let id = cluster.id(job);
+    cluster.with(0, |tasks, node, now| {
+        let later = now + 30 * S;
+        tasks.work(node, later, &[skill()], 1).unwrap();
+        gossip_core::Layer::handle_timeout(tasks, node, later);
+        assert!(tasks.is_held(id));
+
+        for second in 0..=3 {
+            node.handle_timeout(later + second * S);
+            gossip_core::Layer::handle_timeout(tasks, node, later + second * S);
+        }
+        assert!(tasks.is_running(id));
+    });
+}

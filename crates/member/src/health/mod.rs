@@ -96,6 +96,7 @@ kinds! {
     SlowReceivers = "slow_receivers": "This member's messages wait for other members, or for their readers.",
     LeftBehind = "left_behind": "Other members or their readers have missed messages, because the wait for them has ended.",
     StuckReader = "stuck_reader": "A reader on this member has missed messages.",
+    TasksHeld = "tasks_held": "Tasks wait, because a missing member may have started or ended them.",
 }
 
 impl Problem {
@@ -182,8 +183,12 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
         let next = "`gossip tasks` says what they need: start such a worker, or cancel them";
         return Problem::warning(Kind::NoWorker, since, message, next).with_extent(*tasks);
     }
-    let message = "unfinished tasks have fewer copies than promised, and may be lost with this agent";
     let next = "start the missing members; for one that will not come back, run `gossip force-leave NAME`";
+    if let gossip_tasks::Trouble::Held { tasks, .. } = trouble {
+        let message = "tasks are held, because a missing member may have started or ended them";
+        return Problem::warning(Kind::TasksHeld, since, message, next).with_extent(*tasks);
+    }
+    let message = "unfinished tasks have fewer copies than promised, and may be lost with this agent";
     Problem::warning(Kind::TaskCopies, since, message, next)
 }
 

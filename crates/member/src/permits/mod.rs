@@ -10,7 +10,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use gossip_committee::registry::{Client, Command, Condition, Reply};
-use gossip_committee::{Answer, Ticket};
+use gossip_committee::{Answer, Mode, Ticket};
 use gossip_core::{Instant, Node, Peer};
 use gossip_tasks::{Claim, TaskId, Tasks, Why};
 
@@ -155,6 +155,10 @@ impl Permits {
     fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, mut request: Request) {
         if !request.is_wanted(cx.tasks) {
             return;
+        }
+        // A request that lies with the committee may be granted after a crash of this member, which would lose the task.
+        if cx.committee.committee().mode(cx.node) == Mode::ReadOnly {
+            return self.pause(cx.now + RETRY_PAUSE, request);
         }
         // The key ages by the decided time. A member without a vote learns that time from its first answer.
         let knows_time = cx.committee.committee().has_vote() || cx.now < self.knows_time_until;

@@ -134,6 +134,6 @@ impl<P: Peer> Part<P> for TaskPart<'_, P> {
 
     fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
         let troubles = self.0.tasks.troubles(node, now).into_iter().chain(self.0.tasks.lack_of_workers(now));
-        troubles.map(|trouble| health::tasks(node, &trouble)).collect()
+        troubles.chain(self.0.tasks.held_tasks(now)).map(|trouble| health::tasks(node, &trouble)).collect()
     }
 }

@@ -3,21 +3,31 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_core::{Identity, NodeId};
+use gossip_core::{Identity, Instant, NodeId};
 
 use crate::owner::{Handover, Hold};
 use crate::retry::Retry;
 use crate::rules::authority::Title;
 use crate::task::{Outcome, Permit, Record, State, TaskId};
 use crate::tasks::Tasks;
+use crate::trouble::Trouble;
 
 /// Time between two checks whether the held tasks can be decided.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+/// Shorter holds are part of each restart.
+const TROUBLE_TIME: Duration = Duration::from_secs(15);
 
 impl Tasks {
     /// Whether this member leaves a task undecided, because another owner may have started or ended it.
     pub fn is_held(&self, id: TaskId) -> bool {
         self.owner.held.contains_key(&id) && self.store.owns(id.origin)
+    }
+
+    /// Returns [`Trouble::Held`], if tasks have been held for a while. [`Tasks::troubles`] leaves it out.
+    pub fn held_tasks(&self, now: Instant) -> Option<Trouble> {
+        let since = self.owner.held_since;
+        let tasks = self.owner.held.len();
+        (tasks > 0 && since + TROUBLE_TIME <= now).then_some(Trouble::Held { tasks, since })
     }
 
     pub(super) fn title(&self, id: TaskId) -> Title {
@@ -64,6 +74,9 @@ impl Tasks {
     pub(super) fn hold(&mut self, id: TaskId, step: Hold) {
         self.dequeue(id);
         self.abandon_start(id);
+        if self.owner.held.is_empty() {
+            self.owner.held_since = self.now;
+        }
         self.owner.held.insert(id, step);
         self.owner.review_at.get_or_insert(self.now + REVIEW_INTERVAL);
         if self.cluster.is_draining {

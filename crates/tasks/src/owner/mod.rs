@@ -97,6 +97,8 @@ pub(crate) struct Owner {
     held: BTreeMap<TaskId, Hold>,
     /// When the held tasks are checked again.
     review_at: Option<Instant>,
+    /// Since when some task has been held.
+    held_since: Instant,
     /// The number of failed runs of each task that count only at this member.
     failures_in_doubt: BTreeMap<TaskId, u32>,
     pub(crate) authority: Authority,

@@ -84,16 +84,18 @@ impl Tasks {
     fn check_budgets(&mut self, now: Instant, extras: &Extras) -> Result<(), SubmitError> {
         let TasksConfig { max_tasks, max_bytes, .. } = self.config;
         let delayed = self.store.delayed_count(self.me.id, now);
-        if self.store.unfinished_count(self.me.id) - delayed >= max_tasks {
-            return Err(SubmitError::TooMany { max: max_tasks });
-        }
+        let unfinished = self.store.unfinished_count(self.me.id);
+        let too_many = SubmitError::TooMany { max: max_tasks };
         if extras.delay().is_zero() {
-            return Ok(());
+            return if unfinished - delayed < max_tasks { Ok(()) } else { Err(too_many) };
         }
 
         let max = self.owner.max_delayed.unwrap_or(MAX_DELAYED.max(max_tasks));
         if delayed >= max {
             return Err(SubmitError::TooManyDelayed { max });
+        }
+        if unfinished >= max_tasks.saturating_add(max) {
+            return Err(too_many);
         }
         // The larger budget must not take the memory of tasks for now.
         if delayed >= max_tasks && self.store.bytes() - self.store.ended_bytes() > max_bytes / 2 {
@@ -215,14 +217,16 @@ impl Tasks {
     /// Handles a peer's response to the copy of a task's record: the peer has stored the copy, or has refused it. In
     /// both cases a pending submission no longer waits for that peer.
     pub(crate) fn on_copy_response(&mut self, from: NodeId, id: TaskId, response: CopyResponse) {
-        self.record_copy_response(from, id, response);
-        // A large copy has its memory before it is sent.
+        // The ack of a peer that is short of memory proves nothing. A large copy has its memory before it is sent.
+        let is_unproven =
+            |record: &Record| !record.is_large() && record.missing_copies.iter().any(|it| it.keeper == from);
         let may_be_refused = response == CopyResponse::Stored
             && self.greetings.is_short_of_memory(from)
-            && self.store.get(id).is_some_and(|record| !record.is_large());
-        if may_be_refused && self.owner.is_pending(id) {
+            && self.store.get(id).is_some_and(is_unproven);
+        if may_be_refused && id.origin == self.me && !self.cluster.is_draining {
             self.queue_message(from, &Message::Want(id), Sent::FireAndForget);
         } else {
+            self.record_copy_response(from, id, response);
             self.stop_awaiting_copy(from, id);
         }
     }

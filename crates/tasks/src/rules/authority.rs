@@ -32,6 +32,7 @@ pub(crate) struct View {
     pub(crate) is_in_minority: bool,
     /// With exactly half of the members, it has no majority and is in no minority.
     pub(crate) has_majority: bool,
+    pub(crate) hears_all: bool,
     /// More suspects may be about to follow, and leave it in a minority.
     pub(crate) has_suspects: bool,
     /// The time after which the node forgets members that are down.
@@ -47,6 +48,10 @@ pub(crate) struct Authority {
     settles_at: Instant,
     /// When this member last met another one.
     met_at: Instant,
+    /// When it first heard all members that it knew before its start.
+    met_all_at: Option<Instant>,
+    /// After a standstill it decides nothing until this time. Another member may have owned its tasks meanwhile.
+    catches_up_until: Instant,
     /// Since when it has been in a minority, without a member coming or leaving.
     isolated_since: Option<Instant>,
     /// Whether a member was removed since the start. The join may wait for just that member.
@@ -64,6 +69,13 @@ impl Authority {
         self.view = view;
         self.now = now;
         self.started_at.get_or_insert(now);
+        if view.hears_all && (!view.is_joining || self.has_seen_removal) {
+            self.met_all_at.get_or_insert(now);
+        }
+    }
+
+    pub(crate) fn on_resume(&mut self, at: Instant) {
+        self.catches_up_until = at + REUNION_TIME;
     }
 
     /// Notes that a member is new or has returned.
@@ -83,6 +95,12 @@ impl Authority {
     }
 
     pub(crate) fn may_start(&self, title: Title, record: &Record) -> bool {
+        // After a stop of all, only the member that stopped last may know of a start.
+        let has_heard_all = self.met_all_at.is_some_and(|at| at + REUNION_TIME <= self.now);
+        let may_have_started = record.records_its_start() && self.awaits_confirmation(record) && !has_heard_all;
+        if may_have_started || self.now < self.catches_up_until {
+            return false;
+        }
         // In an even split, the origin's side goes on.
         if !self.is_in_doubt() && (self.view.has_majority || title == Title::Origin) {
             return true;
@@ -101,6 +119,9 @@ impl Authority {
     }
 
     pub(crate) fn may_guess(&self, title: Title, record: &Record) -> bool {
+        if self.now < self.catches_up_until {
+            return false;
+        }
         // The worker may be among the members that are just returning.
         let is_reuniting = self.is_in_doubt() && self.now < self.met_at + SETTLE_TIME;
         let knows_best = title == Title::Origin && !self.awaits_confirmation(record) && !is_reuniting;

@@ -25,16 +25,26 @@ struct FailureStreak {
 }
 
 #[derive(Debug, Default)]
+struct SeatStreak {
+    count: u32,
+    /// Until then the worker leaves the skill to local ones that do better.
+    yields_until: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
 pub(crate) struct Failures {
     streaks: BTreeMap<Skill, FailureStreak>,
+    /// The failures in a row of each registered worker, by skill.
+    by_seat: BTreeMap<u64, BTreeMap<Skill, SeatStreak>>,
     /// Tasks, each with a registered worker at which it has failed. `order` has the same, the oldest first.
     runs: BTreeSet<(TaskId, u64)>,
     order: VecDeque<(TaskId, u64)>,
 }
 
 impl Failures {
-    pub(crate) fn on_success(&mut self, skill: &Skill) {
+    pub(crate) fn on_success(&mut self, skill: &Skill, seat: u64) {
         self.streaks.remove(skill);
+        self.by_seat.entry(seat).and_modify(|streaks| _ = streaks.remove(skill));
     }
 
     pub(crate) fn on_failure(&mut self, now: Instant, id: TaskId, skill: Skill, seat: u64) {
@@ -46,13 +56,32 @@ impl Failures {
         }
         if self.streaks.len() > MAX_COUNTED_SKILLS {
             self.streaks.clear();
+            self.by_seat.clear();
         }
+
+        let streak = self.by_seat.entry(seat).or_default().entry(skill.clone()).or_default();
+        streak.count = streak.count.saturating_add(1);
+        streak.yields_until = Some(now + failure_backoff(streak.count)).filter(|until| *until > now);
 
         let streak = self.streaks.entry(skill).or_default();
         streak.count = streak.count.saturating_add(1);
         streak.has_several_origins |= streak.last_origin.replace(id.origin.id).is_some_and(|last| last != id.origin.id);
         if streak.has_several_origins {
             streak.backoff_until = now + failure_backoff(streak.count);
+        }
+    }
+
+    pub(crate) fn forget_seat(&mut self, seat: u64) {
+        self.by_seat.remove(&seat);
+    }
+
+    pub(crate) fn yields(&self, seat: u64, skill: &Skill) -> bool {
+        self.by_seat.get(&seat).and_then(|streaks| streaks.get(skill)).is_some_and(|it| it.yields_until.is_some())
+    }
+
+    pub(crate) fn handle_timeout(&mut self, now: Instant) {
+        for streak in self.by_seat.values_mut().flat_map(BTreeMap::values_mut) {
+            streak.yields_until.take_if(|until| *until <= now);
         }
     }
 
@@ -66,6 +95,7 @@ impl Failures {
 
     /// Returns when the next backoff ends.
     pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
-        self.streaks.values().map(|streak| streak.backoff_until).filter(|until| *until > now).min()
+        let of_seats = self.by_seat.values().flat_map(BTreeMap::values).filter_map(|streak| streak.yields_until);
+        self.streaks.values().map(|streak| streak.backoff_until).filter(|until| *until > now).chain(of_seats).min()
     }
 }

@@ -105,6 +105,7 @@ impl Worker {
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         self.slots.expire_requests(now);
+        self.slots.failures.handle_timeout(now);
     }
 
     pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
@@ -194,7 +195,7 @@ impl Tasks {
         }
 
         match kind {
-            ReportKind::Done(_) => self.worker.slots.failures.on_success(&run.skill),
+            ReportKind::Done(_) => self.worker.slots.failures.on_success(&run.skill, run.seat),
             // Neither a declined task nor a failure with a retry instruction points to a fault of this worker.
             ReportKind::Declined => {}
             ReportKind::Failed(_) if run.retry.is_some() => {}
@@ -233,6 +234,7 @@ impl Tasks {
         for (id, goes_back) in ends {
             self.end_run(id, if goes_back { ReportKind::Declined } else { ReportKind::Gone });
         }
+        self.worker.slots.failures.forget_seat(seat);
     }
 
     /// Handles an owner's query whether these runs still exist. Each run is given as its task and start number. A task

@@ -204,9 +204,11 @@ impl Slots {
 
     /// Returns the registered workers that can take a task for `skill` now.
     fn free_slots(&self, skill: &Skill) -> impl Iterator<Item = FreeSlots> {
-        self.seats
-            .iter()
-            .filter(|(_, seat)| seat.has_skill(skill) && !seat.is_hot && !seat.is_standby())
+        let takes_tasks = |seat: &Seat| seat.slots > 0 && !seat.is_hot && !seat.is_standby();
+        let able = self.seats.iter().filter(move |(_, seat)| takes_tasks(seat) && seat.has_skill(skill));
+        // If all of them fail, the fault is in the tasks.
+        let all_fail = able.clone().all(|(id, _)| self.failures.yields(*id, skill));
+        able.filter(move |(id, _)| all_fail || !self.failures.yields(**id, skill))
             .map(|(id, seat)| FreeSlots { seat: *id, count: seat.slots.saturating_sub(seat.busy_slots) })
             .filter(|free| free.count > 0)
     }

@@ -226,6 +226,13 @@ pub(super) async fn cancel(state: &State, task: String) -> Result<api::Task, Api
 /// Submits a task again that was not done. The new task belongs to this agent.
 pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiError> {
     let id = known(&state.tasks, &task).await?;
+    let is_refused = |record: &gossip_tasks::Record| {
+        record.task.needs_permit && record.starts == 0 && record.outcome() == Some(gossip_tasks::Outcome::Failed)
+    };
+    if state.tasks.inspect(|view| view.tasks().get(id).is_some_and(is_refused)) {
+        return Err(ApiError::failed(format!("{task} repeats another task with the same idempotency key"))
+            .hint(format!("`gossip task result {task}` names that one")));
+    }
     let again = state.tasks.inspect(|view| {
         view.tasks()
             .get(id)

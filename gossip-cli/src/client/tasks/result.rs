@@ -33,7 +33,12 @@ pub(super) fn failure(task: &Task) -> Option<Failure> {
     let reason = if reason.is_empty() { String::new() } else { format!(": {}", printable(&reason)) };
     let id = &task.task;
     let message = format!("{id}: {}{reason}", task.state);
-    Some(Failure::failed(message).hint(format!("`gossip task retry {id}` submits it again")))
+    let hint = if task.state == TaskState::Failed && task.attempt == 0 {
+        "`gossip task result` with the other id shows how the job has ended".to_owned()
+    } else {
+        format!("`gossip task retry {id}` submits it again")
+    };
+    Some(Failure::failed(message).hint(hint))
 }
 
 pub(super) fn seconds(ms: u64) -> String {

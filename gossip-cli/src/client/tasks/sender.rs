@@ -205,12 +205,12 @@ fn refused(line: TaskRefused, task: &SubmitTask) -> Step {
     Step::Sent(Sent::Refused(Some(Failure::of_code(code, line.error, line.hint).of_kind(kind))))
 }
 
-fn ended(TaskEnded { task, state, result, result_hex, .. }: TaskEnded, mut line: Value) -> Reply<Task> {
+fn ended(TaskEnded { task, state, attempt, result, result_hex, .. }: TaskEnded, mut line: Value) -> Reply<Task> {
     let mut json = line.get_mut("details").map(Value::take).unwrap_or_default();
     if let Some(fields) = json.as_object_mut() {
         fields.extend(
             ["result", "result_hex"].into_iter().filter_map(|name| Some((name.into(), line.get_mut(name)?.take()))),
         );
     }
-    Reply { typed: filled!(Task { task, state, result, result_hex }), json }
+    Reply { typed: filled!(Task { task, state, attempt, result, result_hex }), json }
 }

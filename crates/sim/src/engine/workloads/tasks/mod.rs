@@ -94,6 +94,14 @@ fn is_undecidable(cx: &mut Cx<'_>, node: usize, id: TaskId, job: &Job) -> bool {
     has_reason && cx.with(node, |services, _, _| services.tasks().is_held(id)) == Some(true)
 }
 
+/// Whether an owner holds a task without retries that it knows only from disks. A missing member may have started it.
+fn awaits_missing_member(cx: &mut Cx<'_>, node: usize, id: TaskId, job: &Job) -> bool {
+    let has_stayed_up =
+        |keeper: &usize| cx.facts.is_healthy(*keeper) && job.lives[*keeper].is_some_and(|life| cx.runs(*keeper, life));
+    let has_reason = job.settings.retries == 0 && !job.settings.once && !job.first_keepers.iter().any(has_stayed_up);
+    has_reason && cx.with(node, |services, core, _| !core.hears_all() && services.tasks().is_held(id)) == Some(true)
+}
+
 impl Workload for Jobs {
     fn opened(&mut self, cx: &mut Cx<'_>, node: usize) -> Check {
         self.alone_since.insert(node, cx.stage.now);
@@ -263,6 +271,7 @@ impl Workload for Jobs {
                 }
                 // An owner without a majority cannot tell whether the others are working on the task.
                 Some((node, _)) if !has_majority && is_undecidable(cx, *node, *id, job) => None,
+                Some((node, _)) if awaits_missing_member(cx, *node, *id, job) => None,
                 None if is_from_outside
                     && (is_owned_outside || !job.first_keepers.iter().any(|it| live.contains(it))) =>
                 {
