@@ -89,7 +89,12 @@ fn a_stop_of_all_loses_no_short_task() {
     for seed in 0..5 {
         let mut cluster = backlog(seed, 5);
         work(&mut cluster, seed as usize);
-        cluster.run(2 * S + 70 * MS * seed as u32);
+        // The others know of the worker's drain, so they hand nothing over to it.
+        cluster.slow.insert(seed as usize, 4);
+        cluster.run(S);
+        cluster.world.stop(seed as usize);
+        cluster.run(S);
+        cluster.slow.clear();
         cluster.stop(&[0, 1, 2, 3, 4]);
         (0..5).for_each(|member| cluster.start(member, 4));
         cluster.run(30 * S);
