@@ -13,7 +13,7 @@ fn a_worker_that_is_told_to_stop_uses_no_try_even_if_it_is_killed_then() {
     let site = Site::new();
     let agent = site.start("a", &[]);
     agent.run(&["submit", "--can", "x", "--text", "x", "--retries", "1"]).ok();
-    for last_signal in [Signal::INT, Signal::KILL, Signal::HUP] {
+    for last_signal in [Signal::TERM, Signal::KILL, Signal::HUP] {
         let worker = agent.stream(&["work", "--can", "x", "--", "tail", "-f", "/dev/null"]);
         await_state(&agent, "running");
         worker.signal(Signal::TERM);

@@ -85,7 +85,7 @@ impl fmt::Display for SubmitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TooLarge { max } => write!(f, "the task's input is longer than {max} bytes"),
-            Self::TooMany { max } => write!(f, "at least {max} tasks from this member have not ended yet"),
+            Self::TooMany { max } => write!(f, "{max} tasks from this member have not ended yet"),
             Self::TooManyDelayed { max } => write!(f, "{max} tasks from this member wait for their delay"),
             Self::KeyInUse { by } => write!(f, "the idempotency key belongs to the task {by}, which has another skill"),
             Self::Full { max } => {
