@@ -26,6 +26,20 @@ def work(order: str) -> int:
     return os.getpid()
 """
 
+# The first process that imports it never gets ready.
+LATE_MODULE = """
+import asyncio, pathlib
+from gossip_mesh import Mesh, worker
+
+mark = pathlib.Path(__file__).with_name("started")
+if not mark.exists():
+    mark.touch()
+    Mesh._seated = lambda _: asyncio.Event().wait()
+
+@worker
+def other() -> None: ...
+"""
+
 
 class CommandTest(Case):
     async def command(self, *args: str) -> asyncio.subprocess.Process:
@@ -56,6 +70,15 @@ class CommandTest(Case):
                 await soon(a.run("work", order, retries=0, timeout=0.5))
             pids.add(await soon(a.run("work")))
         self.assertEqual(len(pids), 4)
+
+    async def test_a_task_that_kills_the_first_process_before_it_is_ready_is_no_failed_start(self) -> None:
+        a = await self.member("a")
+        (self.folder / "late.py").write_text(LATE_MODULE)
+        crash = await a.submit("work", "crash", retries=0)
+        await self.command("chores", "late", f"--socket={a.address}")
+        with self.assertRaises(TaskFailed):
+            await soon(crash.result())
+        self.assertTrue(is_running(await soon(a.run("work"))))
 
     async def test_a_second_signal_kills_the_processes(self) -> None:
         a = await self.member("a")

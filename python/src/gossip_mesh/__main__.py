@@ -10,6 +10,7 @@ import signal
 import socket
 import sys
 
+from ._stage import Stage
 from .errors import Error, InvalidInput
 from .mesh import Mesh, Opening
 
@@ -57,7 +58,7 @@ def _open(arguments: argparse.Namespace) -> Opening:
 
 
 class Child:
-    """A process with workers. It writes a byte to its lifeline when it is ready, and stops when the line is closed."""
+    """A process with workers. It reports its start on its lifeline, and stops when the line is closed."""
 
     def __init__(self, process: asyncio.subprocess.Process, lifeline: socket.socket) -> None:
         self.process = process
@@ -79,8 +80,14 @@ class Child:
             )
         return cls(process, ours)
 
-    async def becomes_ready(self) -> bool:
-        return bool(await asyncio.get_running_loop().sock_recv(self._lifeline, 1))
+    async def last_stage(self) -> Stage:
+        """Waits until its start is over."""
+        stage = Stage.FAILED
+        while report := await asyncio.get_running_loop().sock_recv(self._lifeline, 1):
+            stage = Stage(report)
+            if stage is not Stage.OFFERING:
+                break
+        return stage
 
     async def stop(self, seconds: float) -> None:
         """Waits so long for its exit. Then, or when this call is cancelled, it kills the process and its children."""
@@ -104,8 +111,9 @@ async def _keep_running(arguments: argparse.Namespace, address: str) -> None:
         started = loop.time()
         child = await Child.start(arguments, address)
         try:
-            if await child.becomes_ready():
-                has_worked = True
+            stage = await child.last_stage()
+            has_worked |= stage is not Stage.FAILED
+            if stage is Stage.READY:
                 log.info("process %d is ready", child.process.pid)
             code = await child.process.wait()
         finally:

@@ -13,6 +13,7 @@ from types import ModuleType
 
 from ._http import log
 from ._loops import start_service, tell
+from ._stage import Stage
 from ._watchdog import watchdog
 from .errors import Error, InvalidInput
 from .mesh import Mesh
@@ -59,12 +60,16 @@ async def _work(modules: list[ModuleType], lifeline: socket.socket, grace: float
 
     async with Mesh.connect() as mesh:
         watchdog.grace = max(grace, _MIN_HUNG_SECONDS) + _MIN_HUNG_SECONDS
-        mesh.offer(*modules)
-        watch = start_service(_replace_when_hung(mesh, grace))
-        await mesh._seated()
+        Stage.OFFERING.report(lifeline)
+        try:
+            mesh.offer(*modules)
+            watch = start_service(_replace_when_hung(mesh, grace))
+            await mesh._seated()
+        except Exception:
+            Stage.FAILED.report(lifeline)
+            raise
         threading.Thread(target=wait_for_supervisor, daemon=True).start()
-        with contextlib.suppress(OSError):
-            lifeline.send(b"\n")
+        Stage.READY.report(lifeline)
         await mesh._serve(stop, grace)
         watch.cancel()
 
