@@ -142,7 +142,7 @@ kinds! {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Content<W: Writer, T: Ord> {
     /// Ascending by tag. None is empty.
-    kinds: SmallVec<[Typed<W, T>; 1]>,
+    pub(crate) kinds: SmallVec<[Typed<W, T>; 1]>,
 }
 
 impl<W: Writer, T: Ord> Default for Content<W, T> {

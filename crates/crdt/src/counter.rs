@@ -3,12 +3,13 @@
 use crate::codec::{Codec, DecodeError, Reader};
 use crate::context::Context;
 use crate::dot::{Pen, Writer};
-use crate::totals::{Total, Totals};
+use crate::tally::Total;
+use crate::totals::Totals;
 use crate::value::{Value, kept_in};
 
 /// Sums of the increments and of the decrements.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct UpDown {
+pub(crate) struct UpDown {
     up: u64,
     down: u64,
 }
@@ -16,6 +17,10 @@ struct UpDown {
 impl Total for UpDown {
     fn above(&self, earlier: &Self) -> Self {
         Self { up: self.up.wrapping_sub(earlier.up), down: self.down.wrapping_sub(earlier.down) }
+    }
+
+    fn plus(self, other: &Self) -> Option<Self> {
+        Some(Self { up: self.up.checked_add(other.up)?, down: self.down.checked_add(other.down)? })
     }
 }
 
@@ -25,7 +30,7 @@ impl Total for UpDown {
 /// each reset takes effect once, however often it arrives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counter<W: Writer> {
-    totals: Totals<W, UpDown>,
+    pub(crate) totals: Totals<W, UpDown>,
 }
 
 impl<W: Writer> Counter<W> {
@@ -50,7 +55,9 @@ impl<W: Writer> Counter<W> {
 
     /// The current value.
     pub fn get(&self) -> i128 {
-        self.totals.counted().map(|UpDown { up, down }| i128::from(up) - i128::from(down)).sum()
+        let mut sum = 0;
+        self.totals.counted(|UpDown { up, down }| sum += i128::from(up) - i128::from(down));
+        sum
     }
 }
 

@@ -157,11 +157,18 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         let heads = &self.heads;
         self.past.retain(|(writer, counter)| last_of(heads, writer) < *counter);
         if !self.past.is_empty() && !self.heads.is_empty() && self.heads.iter().all(is_stable) {
-            let mut shown: SmallVec<[W; 2]> = SmallVec::new();
-            self.content.dots(&mut |writer, _| shown.push(*writer));
-            shown.sort_unstable();
-            self.past.retain(|(writer, _)| shown.binary_search(writer).is_ok());
+            self.forget_past(&|_| true);
         }
+    }
+
+    /// Drops the writes in `past` that `may_go` accepts, unless their writers contribute to the content.
+    #[doc(hidden)]
+    pub fn forget_past(&mut self, may_go: &dyn Fn(&Dot<W>) -> bool) {
+        let mut shown: SmallVec<[W; 2]> = SmallVec::new();
+        self.content.dots(&mut |writer, _| shown.push(*writer));
+        shown.sort_unstable();
+        self.past
+            .retain(|(writer, counter)| shown.binary_search(writer).is_ok() || !may_go(&Dot::new(*writer, *counter)));
     }
 
     /// Changes the content, as a write of `me` whose last counter was `last`. Returns the result of `change` and the

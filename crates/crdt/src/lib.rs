@@ -26,8 +26,12 @@ mod extremum;
 mod flag;
 mod keyed;
 #[cfg(feature = "values")]
+mod ledger;
+#[cfg(feature = "values")]
 mod map;
 mod register;
+#[cfg(feature = "values")]
+mod retire;
 #[cfg(feature = "values")]
 mod rewrite;
 #[cfg(feature = "values")]
@@ -35,6 +39,8 @@ mod set;
 #[cfg(feature = "values")]
 mod sketch;
 mod store;
+#[cfg(feature = "values")]
+mod tally;
 #[cfg(feature = "values")]
 mod totals;
 mod value;
@@ -60,4 +66,7 @@ pub use register::Register;
 pub use set::{AddWinsSet, RemoveWinsSet};
 #[cfg(feature = "values")]
 pub use sketch::Sketch;
+#[cfg(feature = "values")]
+#[doc(hidden)]
+pub use totals::{Census, Retirement};
 pub use value::Value;

@@ -15,7 +15,7 @@ use crate::value::Value;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrMap<W: Writer, K: Ord, V> {
     /// Includes removed keys whose values still keep a record of the removal, as counters do.
-    values: BTreeMap<K, V>,
+    pub(crate) values: BTreeMap<K, V>,
     writer: PhantomData<W>,
 }
 

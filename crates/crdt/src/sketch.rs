@@ -5,7 +5,8 @@ use gossip_collections::BTreeMap;
 use crate::codec::{Codec, DecodeError, Reader, read_map, write_map};
 use crate::context::Context;
 use crate::dot::{Pen, Writer};
-use crate::totals::{Total, Totals};
+use crate::tally::Total;
+use crate::totals::Totals;
 use crate::value::{Value, kept_in};
 
 /// Bins per power of two, as a base-2 logarithm.
@@ -19,12 +20,20 @@ struct Bin(u16);
 
 /// Counts by bin.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Bins(BTreeMap<Bin, u64>);
+pub(crate) struct Bins(BTreeMap<Bin, u64>);
 
 impl Total for Bins {
     fn above(&self, earlier: &Self) -> Self {
         let left = self.0.iter().map(|(bin, count)| (*bin, count.saturating_sub(*earlier.0.get(bin).unwrap_or(&0))));
         Self(left.filter(|(_, count)| *count > 0).collect())
+    }
+
+    fn plus(mut self, other: &Self) -> Option<Self> {
+        for (bin, count) in &other.0 {
+            let sum = self.0.entry(*bin).or_default();
+            *sum = sum.checked_add(*count)?;
+        }
+        Some(self)
     }
 }
 
@@ -34,7 +43,7 @@ impl Total for Bins {
 /// Each writer has at most 1 920 bins, and empty bins are not stored. A reset removes everything recorded before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sketch<W: Writer> {
-    totals: Totals<W, Bins>,
+    pub(crate) totals: Totals<W, Bins>,
 }
 
 impl<W: Writer> Sketch<W> {
@@ -52,22 +61,30 @@ impl<W: Writer> Sketch<W> {
     /// Replaces the numbers by those of another sketch. They count once, even if that sketch is joined later.
     pub(crate) fn rewrite(&mut self, pen: &mut Pen<'_, W>, other: &Self) {
         self.totals.reset_beside(pen, &other.totals);
-        for (bin, count) in other.totals.counted().flat_map(|bins| bins.0) {
-            self.record(pen, middle(bin), count);
+        for (bin, count) in other.bins() {
+            self.record(pen, middle(bin), u64::try_from(count).unwrap_or(u64::MAX));
         }
     }
 
     /// Number of recorded numbers.
     pub fn count(&self) -> u128 {
-        self.totals.counted().flat_map(|bins| bins.0.into_values()).map(u128::from).sum()
+        self.bins().values().sum()
+    }
+
+    /// The counts of all writers together.
+    fn bins(&self) -> BTreeMap<Bin, u128> {
+        let mut all = BTreeMap::<Bin, u128>::new();
+        self.totals.counted(|bins| {
+            for (bin, count) in bins.0 {
+                *all.entry(bin).or_default() += u128::from(count);
+            }
+        });
+        all
     }
 
     /// The quantile in millionths: 500 000 is the median. None if nothing was recorded.
     pub fn quantile(&self, of_a_million: u32) -> Option<u64> {
-        let mut all = BTreeMap::<Bin, u128>::new();
-        for (bin, count) in self.totals.counted().flat_map(|bins| bins.0) {
-            *all.entry(bin).or_default() += u128::from(count);
-        }
+        let all = self.bins();
         let count: u128 = all.values().sum();
         let rank = (count.saturating_sub(1) * u128::from(of_a_million.min(1_000_000))).div_ceil(1_000_000);
         let mut below = 0;

@@ -44,6 +44,11 @@ impl<W: Writer, T: Clone> Dots<W, T> {
         self.0.clear();
     }
 
+    #[cfg(feature = "values")]
+    pub(crate) fn retain(&mut self, keeps: impl Fn(&Dot<W>) -> bool) {
+        self.0.retain(|(dot, _)| keeps(dot));
+    }
+
     /// Keeps only the last entry of each writer.
     #[cfg(feature = "values")]
     pub(crate) fn keep_last(&mut self) {

@@ -1,28 +1,80 @@
 //! Running totals per writer and the totals removed by resets: the basis of counters and sketches.
 
+use alloc::borrow::Cow;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
 use gossip_collections::BTreeMap;
 
 use crate::codec::{Codec, DecodeError, Reader, read_map};
 use crate::context::Context;
 use crate::dot::{Pen, Writer};
+use crate::ledger::{Ledger, id_of};
 use crate::store::Dots;
+use crate::tally::{Tally, Total, keep_later};
 
-/// A sum that only grows. It may wrap around to zero.
-pub(crate) trait Total: Clone + Codec + Default {
-    /// The difference to an earlier total, part by part.
-    fn above(&self, earlier: &Self) -> Self;
+/// Announces a ledger in the place of a number of writers.
+const LEDGER_MARK: u64 = u64::MAX;
+
+/// The terms of [`Content::retire`](crate::Content::retire).
+#[doc(hidden)]
+#[expect(missing_debug_implementations, reason = "it holds a function")]
+pub struct Retirement<'a, W> {
+    /// Selects the writers to move. A wrong guess does no harm.
+    pub is_gone: &'a dyn Fn(&W) -> bool,
+    /// The seconds for which this replica has had the present [`Census::revision`], or fewer.
+    pub elapsed: u64,
+    /// The seconds after which a batch is folded: twice the longest time in which a write reaches all replicas.
+    pub max_age: u64,
+}
+
+/// The result of [`Content::census`](crate::Content::census).
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Census {
+    /// Bytes that the selected writers take outside of ledgers.
+    pub selected_bytes: usize,
+    /// The number of the writer's totals outside of ledgers.
+    pub writer_totals: usize,
+    /// Whether a ledger has the writer. It must then go on under another id, before its entry is folded.
+    pub is_writer_retired: bool,
+    pub ledger_bytes: usize,
+    /// Whether concurrent writes have left several ledgers for one value. Each read has to join them.
+    pub has_siblings: bool,
+    /// Changes with the batches of the ledgers and their ages.
+    pub revision: u64,
+    /// The age of the oldest ledger in seconds.
+    pub age: u64,
+    /// A replica whose `age` is below this one has missed a batch that is folded now.
+    pub folded_until: u64,
 }
 
 /// Totals removed by resets: for each writer, its total and the counter of the write that it includes.
 type Removed<W, T> = BTreeMap<W, (u64, T)>;
 
+/// A ledger with its encoding. Copies of a value share it, so that an addition costs nothing for each retired writer.
+#[derive(Debug, PartialEq, Eq)]
+struct Frozen<T> {
+    bytes: Vec<u8>,
+    revision: u64,
+    ledger: Ledger<T>,
+}
+
+/// The record that a reset or a retirement leaves. It replaces all records that its writer has seen.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Record<W: Writer, T: Eq> {
+    removed: Removed<W, T>,
+    retired: Option<Arc<Frozen<T>>>,
+}
+
 /// The last total of each writer, under the dot of its last change, and the totals that each reset removed. Keeping
 /// both lets a reset and concurrent counting take effect (the problem of "The Problem with Embedded CRDT Counters and a
 /// Solution", Baquero et al., PaPoC 2016).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Totals<W: Writer, T> {
+pub(crate) struct Totals<W: Writer, T: Eq> {
     totals: Dots<W, T>,
-    resets: Dots<W, Removed<W, T>>,
+    records: Dots<W, Record<W, T>>,
 }
 
 impl<W: Writer, T: Total> Totals<W, T> {
@@ -30,104 +82,214 @@ impl<W: Writer, T: Total> Totals<W, T> {
     pub(crate) fn change(&mut self, pen: &mut Pen<'_, W>, change: impl FnOnce(&mut T, &T)) {
         let dot = pen.dot();
         let own = self.totals.iter().find(|(known, _)| known.writer == dot.writer);
-        let removed = self.removed().remove(&dot.writer).unwrap_or_default();
-        let mut total = own.map_or(&removed.1, |(_, total)| total).clone();
-        change(&mut total, &removed.1);
-        self.totals.insert(&dot, || total);
+        let mut tally = Tally {
+            last: own.map(|(known, total)| (known.counter, total.clone())).unwrap_or_default(),
+            removed: self.removed().remove(&dot.writer).unwrap_or_default(),
+        };
+        for retired in self.frozen().filter_map(|frozen| frozen.ledger.get(id_of(&dot.writer, 0))) {
+            tally.join(retired);
+        }
+        keep_later(&mut tally.last, &tally.removed);
+
+        change(&mut tally.last.1, &tally.removed.1);
+        self.totals.insert(&dot, || tally.last.1);
         self.totals.keep_last();
     }
 
-    /// The amount that each writer has counted since the last reset seen here.
-    pub(crate) fn counted(&self) -> impl Iterator<Item = T> {
-        let removed = self.removed();
-        self.totals.iter().map(move |(dot, total)| match removed.get(&dot.writer) {
-            Some((counter, _)) if *counter >= dot.counter => T::default(),
-            Some((_, removed)) => total.above(removed),
-            None => total.clone(),
-        })
+    /// Calls `show` with the amount that each writer has counted since the last reset seen here.
+    pub(crate) fn counted(&self, mut show: impl FnMut(T)) {
+        self.any_tally(|tally| {
+            show(tally.counted());
+            false
+        });
     }
 
     pub(crate) fn is_written(&self) -> bool {
-        let removed = self.removed();
-        self.totals.iter().any(|(dot, _)| removed.get(&dot.writer).is_none_or(|(counter, _)| dot.counter > *counter))
+        self.any_tally(Tally::is_written)
+    }
+
+    /// Calls `accepts` with the tally of each writer, until it accepts one.
+    fn any_tally(&self, mut accepts: impl FnMut(&Tally<T>) -> bool) -> bool {
+        let Some(ledger) = self.ledger() else {
+            let mut removed = self.removed();
+            return self.totals.iter().any(|(dot, total)| {
+                let removed = removed.remove(&dot.writer).unwrap_or_default();
+                accepts(&Tally { last: (dot.counter, total.clone()), removed })
+            });
+        };
+
+        let mut named = Vec::new();
+        for (writer, tally) in self.named_tallies().iter_mut() {
+            let id = id_of(writer, 0);
+            if let Some(retired) = ledger.get(id) {
+                tally.join(retired);
+                named.push(id);
+            }
+            if accepts(tally) {
+                return true;
+            }
+        }
+        named.sort_unstable();
+        ledger.iter().any(|(id, tally)| named.binary_search(&id).is_err() && accepts(tally))
+    }
+
+    /// The tallies outside of the ledger.
+    fn named_tallies(&self) -> BTreeMap<W, Tally<T>> {
+        let mut tallies = BTreeMap::<W, Tally<T>>::new();
+        for (dot, total) in self.totals.iter() {
+            tallies.entry(dot.writer.clone()).or_default().last = (dot.counter, total.clone());
+        }
+        for (writer, removed) in &self.removed() {
+            tallies.entry(writer.clone()).or_default().removed = removed.clone();
+        }
+        tallies
     }
 
     pub(crate) fn reset(&mut self, pen: &mut Pen<'_, W>) {
-        if !self.is_written() {
-            return;
+        if self.is_written() {
+            self.reset_beside(pen, &Self::default());
         }
-        let mut removed = self.removed();
-        for (dot, total) in self.totals.iter() {
-            keep_latest(&mut removed, &dot.writer, dot.counter, total);
-        }
-        self.resets.replace(&pen.dot(), removed);
     }
 
     /// Removes the totals of `other`, too, in case that they arrive here later.
     pub(crate) fn reset_beside(&mut self, pen: &mut Pen<'_, W>, other: &Self) {
         let mut removed = self.removed();
         for (dot, total) in self.totals.iter().chain(other.totals.iter()) {
-            keep_latest(&mut removed, &dot.writer, dot.counter, total);
+            keep_later(removed.entry(dot.writer.clone()).or_default(), &(dot.counter, total.clone()));
         }
-        self.resets.replace(&pen.dot(), removed);
+        let mut ledger = joined(self.frozen().chain(other.frozen())).map(Cow::into_owned);
+        ledger.iter_mut().for_each(Ledger::reset);
+        self.records.replace(&pen.dot(), Record { removed, retired: ledger.map(freeze) });
+    }
+
+    pub(crate) fn retire(&mut self, pen: &mut Pen<'_, W>, terms: &Retirement<'_, W>) {
+        let mut moved = self.named_tallies();
+        let mut ledger = self.ledger().unwrap_or_default().into_owned();
+        // A writer is never in both places when its batch is folded.
+        moved.retain(|writer, _| (terms.is_gone)(writer) || ledger.get(id_of(writer, 0)).is_some());
+        if moved.is_empty() && self.frozen().next().is_none() {
+            return;
+        }
+
+        let dot = pen.dot();
+        let batch = id_of(&dot.writer, dot.counter);
+        ledger.grow_older(terms.elapsed);
+        for (writer, tally) in &moved {
+            ledger.insert(id_of(writer, 0), tally, batch);
+        }
+        ledger.fold(terms.max_age, batch);
+
+        let mut removed = self.removed();
+        removed.retain(|writer, _| !moved.contains_key(writer));
+        self.totals.retain(|dot| !moved.contains_key(&dot.writer));
+        self.records.replace(&dot, Record { removed, retired: Some(freeze(ledger)) });
+    }
+
+    pub(crate) fn add_to(&self, census: &mut Census, writer: &W, selects: &dyn Fn(&W) -> bool) {
+        let totals = self.totals.iter().map(|(dot, total)| (&dot.writer, total));
+        let removed = self.records.iter().flat_map(|(_, record)| &record.removed);
+        for (of, total) in totals.chain(removed.map(|(of, (_, total))| (of, total))).filter(|(of, _)| selects(of)) {
+            census.selected_bytes += of.size() + total.size();
+        }
+        census.writer_totals += usize::from(self.totals.iter().any(|(dot, _)| dot.writer == *writer));
+
+        census.has_siblings |= self.frozen().count() > 1;
+        for Frozen { bytes, revision, ledger } in self.frozen() {
+            census.is_writer_retired |= ledger.get(id_of(writer, 0)).is_some();
+            census.ledger_bytes += bytes.len();
+            census.revision = census.revision.wrapping_add(*revision);
+            census.age = census.age.max(ledger.age);
+            census.folded_until = census.folded_until.max(ledger.folded_until);
+        }
     }
 
     pub(crate) fn join(&mut self, seen: &Context<W>, other: &Self, theirs: &Context<W>) {
         self.totals.join(seen, &other.totals, theirs);
         self.totals.keep_last();
-        self.resets.join(seen, &other.resets, theirs);
+        self.records.join(seen, &other.records, theirs);
     }
 
     pub(crate) fn delta(&self, known: &Context<W>) -> Self {
-        Self { totals: self.totals.delta(known), resets: self.resets.delta(known) }
+        Self { totals: self.totals.delta(known), records: self.records.delta(known) }
     }
 
     pub(crate) fn visit<'a>(&'a self, show: &mut dyn FnMut(&'a W, u64)) {
         self.totals.visit(show);
-        self.resets.visit(show);
+        self.records.visit(show);
     }
 
     fn removed(&self) -> Removed<W, T> {
         let mut removed = Removed::new();
-        for (writer, (counter, total)) in self.resets.iter().flat_map(|(_, removed)| removed) {
-            keep_latest(&mut removed, writer, *counter, total);
+        for (writer, total) in self.records.iter().flat_map(|(_, record)| &record.removed) {
+            keep_later(removed.entry(writer.clone()).or_default(), total);
         }
         removed
     }
-}
 
-fn keep_latest<W: Writer, T: Total>(removed: &mut Removed<W, T>, writer: &W, counter: u64, total: &T) {
-    let known = removed.entry(writer.clone()).or_default();
-    if counter > known.0 {
-        *known = (counter, total.clone());
+    fn frozen(&self) -> impl Iterator<Item = &Frozen<T>> {
+        self.records.iter().filter_map(|(_, record)| record.retired.as_deref())
+    }
+
+    fn ledger(&self) -> Option<Cow<'_, Ledger<T>>> {
+        joined(self.frozen())
     }
 }
 
-impl<W: Writer, T: Clone> Default for Totals<W, T> {
+fn joined<'a, T: Total>(mut all: impl Iterator<Item = &'a Frozen<T>>) -> Option<Cow<'a, Ledger<T>>> {
+    let mut ledger = Cow::Borrowed(&all.next()?.ledger);
+    all.for_each(|other| ledger.to_mut().join(&other.ledger));
+    Some(ledger)
+}
+
+fn freeze<T: Total>(ledger: Ledger<T>) -> Arc<Frozen<T>> {
+    Arc::new(Frozen { bytes: ledger.to_bytes(), revision: ledger.revision(), ledger })
+}
+
+impl<W: Writer, T: Eq> Default for Totals<W, T> {
     fn default() -> Self {
-        Self { totals: Dots::default(), resets: Dots::default() }
+        Self { totals: Dots::default(), records: Dots::default() }
     }
 }
 
 impl<W: Writer, T: Total> Codec for Totals<W, T> {
     fn encode(&self, to: &mut dyn FnMut(&[u8])) {
         self.totals.encode(to, T::encode);
-        self.resets.encode(to, |removed, to| {
-            (removed.len() as u64).encode(to);
-            for (writer, (counter, total)) in removed {
-                writer.encode(to);
-                counter.encode(to);
-                total.encode(to);
-            }
-        });
+        self.records.encode(to, Record::encode);
     }
 
     fn decode(from: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let totals = Dots::decode(from, T::decode)?;
         // Each writer has at most one total.
         let is_one_each = totals.iter().zip(totals.iter().skip(1)).all(|((a, _), (b, _))| a.writer != b.writer);
-        let resets = Dots::decode(from, |from| read_map(from, |from| Ok((from.counter()?, T::decode(from)?))))?;
-        if is_one_each { Ok(Self { totals, resets }) } else { Err(DecodeError::NonCanonical) }
+        let records = Dots::decode(from, Record::decode)?;
+        if is_one_each { Ok(Self { totals, records }) } else { Err(DecodeError::NonCanonical) }
+    }
+}
+
+impl<W: Writer, T: Total> Codec for Record<W, T> {
+    fn encode(&self, to: &mut dyn FnMut(&[u8])) {
+        if let Some(frozen) = &self.retired {
+            LEDGER_MARK.encode(to);
+            to(&frozen.bytes);
+        }
+        (self.removed.len() as u64).encode(to);
+        for (writer, (counter, total)) in &self.removed {
+            writer.encode(to);
+            counter.encode(to);
+            total.encode(to);
+        }
+    }
+
+    fn decode(from: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let mut retired = None;
+        let mut after_mark = *from;
+        if u64::decode(&mut after_mark)? == LEDGER_MARK {
+            *from = after_mark;
+            let ledger = Ledger::decode(from)?;
+            let bytes = after_mark.bytes(after_mark.rest().len() - from.rest().len())?.to_vec();
+            retired = Some(Arc::new(Frozen { bytes, revision: ledger.revision(), ledger }));
+        }
+        Ok(Self { retired, removed: read_map(from, |from| Ok((from.counter()?, T::decode(from)?)))? })
     }
 }
 
@@ -139,6 +301,10 @@ mod tests {
     impl Total for u64 {
         fn above(&self, earlier: &Self) -> Self {
             self.wrapping_sub(*earlier)
+        }
+
+        fn plus(self, other: &Self) -> Option<Self> {
+            self.checked_add(*other)
         }
     }
 
@@ -154,7 +320,9 @@ mod tests {
         let before = old.clone();
         old.join(&seen_old, &new, &seen_new);
         new.join(&seen_new, &before, &seen_old);
-        assert_eq!((old.counted().sum::<u64>(), new.counted().sum::<u64>()), (20, 20));
+        let mut sum = 0;
+        old.counted(|amount| sum += amount);
+        assert_eq!(sum, 20);
         assert_eq!(old, new);
     }
 }

@@ -4,3 +4,4 @@ mod beside_crdts;
 mod changes;
 mod laws;
 mod meaning;
+mod retirement;
