@@ -49,6 +49,7 @@ mod readiness;
 mod repairs_end;
 mod restart;
 mod restarted_sender;
+mod retirement;
 mod sealed;
 mod stream_lane;
 mod streamed;

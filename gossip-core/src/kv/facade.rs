@@ -14,6 +14,7 @@ use super::data::stable::Stability;
 use super::data::store::Store;
 #[cfg(feature = "reports")]
 use super::reports::acks::{Acks, Awaiting};
+use super::retire::records::{Record, runs_in};
 use super::{KvState, Scope, Version, own};
 use crate::identity::Identity;
 use crate::peer::Peer;
@@ -36,7 +37,7 @@ pub struct Entry<'a> {
 impl<'a> Entry<'a> {
     fn of(key: &'a Key, held: &'a Held) -> Option<Self> {
         let scope = key.scope();
-        let (dot, value) = held.value(matches!(scope, Scope::Own(_)))?;
+        let (dot, value) = held.value(matches!(scope, Scope::Own(_))).filter(|_| !key.is_record())?;
         Some(Self { scope, key: key.name(), value, version: Version::from(&dot) })
     }
 }
@@ -107,6 +108,7 @@ pub struct Kv<'a> {
     #[cfg(feature = "reports")]
     awaiting: &'a Awaiting,
     stability: &'a Stability,
+    records: &'a [Record],
     merge_functions: &'a [(Vec<u8>, Merge)],
     fingerprint: u64,
     pub(super) now: Instant,
@@ -120,6 +122,7 @@ impl<'a> Kv<'a> {
             #[cfg(feature = "reports")]
             awaiting: &state.awaiting,
             stability,
+            records: &state.context.records.all,
             merge_functions,
             fingerprint: state.fingerprint(),
             now,
@@ -136,7 +139,7 @@ impl<'a> Kv<'a> {
     pub fn key(&self, scope: Scope, key: &[u8]) -> Option<Holding<'a>> {
         let slot = self.store.index().slot(Key::new(scope, key).as_ref())?;
         let holding = Holding { key: self.store.index().key(slot)?, held: self.store.at(slot)?, now: self.now };
-        holding.held.is_visible().then_some(holding)
+        (holding.held.is_visible() && !holding.key.is_record()).then_some(holding)
     }
 
     /// Returns the keys of a scope that start with `prefix` and hold something, ascending. Without a scope, returns all
@@ -162,7 +165,7 @@ impl<'a> Kv<'a> {
 
     fn holdings(&self, range: &KeyRange) -> impl Iterator<Item = Holding<'a>> + use<'a> {
         let now = self.now;
-        let held = self.store.range(range).filter(|(_, held)| held.is_visible());
+        let held = self.store.range(range).filter(|(key, held)| held.is_visible() && !key.is_record());
         held.map(move |(key, held)| Holding { key, held, now })
     }
 
@@ -241,12 +244,17 @@ impl<'a> Kv<'a> {
     /// (causal stability; Baquero et al., "Making Operation-Based CRDTs Operation-Based", 2014). Failed members count
     /// until they are forgotten.
     pub fn stable_through(&self, writer: Identity) -> u64 {
-        self.stability.through(writer)
+        let through = self.stability.through(writer);
+        if through > 0 {
+            return through;
+        }
+        let stable = self.records.iter().filter(|record| self.stability.is_stable(&record.write));
+        stable.map(|record| runs_in(core::slice::from_ref(record), writer).through(&writer)).max().unwrap_or(0)
     }
 
     /// Whether every member has seen a write and all earlier ones of its writer: see [`Self::stable_through`].
     pub fn is_stable(&self, version: Version) -> bool {
-        self.stability.is_stable(&version.dot())
+        self.stable_through(version.writer()) >= version.counter
     }
 
     /// Returns a hash that is equal on two members that hold the same entries and have seen the same writes.

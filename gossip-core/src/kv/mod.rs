@@ -22,6 +22,7 @@ mod own;
 mod persist;
 mod repair;
 mod reports;
+mod retire;
 mod sending;
 #[cfg(all(test, feature = "broadcast", feature = "values"))]
 mod tests;
@@ -41,6 +42,7 @@ pub use repair::catch_up::CatchUp;
 pub use reports::acks::{Acks, Quorum};
 #[cfg(feature = "reports")]
 pub use reports::report::{Cost, Diff, DiffId, Difference, End};
+pub use retire::Writers;
 pub(crate) use sending::hand_over::WriteHandOver;
 pub use version::{KvEvent, Pen, Scope, Version};
 pub use write::{Expect, KvMut, WriteOptions};
@@ -62,12 +64,14 @@ use self::repair::futile::Stalemates;
 use self::repair::pull::{Pull, Span};
 use self::repair::sync::{DeltaIntent, MAX_BEYOND};
 use self::reports::acks::Awaiting;
+use self::retire::Retiring;
+use self::retire::roll_call::PROBE;
 use self::sending::push::RumourQueue;
 #[cfg(feature = "broadcast")]
 use self::sending::spread;
 #[cfg(feature = "broadcast")]
 pub(crate) use self::sending::spread::TOPIC;
-use self::version::{generation_of, writer_of};
+use self::version::{Salts, generation_of, writer_of};
 use crate::config::KvConfig;
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
@@ -100,8 +104,8 @@ pub(crate) enum Intent {
     /// Send this member the writes for which the application awaits its acknowledgement, and request that.
     #[cfg(feature = "reports")]
     RequestAck(NodeId),
-    /// Ask the receiver which of this node's writes it has seen.
-    RequestReceipt,
+    /// Ask the receiver which writes of this writer it has seen.
+    RequestReceipt(Identity),
     /// Tell the receiver which writes of this writer this node has seen.
     Receipt(Identity),
     /// Send the next message of a key-by-key comparison with the receiver.
@@ -138,8 +142,8 @@ pub(crate) struct KvState<P> {
     clock: Clock,
     /// Time of the last `ClockSkew` event.
     skew_reported_at: Option<Instant>,
-    /// Random bits that keep this process's versions distinct from those of another one with the same identity.
-    writer_salt: u16,
+    /// The random bits of this process's writers.
+    salts: Salts,
     /// The writer and counter of this node's latest write. The counter is 0 before the first write.
     last_write: Dot<Identity>,
     /// Another member is known to have this node's writes up to this counter.
@@ -171,6 +175,8 @@ pub(crate) struct KvState<P> {
     serving: Serving<P>,
     /// Tracks which writes every member is known to have seen.
     stability: Stability,
+    /// Retires the writers that are gone.
+    retiring: Retiring,
     /// The writes for which the application awaits acknowledgements from other members.
     awaiting: Awaiting,
     /// Signs and verifies the values of keys that only their owner may write.
@@ -192,7 +198,7 @@ impl<P: Peer> KvState<P> {
             wall_clock_expiries: data::by_date::ByDate::default(),
             expire: Self::expire_by_clock,
             skew_reported_at: None,
-            writer_salt,
+            salts: Salts { first: writer_salt, current: writer_salt },
             last_write: Dot::new(placeholder_writer, 0),
             confirmed_through: 0,
             catching_up: None,
@@ -209,6 +215,7 @@ impl<P: Peer> KvState<P> {
             fetching: Fetching::default(),
             serving: Serving::default(),
             stability: Stability::default(),
+            retiring: Retiring::new(now),
             awaiting: Awaiting::default(),
             own: OwnKeys::default(),
             merge_functions: Vec::new(),
@@ -233,13 +240,13 @@ impl<P: Peer> KvState<P> {
 
     /// Returns the highest counter that this node has used or seen for `writer`, or 0 if there is none.
     fn last_counter(&self, writer: Identity) -> u64 {
-        let last_seen = self.context.dots().last(&writer);
+        let last_seen = self.context.last(writer);
         if self.last_write.writer == writer { self.last_write.counter.max(last_seen) } else { last_seen }
     }
 
     /// Returns the identity that this node's writes carry: `me`, with this process's random bits in the generation.
     fn writer_identity(&self, me: Identity) -> Identity {
-        writer_of(me, self.writer_salt)
+        writer_of(me, self.salts.current)
     }
 
     /// Checks another member's report that `writer` has made writes up to `counter`.
@@ -250,7 +257,8 @@ impl<P: Peer> KvState<P> {
     fn check_identity_conflict(&self, cx: &mut Cx<'_, P>, writer: Identity, counter: u64) {
         let reported_generation = generation_of(writer.generation);
         let local_writer = self.writer_identity(*cx.me);
-        let is_by_this_process = writer == local_writer && counter <= self.last_counter(local_writer);
+        let is_by_this_process =
+            writer == local_writer && counter <= self.last_counter(local_writer) || self.salts.was(*cx.me, writer);
         if writer.id == cx.me.id && reported_generation >= cx.me.generation && !is_by_this_process {
             cx.stats.kv_namesakes += 1;
             cx.me.generation = reported_generation.saturating_add(1);
@@ -259,8 +267,12 @@ impl<P: Peer> KvState<P> {
 
     /// Writes a receipt into the packet, which says which writes of `writer` this node has seen.
     fn write_receipt(&self, writer: Identity, packet: &mut Writer<'_>) {
-        let contiguous_through = self.context.through(writer);
-        let ranges_after_gaps = encode_beyond(self.context.runs(writer), contiguous_through, MAX_BEYOND);
+        let runs = self.context.seen(writer);
+        let contiguous_through = match *runs {
+            [(1, last), ..] => last,
+            _ => u64::from(writer == PROBE),
+        };
+        let ranges_after_gaps = encode_beyond(&runs, contiguous_through, MAX_BEYOND);
         let receipt = Receipt::Answer(Seen::new(writer, contiguous_through, &ranges_after_gaps));
         _ = packet.section(tag::KV_RECEIPT, |section| receipt.write(section));
     }
@@ -275,7 +287,10 @@ impl<P: Peer> KvState<P> {
         // A new generation counts from 0 again, so what was confirmed for the old one no longer applies.
         self.confirmed_through = self.confirmed_through.min(previous_counter);
 
-        let is_added = self.context.add(cx.hashes, usize::MAX, writer, previous_counter + 1, version.counter);
+        // Others may have retired this writer, and forgotten its earlier writes.
+        let was_retired = !self.context.records.all.is_empty() && self.context.runs(writer).is_empty();
+        let first = if was_retired { 1 } else { previous_counter + 1 };
+        let is_added = self.context.add(cx.hashes, usize::MAX, writer, first, version.counter);
         debug_assert!(is_added, "this node's own writes have no holes");
         self.schedule_push(cx, version);
     }
@@ -342,6 +357,9 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             Section::Receipt(Receipt::Question(writer)) if is_known_sender => {
                 self.intents.push(cx.stats, Target::answer(from), Intent::Receipt(writer));
             }
+            Section::Receipt(Receipt::Answer(seen)) if is_known_sender && seen.writer == PROBE => {
+                self.hear_roll_call(cx, from.sender.id, seen.through == 0);
+            }
             Section::Receipt(Receipt::Answer(seen)) if is_known_sender => self.handle_receipt(cx, from, &seen),
             Section::Question(question) if is_known_sender => self.handle_question(cx, from, question),
             Section::Answer(answer) if is_known_sender => self.handle_answer(cx, from, answer),
@@ -352,6 +370,9 @@ impl<P: Peer> Protocol<P> for KvState<P> {
                 self.handle_fetch(cx, Target::answer(from), fetch);
             }
             _ => (),
+        }
+        if core::mem::take(&mut self.context.was_offered_retired) && is_known_sender {
+            self.ask_version(cx, from.sender.id);
         }
     }
 
@@ -381,6 +402,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             self.awaiting.poll_timeout(),
             self.store.poll_timeout(),
             self.own.poll_timeout(),
+            self.retiring.roll_call.round_at,
         ])
     }
 
@@ -407,8 +429,8 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             Intent::Delta(delta) => self.write_delta(cx, to, delta, packet),
             #[cfg(feature = "reports")]
             Intent::RequestAck(member) => self.write_question(cx, member, packet),
-            Intent::RequestReceipt => {
-                let request = Receipt::Question(self.last_write.writer);
+            Intent::RequestReceipt(writer) => {
+                let request = Receipt::Question(writer);
                 _ = packet.section(tag::KV_RECEIPT, |section| request.write(section));
             }
             Intent::Receipt(writer) => self.write_receipt(writer, packet),

@@ -51,6 +51,29 @@ pub(super) fn writer_of(me: Identity, salt: u16) -> Identity {
     Identity::new(me.id, me.generation.min(MAX_WRITER_GENERATION) << SALT_BITS | u64::from(salt))
 }
 
+/// The random bits that keep this process's versions distinct from those of another one with the same identity.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Salts {
+    pub(super) first: u16,
+    pub(super) current: u16,
+}
+
+impl Salts {
+    /// Makes this process a new writer, within its generation.
+    #[cfg(feature = "values")]
+    pub(super) fn advance(&mut self) {
+        self.current = self.current.wrapping_add(1);
+    }
+
+    /// Whether this process was this writer before its current one.
+    pub(super) fn was(self, me: Identity, writer: Identity) -> bool {
+        let salt = writer.generation as u16;
+        cfg!(feature = "values")
+            && writer == writer_of(me, salt)
+            && salt.wrapping_sub(self.first) < self.current.wrapping_sub(self.first)
+    }
+}
+
 /// Returns the member's generation from a writer's generation field, by removing the random bits.
 pub(super) fn generation_of(salted_generation: u64) -> u64 {
     salted_generation >> SALT_BITS

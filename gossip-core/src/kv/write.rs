@@ -24,7 +24,7 @@ use gossip_crdt::{Codec as _, Dot, Stamp, Value as _};
 
 use super::data::content::{Blob, Content, MIN_ZERO_COPY_LEN};
 use super::data::context::max_writers_for_local_write;
-use super::data::item::{Held, Item};
+use super::data::item::{Held, Item, ledger_bytes};
 use super::data::join::Visibility;
 use super::data::key::Key;
 use super::data::room::Claim;
@@ -64,8 +64,10 @@ pub struct WriteOptions {
 #[derive(Debug)]
 pub struct KvMut<'a, P: Peer> {
     pub(super) state: &'a mut KvState<P>,
-    membership: &'a mut Membership<P>,
+    pub(super) membership: &'a mut Membership<P>,
     pub(super) cx: Cx<'a, P>,
+    /// Whether the writes retire writers. They make room, so the limits on writers and on sizes do not stop them.
+    pub(super) is_upkeep: bool,
 }
 
 /// A function that appends this node's signature to a value. It returns the value unchanged if the key needs none.
@@ -91,8 +93,14 @@ struct PreparedWrite<R> {
 }
 
 impl<'a, P: Peer> KvMut<'a, P> {
+    /// Retires writers first, if that is due.
     pub(crate) fn new(state: &'a mut KvState<P>, membership: &'a mut Membership<P>, cx: Cx<'a, P>) -> Self {
-        Self { state, membership, cx }
+        let mut kv = Self { state, membership, cx, is_upkeep: false };
+        // A short-lived node may write before its first timeout.
+        if kv.state.is_retirement_due(kv.cx.now) {
+            kv.retire_writers();
+        }
+        kv
     }
 
     /// Sets a key's value. This node sees it at once, and the other members get it in the background. The value
@@ -145,7 +153,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
     }
 
     /// Replaces the key's content by one value. This is the general path of `set`, for any key and any options.
-    fn set_by_general_path(
+    pub(super) fn set_by_general_path(
         &mut self,
         scope: Scope,
         key: &[u8],
@@ -453,9 +461,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
     ) -> Result<PreparedWrite<R>, KvError> {
         let mut item = self.copy_item_for_write(key)?;
         Self::check_precondition(&item, options)?;
-        // Drop the item's record of overwritten writes, as far as it is no longer needed. A write is "stable" once
-        // every member has seen it.
-        item.prune(|dot| self.state.stability.is_stable(dot));
+        self.state.prune(&mut item);
 
         let was_visible = item.is_visible();
         #[cfg(feature = "broadcast")]
@@ -467,7 +473,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let writer = self.state.writer_identity(local_identity);
         let previous_counter = self.state.last_counter(writer).saturating_add(reserved_versions);
         let max_writers = max_writers_for_local_write(self.cx.config);
-        if !self.state.context.has_room_for_writer(max_writers, writer) {
+        if !self.is_upkeep && !self.state.context.has_room_for_writer(max_writers, writer) {
             return Err(KvError::TooManyWriters { max: max_writers });
         }
 
@@ -531,10 +537,10 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let len = match item.content().as_register() {
             // `kv.max_value` applies to each concurrent value separately. Signatures do not count.
             Some(register) => register.values().map(|(_, _, value)| unsigned_len(value)).max().unwrap_or(0),
-            None => item.content().size(),
+            None => item.content().size() - ledger_bytes(item),
         };
         let max_value = self.cx.config.kv.max_value.min(self.cx.budget.value);
-        if len > max_value && !item.is_deletion() {
+        if len > max_value && !item.is_deletion() && !self.is_upkeep {
             return Err(KvError::TooLarge { max: max_value });
         }
         Ok(())

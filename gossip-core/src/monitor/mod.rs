@@ -89,6 +89,10 @@ impl MonitorState {
     fn count<P: Peer>(&mut self, cx: &Cx<'_, P>, kv: &KvState<P>) {
         let fingerprint = kv.fingerprint();
         if self.seen.0 != fingerprint {
+            if kv.writes_seen() < self.seen.1 {
+                // A record of retired writers has expired, at the other members as well.
+                self.ahead.clear();
+            }
             self.seen = (fingerprint, kv.writes_seen());
             self.wake(cx);
             while self.ahead.front().is_some_and(|(_, seen)| *seen <= self.seen.1) {

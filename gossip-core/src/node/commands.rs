@@ -300,6 +300,12 @@ impl<P: Peer> Node<P> {
         self.kv.facade(self.shared.now)
     }
 
+    /// The room for writers in the key-value map, and the state of their retirement.
+    #[cfg(feature = "kv")]
+    pub fn writers(&self) -> crate::kv::Writers {
+        self.kv.writers(&self.shared.config)
+    }
+
     /// Write access to the key-value map.
     #[cfg(feature = "kv")]
     pub fn kv_mut(&mut self, now: Instant) -> KvMut<'_, P> {

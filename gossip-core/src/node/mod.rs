@@ -340,6 +340,10 @@ impl<P: Peer> Node<P> {
             }
             #[cfg(feature = "identities")]
             self.repair_own_keys(now);
+            if self.kv.is_retirement_due(self.shared.now) {
+                // Write access begins with that.
+                _ = self.kv_mut(now);
+            }
         }
         #[cfg(any(feature = "broadcast", feature = "kv"))]
         if let Some(hand_over) = &self.hand_over {

@@ -7,6 +7,7 @@ use gossip_crdt::Dot;
 use crate::budget::Budget;
 use crate::config::Config;
 use crate::identity::{Identity, NodeId};
+use crate::kv::retire::records::{Records, runs_in};
 use crate::wire::ClusterKey;
 
 /// Maximum number of runs for one writer. At the limit only writes next to a run, or from the first one on, are noted.
@@ -26,10 +27,16 @@ pub(crate) fn max_writers_for_local_write(config: &Config) -> usize {
     config.kv.max_writers.saturating_add(config.membership.max_members)
 }
 
-/// The causal context of the store.
+/// The causal context of the store. Members compare only its *active* writers. A writer is retired instead while the
+/// records list all writes that were seen of it.
 #[derive(Debug, Default)]
 pub(crate) struct Context {
     dots: gossip_crdt::Context<Identity>,
+    pub(in crate::kv) records: Records,
+    /// Whether retired writers count as active. An older member would otherwise offer them for ever.
+    keeps_retired: bool,
+    /// Whether retired writes were added since this was last cleared.
+    pub(in crate::kv) was_offered_retired: bool,
     fingerprint: u64,
     /// Number of runs of all writers.
     runs: usize,
@@ -42,13 +49,65 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// Returns the context in the form that replicated values use.
-    pub(crate) fn dots(&self) -> &gossip_crdt::Context<Identity> {
+    /// Returns the active writers in the form that replicated values use.
+    pub(crate) fn active(&self) -> &gossip_crdt::Context<Identity> {
         &self.dots
     }
 
+    /// Returns the runs of a writer, also if it is retired.
+    pub(crate) fn seen(&self, writer: Identity) -> SmallVec<[(u64, u64); 4]> {
+        match self.runs(writer) {
+            [] => SmallVec::from_slice(runs_in(&self.records.all, writer).of(&writer)),
+            runs => SmallVec::from_slice(runs),
+        }
+    }
+
+    /// Returns the highest counter that was seen of a writer, or 0.
+    pub(crate) fn last(&self, writer: Identity) -> u64 {
+        match self.dots.last(&writer) {
+            0 => runs_in(&self.records.all, writer).last(&writer),
+            last => last,
+        }
+    }
+
     pub(crate) fn contains(&self, dot: &Dot<Identity>) -> bool {
-        self.dots.contains(dot)
+        self.dots.contains(dot) || self.is_retired(dot)
+    }
+
+    pub(crate) fn is_retired(&self, dot: &Dot<Identity>) -> bool {
+        let records = &self.records.all;
+        !records.is_empty() && self.runs(dot.writer).is_empty() && runs_in(records, dot.writer).contains(dot)
+    }
+
+    /// Applies the records from this index on to the active writers.
+    pub(crate) fn apply_records(&mut self, key: &ClusterKey, first: usize) {
+        let mut next = self.writers_after(None).next().map(|(writer, _)| writer);
+        while let Some(writer) = next {
+            next = self.writers_after(Some(writer)).next().map(|(writer, _)| writer);
+            if !runs_in(&self.records.all[first..], writer).is_empty() {
+                self.add_retired(key, writer);
+            }
+        }
+    }
+
+    /// Adds a writer's retired writes. Retires the writer, and returns true, if it has no others.
+    fn add_retired(&mut self, key: &ClusterKey, writer: Identity) -> bool {
+        let retired = runs_in(&self.records.all, writer);
+        let runs = retired.of(&writer);
+        let keeps_retired = self.keeps_retired;
+        self.change(key, writer, &|dots| {
+            runs.iter().take(MAX_RUNS).for_each(|(first, last)| dots.insert_run(writer, *first, *last));
+            if dots.of(&writer) == runs && !keeps_retired {
+                dots.remove_writer(&writer);
+            }
+        });
+        self.runs(writer).is_empty()
+    }
+
+    pub(crate) fn keep_retired(&mut self, key: &ClusterKey, keeps_retired: bool) {
+        if core::mem::replace(&mut self.keeps_retired, keeps_retired) && !keeps_retired {
+            self.apply_records(key, 0);
+        }
     }
 
     /// Returns the runs of a writer's seen counters, each with its first and last one, ascending, with holes between
@@ -106,21 +165,31 @@ impl Context {
         if first == 0 || first > last || !self.has_room(max_writers, writer, first, last) {
             return false;
         }
-        self.change(key, writer, |dots| dots.insert_run(writer, first, last));
+        let may_be_retired = !self.records.all.is_empty() && self.runs(writer).is_empty();
+        self.change(key, writer, &|dots| dots.insert_run(writer, first, last));
+        if may_be_retired {
+            self.was_offered_retired |= self.add_retired(key, writer);
+        }
         true
     }
 
     /// Marks a write as unseen again.
     pub(crate) fn forget(&mut self, key: &ClusterKey, dot: &Dot<Identity>) {
-        self.change(key, dot.writer, |dots| dots.remove(dot));
+        self.change(key, dot.writer, &|dots| dots.remove(dot));
+        if !self.records.all.is_empty() {
+            self.add_retired(key, dot.writer);
+        }
     }
 
     /// Replaces all runs of a writer.
     pub(crate) fn replace(&mut self, key: &ClusterKey, writer: Identity, runs: &[(u64, u64)]) {
-        self.change(key, writer, |dots| {
+        self.change(key, writer, &|dots| {
             dots.remove_writer(&writer);
             runs.iter().for_each(|(first, last)| dots.insert_run(writer, *first, *last));
         });
+        if !runs.is_empty() {
+            self.add_retired(key, writer);
+        }
     }
 
     pub(crate) fn track_changes(&mut self) {
@@ -136,12 +205,7 @@ impl Context {
     }
 
     /// Changes the runs of a writer, and updates the fingerprint and the numbers.
-    fn change<R>(
-        &mut self,
-        key: &ClusterKey,
-        writer: Identity,
-        change: impl FnOnce(&mut gossip_crdt::Context<Identity>) -> R,
-    ) {
+    fn change(&mut self, key: &ClusterKey, writer: Identity, change: &dyn Fn(&mut gossip_crdt::Context<Identity>)) {
         let sum = |dots: &gossip_crdt::Context<Identity>| {
             dots.of(&writer).iter().fold((0_u64, 0_u64), |(sum, writes), run| {
                 (sum.wrapping_add(key.run(writer, run.0, run.1)), writes.wrapping_add(run.1 - run.0).wrapping_add(1))
@@ -163,9 +227,10 @@ impl Context {
         self.fingerprint
     }
 
-    /// Number of writes that were seen. It is equal on members that have seen the same writes.
+    /// Number of writes that were seen. It is equal on members that have seen the same writes. It falls when a record
+    /// expires.
     pub(crate) fn writes(&self) -> u64 {
-        self.writes
+        self.writes.wrapping_add(self.records.writes)
     }
 
     pub(crate) fn writers(&self) -> usize {

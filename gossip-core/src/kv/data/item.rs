@@ -29,6 +29,17 @@ pub(crate) fn is_of(item: &Item, id: NodeId) -> bool {
     item.dots().iter().all(|dot| dot.writer.id == id)
 }
 
+/// Returns the bytes that retired writers take in the item's counters and sketches. `kv.max_value` does not count them.
+#[cfg(feature = "values")]
+pub(crate) fn ledger_bytes(item: &Item) -> usize {
+    item.heads().first().map_or(0, |head| item.content().census(&head.writer, &|_| false).ledger_bytes)
+}
+
+#[cfg(not(feature = "values"))]
+pub(crate) const fn ledger_bytes(_: &Item) -> usize {
+    0
+}
+
 /// An item as the store keeps it. `Plain` holds one value from one write without an expiry time, in a quarter of the
 /// space. `Rich` holds any other item.
 #[derive(Debug)]

@@ -19,13 +19,14 @@ use core::time::Duration;
 use gossip_crdt::{Codec as _, Dot};
 
 use super::context::max_writers;
-use super::item::Item;
+use super::item::{Item, ledger_bytes};
 use super::key::Key;
 use super::room::Claim;
-use crate::config::Safeguard;
+use crate::config::{Config, Safeguard};
 use crate::event::Event;
 use crate::identity::Identity;
 use crate::kv::repair::futile::Limit;
+use crate::kv::retire::max_ledger_bytes;
 use crate::kv::{KvEvent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -105,14 +106,17 @@ impl<P: Peer> KvState<P> {
         // `prune` makes the item forget the writers whose writes are all overwritten. It does so only while all heads
         // are stable, and an incoming head is not stable yet. So prune before the join as well as after it. Otherwise a
         // busy key would remember every generation that ever wrote it.
-        after.prune(|dot| self.stability.is_stable(dot));
+        self.prune(&mut after);
         // The context keeps a deleted key from coming back. Simulations can turn that safeguard off to show its effect.
         let should_use_context = was_stored || cx.config.keeps(Safeguard::Covering);
-        let empty_context = gossip_crdt::Context::new();
-        after.join(if should_use_context { self.context.dots() } else { &empty_context }, incoming);
-        after.prune(|dot| self.stability.is_stable(dot));
+        if should_use_context {
+            self.join_unseen(&mut after, incoming);
+        } else {
+            after.join(&gossip_crdt::Context::new(), incoming);
+        }
+        self.prune(&mut after);
 
-        if is_too_large(&after, cx.config.kv.max_value) && after.size() > before.size() {
+        if is_too_large(&after, cx.config) && after.size() > before.size() {
             return JoinOutcome::Exceeds(Limit::Size);
         }
         let has_room = claim.is_none_or(|claim| self.make_room(cx, claim, self.store.growth(key, &after)));
@@ -141,10 +145,32 @@ impl<P: Peer> KvState<P> {
             return JoinOutcome::Unchanged;
         }
 
+        #[cfg(feature = "values")]
+        self.compare_totals(cx, &before, &after);
         self.emit_join_event(cx, key, &before, &after);
         // Without room for its tombstone, the context alone keeps a deleted value from coming back.
         self.store_item(cx, key, if has_room { after } else { Item::default() });
         JoinOutcome::Changed
+    }
+
+    /// Joins another state of a key, without its writes that were seen here and are gone.
+    fn join_unseen(&self, item: &mut Item, incoming: &Item) {
+        if self.context.records.all.is_empty() {
+            return item.join(self.context.active(), incoming);
+        }
+        let mut seen = gossip_crdt::Context::new();
+        for dot in incoming.dots().iter().filter(|dot| self.context.contains(dot)) {
+            seen.insert(dot);
+        }
+        item.join(&seen, incoming);
+    }
+
+    /// Drops an item's record of overwritten writes, as far as they are stable or retired.
+    pub(in crate::kv) fn prune(&self, item: &mut Item) {
+        item.prune(|dot| self.stability.is_stable(dot));
+        if !self.context.records.all.is_empty() {
+            item.forget_past(&|dot| self.context.is_retired(dot));
+        }
     }
 
     /// Emits the event for a join that turned `before` into `after`, unless heads and content are both unchanged.
@@ -162,6 +188,11 @@ impl<P: Peer> KvState<P> {
 
     /// Replaces the key's item. If the item is a deletion, its tombstone stays for at least `kv.tombstone_ttl`.
     pub(in crate::kv) fn store_item(&mut self, cx: &Cx<'_, P>, key: &Key, item: Item) {
+        if key.is_record() {
+            self.note_record(cx, key, &item);
+        }
+        #[cfg(feature = "values")]
+        self.watch_totals(cx, key, &item);
         self.store.put(key, item, cx.now + cx.config.kv.tombstone_ttl);
     }
 
@@ -196,7 +227,7 @@ impl<P: Peer> KvState<P> {
         version: Version,
         visibility: Visibility,
     ) {
-        if visibility.before || visibility.after {
+        if (visibility.before || visibility.after) && !key.is_record() {
             let event = KvEvent { scope: key.scope(), key: key.name().into(), version, deleted: !visibility.after };
             cx.events.push(Event::Kv(event));
         }
@@ -234,12 +265,14 @@ impl<P: Peer> KvState<P> {
 /// In a register, which holds plain values, the size limit applies to each value. For a counter, set or map, it grows
 /// with the number of writes that the item holds. With a fixed limit, a member might refuse a write that others
 /// accepted in another order, and the members would never converge.
-fn is_too_large(item: &Item, max_value: usize) -> bool {
+fn is_too_large(item: &Item, config: &Config) -> bool {
+    let max_value = config.kv.max_value;
     match item.content().as_register() {
         Some(register) => register.values().any(|(_, _, value)| value.len() > MAX_ITEM_SIZE_FACTOR * max_value),
         None => {
             let max_size = item.dots().len().max(MAX_ITEM_SIZE_FACTOR) * (max_value + MAX_OVERHEAD_PER_WRITE);
-            item.content().size() > max_size
+            let ledger_bytes = ledger_bytes(item).min(max_ledger_bytes(config).saturating_mul(MAX_ITEM_SIZE_FACTOR));
+            item.content().size() - ledger_bytes > max_size
         }
     }
 }

@@ -13,6 +13,10 @@ use crate::kv::Scope;
 const SHARED: u8 = 0;
 const OWN: u8 = 1;
 
+/// The start of the hidden keys that hold records of retired writers. Applications cannot write such a key.
+const RECORD_PREFIX: &[u8] = b"\0@retired/";
+const RECORD_KEY_LEN: usize = RECORD_PREFIX.len() + 8;
+
 /// Maximum length that needs no allocation.
 const INLINE: usize = 22;
 
@@ -42,6 +46,18 @@ impl Key {
             }
             None => Self::Long(Box::from(&*bytes)),
         }
+    }
+
+    /// Returns the key of the record with this checksum.
+    pub(crate) fn of_record(checksum: [u8; 8]) -> Self {
+        let mut bytes = [0; INLINE];
+        bytes[..RECORD_PREFIX.len()].copy_from_slice(RECORD_PREFIX);
+        bytes[RECORD_PREFIX.len()..RECORD_KEY_LEN].copy_from_slice(&checksum);
+        Self::Short { len: RECORD_KEY_LEN as u8, bytes }
+    }
+
+    pub(crate) fn is_record(&self) -> bool {
+        matches!(self, Self::Short { len, bytes } if usize::from(*len) == RECORD_KEY_LEN && bytes.starts_with(RECORD_PREFIX))
     }
 
     fn bytes(&self) -> &[u8] {

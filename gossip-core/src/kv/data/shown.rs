@@ -52,6 +52,14 @@ impl Shown {
         self.writers.len() * WRITER_BYTES
     }
 
+    pub(in crate::kv) fn writers(&self) -> usize {
+        self.writers.len()
+    }
+
+    pub(in crate::kv) fn has(&self, writer: Identity) -> bool {
+        self.writers.contains_key(&writer)
+    }
+
     pub(in crate::kv) fn get(&self, dot: &Dot<Identity>) -> Option<EntryPlace> {
         let chunk = self.writers.get(&dot.writer)?.chunks.get(&(dot.counter / CHUNK))?;
         chunk.place(dot.counter % CHUNK)

@@ -36,6 +36,11 @@ pub(in crate::kv) struct Stability {
     /// The counter seen of each writer in the last state that all members have reached, which is number `reached`.
     stable: BTreeMap<Identity, u64>,
     reached: u64,
+    /// When `next` began.
+    began: Instant,
+    /// The members that `next` was still waiting for after `membership.forget_after`. It waits for no later ones, or
+    /// members that come and go would hold it up for ever.
+    awaited: Option<BTreeMap<Identity, u64>>,
     tended: Instant,
 }
 
@@ -97,20 +102,42 @@ impl<P: Peer> KvState<P> {
         if stability.next.is_none() && stability.number > stability.reached {
             let through = self.context.writers_after(None);
             let through = through.map(|(writer, _)| (writer, self.context.through(writer)));
+            stability.began = cx.now;
+            stability.awaited = None;
             stability.next = Some((stability.number, through.filter(|(_, through)| *through > 0).collect()));
         }
         let Some((number, _)) = &stability.next else { return };
-        let mut members = cx.table.rows().filter(|row| row.member.id != me && row.status != Status::Left);
-        if members.all(|row| stability.seen.get(&row.member).is_some_and(|seen| seen >= number)) {
+        let is_overdue = stability.awaited.is_none() && cx.now >= stability.began + cx.config.membership.forget_after;
+        let mut lagging = BTreeMap::new();
+        let mut is_reached = true;
+        for row in cx.table.rows().filter(|row| row.member.id != me && row.status != Status::Left) {
+            let seen = stability.seen.get(&row.member).copied().unwrap_or(0);
+            if seen < *number && stability.awaited.as_ref().is_none_or(|awaited| awaited.contains_key(&row.member)) {
+                is_reached = false;
+                if !is_overdue {
+                    break;
+                }
+                lagging.insert(row.member, seen);
+            }
+        }
+        if is_overdue {
+            stability.awaited = Some(lagging);
+        }
+        if is_reached || stability.seen.len() > 2 * cx.table.len() {
+            stability
+                .seen
+                .retain(|member, _| cx.table.find(member.id).is_some_and(|row| cx.table.is_member(row, *member)));
+        }
+        if is_reached {
             if let Some((number, stable)) = stability.next.take() {
                 (stability.reached, stability.stable) = (number, stable);
             }
             if stability.reached == stability.number {
                 stability.seen = BTreeMap::new();
             }
-            stability.seen.retain(|member, _| cx.table.find(member.id).is_some());
         }
     }
+
     /// Removes entries that have expired, and tombstones whose time is over and that all members have seen.
     pub(in crate::kv) fn remove_expired(&mut self, cx: &mut Cx<'_, P>) {
         self.expire(cx);
@@ -119,6 +146,8 @@ impl<P: Peer> KvState<P> {
         }
         let (later, stability) = (cx.now + GRAVE_PERIOD, &self.stability);
         let by_time_alone = !cx.config.keeps(Safeguard::Stability);
-        self.store.forget(cx.now, later, |head| by_time_alone || stability.is_stable(head));
+        self.store.forget(cx.now, later, |head| {
+            by_time_alone || stability.is_stable(head) || self.context.runs(head.writer).is_empty()
+        });
     }
 }

@@ -139,6 +139,16 @@ impl Store {
         self.show(self.shown.get(&version.dot())?)
     }
 
+    /// Whether a key or a tombstone shows any write of this writer.
+    pub(crate) fn shows(&self, writer: Identity) -> bool {
+        self.shown.has(writer)
+    }
+
+    /// The number of such writers.
+    pub(crate) fn shown_writers(&self) -> usize {
+        self.shown.writers()
+    }
+
     fn show(&self, place: EntryPlace) -> Option<(&Key, Item)> {
         match place {
             EntryPlace::Live(slot) => Some((self.index.key(slot)?, self.at(slot)?.open())),
@@ -179,7 +189,7 @@ impl Store {
                 None => self.index.insert(key.clone(), &version),
             };
             let Some(slot) = slot else { return };
-            self.live += usize::from(item.is_visible());
+            self.live += usize::from(item.is_visible() && !key.is_record());
             self.fingerprint = self.fingerprint.wrapping_add(self.sum(&dots));
             if let Some(at) = item.expires {
                 self.expiring.insert((at, key.clone()));
@@ -267,7 +277,7 @@ impl Store {
                         self.expiring.remove(&(at, key.clone()));
                     }
                 }
-                self.live -= usize::from(held.is_visible());
+                self.live -= usize::from(held.is_visible() && !key.is_record());
                 self.fingerprint = self.fingerprint.wrapping_sub(self.sum(&dots));
                 dots
             }
@@ -411,6 +421,7 @@ impl Store {
 fn heap_bytes(key: &Key, item: &Item) -> usize {
     match item.as_plain() {
         _ if item.is_nothing() => 0,
+        Some((_, Some((_, value)))) if key.is_record() => 2 * (size_of::<Item>() + DOT_BYTES + value.len()),
         Some((_, Some((_, value)))) if item.expires.is_none() => key.as_ref().len() + value.len(),
         // Tombstones and expiring keys are in two trees, whose nodes may be half empty.
         _ => 2 * (key.as_ref().len() + size_of::<Item>()) + item.size() + item.dots().len() * DOT_BYTES,

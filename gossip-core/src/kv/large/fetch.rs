@@ -13,6 +13,7 @@ use crate::kv::data::join::JoinOutcome;
 use crate::kv::persist::read_item;
 use crate::kv::repair::futile::Refusals;
 use crate::kv::repair::pull::{patience, spread};
+use crate::kv::retire::max_ledger_bytes;
 use crate::kv::{Intent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
 use crate::path::RoundTrip;
 use crate::peer::Peer;
@@ -363,5 +364,8 @@ impl<P: Peer> KvState<P> {
 
 /// Returns the maximum length of a key, and of all keys that are fetched at once.
 fn max_len<P>(cx: &Cx<'_, P>) -> usize {
-    (MAX_ITEM_SIZE_FACTOR * cx.config.kv.max_value).saturating_add(HEAD).min(cx.budget.value.saturating_add(PART))
+    let ledgers = max_ledger_bytes(cx.config).saturating_mul(2);
+    (MAX_ITEM_SIZE_FACTOR * cx.config.kv.max_value + HEAD)
+        .saturating_add(ledgers)
+        .min(cx.budget.value.saturating_add(PART))
 }

@@ -233,6 +233,7 @@ impl<P: Peer> KvState<P> {
         self.context.track_changes();
         self.note_ahead(cx, &mut replay);
         self.trusting(cx, |state, cx| state.pass_former_lives(cx));
+        self.sample_records(cx);
         if cx.wall.1 > 0 {
             self.count_absence(cx, replay.absence(cx.unix_ms()));
         }

@@ -107,6 +107,7 @@ impl<P: Peer> KvState<P> {
         let skewed = cx.stats.kv_skewed;
         self.trusting(cx, |state, cx| state.merge_persisted(cx, map));
         cx.stats.kv_skewed = skewed;
+        self.sample_records(cx);
     }
 
     fn merge_persisted(&mut self, cx: &mut Cx<'_, P>, map: Persisted) {

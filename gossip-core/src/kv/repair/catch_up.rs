@@ -97,7 +97,7 @@ impl<P: Peer> KvState<P> {
             awaited: Vec::new(),
             entries: if self.context.writers() > 0 { Entries::Unchecked } else { Entries::Checked },
         });
-        state.awaited.retain(|(writer, run)| !missing(&[*run], self.context.runs(*writer).iter().copied()).is_empty());
+        state.awaited.retain(|(writer, run)| !missing(&[*run], self.context.seen(*writer).into_iter()).is_empty());
         if state.has_seen_all() && state.entries == Entries::Checked {
             return if state.is_joining == Some(true) { CatchUp::Joining } else { CatchUp::Done };
         }

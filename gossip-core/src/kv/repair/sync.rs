@@ -11,7 +11,7 @@ use super::news::Refused;
 use super::pull::Span;
 use crate::identity::Identity;
 use crate::kv::data::context::{encode_beyond, max_writers, missing};
-use crate::kv::data::item::Item;
+use crate::kv::data::item::{Item, ledger_bytes};
 use crate::kv::data::key::Key;
 use crate::kv::sending::push::with_entry;
 use crate::kv::{Intent, KvState};
@@ -227,7 +227,14 @@ impl<P: Peer> KvState<P> {
     ) {
         let DeltaIntent { mut ranges, packets, more } = intent;
         let (mut done, mut passed_over, mut empty) = (0, 0, packet.len());
+        // A counter may show thousands of writers. One announcement of it brings them all.
+        let mut announced = gossip_crdt::Context::new();
         while let Some((writer, first, last)) = ranges.get(done).copied() {
+            if cfg!(feature = "values") && announced.contains(&Dot::new(writer, last)) {
+                ranges[done].2 -= 1;
+                done += usize::from(first == last);
+                continue;
+            }
             let is_last = packets == 1 || more && done + 1 == ranges.len();
             let through = self.write_range(cx.now, (writer, first, last), is_last, packet, &|_, _| None);
             if let Some(through) = through.filter(|_| to.lane == Lane::Stream) {
@@ -247,6 +254,9 @@ impl<P: Peer> KvState<P> {
                     if let Some((counter, key, item)) = &entry {
                         if self.announce_parts(cx, key, item, &Dot::new(writer, *counter), packet).is_ok() {
                             empty = packet.len();
+                            if cfg!(feature = "values") && item.content().as_register().is_none() {
+                                item.dots().iter().for_each(|dot| _ = announced.insert(dot));
+                            }
                         }
                     }
                     match entry.map(|(counter, ..)| counter) {
@@ -293,6 +303,10 @@ impl<P: Peer> KvState<P> {
                 let dot = Dot::new(writer, *counter);
                 let change = encode_change(key, item);
                 let alone = item.alone(&dot);
+                // A ledger may have megabytes, which need not be copied to see that they do not fit.
+                if change.is_none() && ledger_bytes(item) > list.room() {
+                    return Err(NoSpace);
+                }
                 with_entry(key, alone.as_ref().unwrap_or(item), &dot, now, |entry| {
                     let state = change.as_deref().map_or(entry.state, State::Full);
                     previous.write(&Entry { state, ..*entry }, list)
@@ -361,7 +375,8 @@ impl<P: Peer> KvState<P> {
                 Ok(Some((key, item))) => {
                     // An item is stale if this node has seen all its latest writes. Its other writes stay unseen: the
                     // write that replaced the item may still be in flight, and brings those that are still valid.
-                    let is_stale = item.is_stale(self.context.dots());
+                    let is_stale =
+                        !item.heads().is_empty() && item.heads().iter().all(|head| self.context.contains(head));
                     if self.join_remote(cx, &key, &item).is_rejected() || is_stale {
                         let is_unseen = |dot: &&Dot<_>| dot.writer == writer && !self.context.contains(dot);
                         refused.extend(item.dots().iter().filter(is_unseen).map(|dot| dot.counter));

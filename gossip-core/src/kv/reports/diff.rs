@@ -162,7 +162,7 @@ impl Report {
             with: self.with,
             end,
             way: self.way,
-            differences: self.differences.into_iter().map(difference).collect(),
+            differences: self.differences.into_iter().filter(|(key, _)| !key.is_record()).map(difference).collect(),
             comparison: self.comparison,
             exchange: self.exchange,
             time: now.since(self.begun),

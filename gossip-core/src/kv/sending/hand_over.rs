@@ -45,7 +45,7 @@ impl WriteHandOver {
     pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, kv: &mut KvState<P>, heirs: &Heirs) {
         self.has_started_repair = false;
         for (_, target) in heirs.live(cx.table).filter(|(heir, _)| !self.is_held_by(*heir)) {
-            kv.intents.push(cx.stats, target, Intent::RequestReceipt);
+            kv.intents.push(cx.stats, target, Intent::RequestReceipt(kv.last_write.writer));
         }
     }
 

@@ -1,0 +1,121 @@
+//! Decides when the totals of a key's counters and sketches move into their ledgers.
+//!
+//! Older members cannot read a ledger. So a key gets its first one only when it, or the context, is running out of room.
+
+use core::time::Duration;
+
+use gossip_crdt::{Census, Codec as _, Retirement};
+
+use super::roll_call::RESTART_TIME;
+use super::upkeep::{MAX_WRITES, is_gone};
+use super::{HORIZON, Watched, max_ledger_bytes};
+use crate::kv::data::item::{Held, Item};
+use crate::kv::data::key::Key;
+use crate::kv::{KvMut, KvState, Scope, WriteOptions};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+
+/// Interval at which a full ledger is written, so that it grows older.
+const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+/// A key that expires sooner than this is left alone. Other members may have dropped it already.
+const MIN_LIFETIME: Duration = Duration::from_secs(10);
+
+fn max_value<P>(cx: &Cx<'_, P>) -> usize {
+    cx.config.kv.max_value.min(cx.budget.value)
+}
+
+/// Returns the bytes of totals that are worth a write of the whole ledger.
+fn batch_bytes<P>(cx: &Cx<'_, P>) -> usize {
+    (max_value(cx) / 4).min(2048).min(max_ledger_bytes(cx.config) / 4)
+}
+
+impl<P: Peer> KvState<P> {
+    fn census(&self, cx: &Cx<'_, P>, item: &Item) -> Census {
+        item.content().census(&self.writer_identity(*cx.me), &|_| true)
+    }
+
+    /// Notes the new state of a key.
+    pub(in crate::kv) fn watch_totals(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
+        let census = self.census(cx, item);
+        if census.is_writer_retired {
+            self.salts.advance();
+        }
+        let may_write = !matches!(key.scope(), Scope::Own(owner) if owner != cx.me.id);
+        if !may_write || census.ledger_bytes == 0 && census.selected_bytes < batch_bytes(cx) {
+            self.retiring.watched.remove(key);
+            return;
+        }
+
+        let unchanged = self.retiring.watched.get(key).filter(|watched| watched.revision == census.revision);
+        let watched = Watched {
+            revision: census.revision,
+            since: unchanged.filter(|_| census.ledger_bytes > 0).map_or(cx.now, |watched| watched.since),
+            ledger_bytes: census.ledger_bytes,
+            is_large: census.ledger_bytes > 0 || item.content().size() > max_value(cx) / 4 * 3,
+        };
+        self.retiring.watched.insert(key.clone(), watched);
+    }
+
+    /// Notes what another member's state has done to the totals of a key.
+    pub(in crate::kv) fn compare_totals(&mut self, cx: &Cx<'_, P>, before: &Item, after: &Item) {
+        let before = self.census(cx, before);
+        if before.selected_bytes + before.ledger_bytes == 0 {
+            return;
+        }
+        let after = self.census(cx, after);
+        // This writer's total may be in a ledger that has not arrived yet. A total that began at zero would replace it.
+        if after.writer_totals < before.writer_totals {
+            self.salts.advance();
+        }
+        if after.folded_until > before.age && self.retiring.known_record.is_some() {
+            self.retiring.missed_horizon_at = Some(cx.now);
+        }
+    }
+
+    /// Returns a key whose ledgers should be written.
+    pub(super) fn next_ledger(&self, cx: &Cx<'_, P>) -> Option<(&Key, &Watched)> {
+        let me = self.writer_identity(*cx.me);
+        let is_crowded = self.is_crowded(cx);
+        self.retiring.watched.iter().filter(|(_, watched)| watched.is_large || is_crowded).find(|(key, watched)| {
+            let Some(Held::Rich(item)) = self.store.get(key) else { return false };
+            let census = item.content().census(&me, &|writer| is_gone(cx, me, *writer));
+            let is_due = if census.ledger_bytes < max_ledger_bytes(cx.config) {
+                // A ledger grows older by the time for which its writer has known it. So new members wait for older ones.
+                let is_new_member = census.ledger_bytes > 0 && watched.since < self.retiring.started_at + RESTART_TIME;
+                census.selected_bytes >= batch_bytes(cx) / 2 * if is_new_member { 3 } else { 2 }
+            } else {
+                cx.now >= watched.since + FULL_INTERVAL
+            };
+            (is_due || census.has_siblings) && item.expires.is_none_or(|at| at > cx.now + MIN_LIFETIME)
+        })
+    }
+}
+
+impl<P: Peer> KvMut<'_, P> {
+    pub(super) fn write_ledgers(&mut self) {
+        for _ in 0..MAX_WRITES {
+            let Some((key, watched)) = self.state.next_ledger(&self.cx) else { return };
+            let key = key.clone();
+            let item = self.state.store.open(&key).unwrap_or_default();
+            let is_full = watched.ledger_bytes >= max_ledger_bytes(self.cx.config);
+
+            let me = self.state.writer_identity(*self.cx.me);
+            let mut present = item.dots();
+            present.retain(|dot| !is_gone(&self.cx, me, dot.writer));
+            present.sort_unstable();
+            // A small ledger is never folded, so it is exact after an absence of any length.
+            let may_fold = is_full || watched.ledger_bytes > max_value(&self.cx) / 2;
+            let terms = Retirement {
+                is_gone: &|writer| !is_full && present.binary_search_by_key(writer, |dot| dot.writer).is_err(),
+                elapsed: if watched.ledger_bytes > 0 { self.cx.now.since(watched.since).as_secs() } else { 0 },
+                max_age: if may_fold { 2 * HORIZON.as_secs() } else { u64::MAX },
+            };
+            let options = WriteOptions { expires: item.expires.map(|at| at.since(self.cx.now)), expect: None };
+            if self.update_with(key.scope(), key.name(), &options, |content, pen| content.retire(pen, &terms)).is_err()
+            {
+                // It must not hold up the other keys. Its next change brings it back.
+                self.state.retiring.watched.remove(&key);
+            }
+        }
+    }
+}

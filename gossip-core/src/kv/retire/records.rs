@@ -1,0 +1,219 @@
+//! Records of retired writers: the part of the causal context that members do not compare.
+//!
+//! A record lists runs of writes of which nothing is left. That is what a delta without entries says, too. It is the value
+//! of a hidden key, so it spreads, is stored and expires as other keys do.
+//!
+//! ```text
+//! number | number of the last record that has expired | count | hashes of writers, 8 each, ascending | (first, last)...
+//! ```
+
+use alloc::vec::Vec;
+
+use gossip_crdt::{Codec as _, Context, Dot, Reader};
+
+use crate::identity::Identity;
+use crate::kv::data::content::Blob;
+use crate::kv::data::key::Key;
+
+/// Maximum number of runs that this node puts into one record.
+pub(super) const MAX_RUNS: usize = 256;
+/// Room for the three numbers at the start of a record.
+const HEAD_BYTES: usize = 12;
+
+type Hash = [u8; 8];
+
+fn hash_of(writer: Identity) -> Hash {
+    let mut bytes = [0; 24];
+    bytes[..16].copy_from_slice(writer.id.as_bytes());
+    bytes[16..].copy_from_slice(&writer.generation.to_be_bytes());
+    crate::snapshot::checksum(&bytes)
+}
+
+/// A record that the store holds.
+#[derive(Debug)]
+pub(in crate::kv) struct Record {
+    pub(super) key: Key,
+    pub(super) bytes: Blob,
+    pub(super) expires: bool,
+    pub(in crate::kv) write: Dot<Identity>,
+    pub(super) number: u64,
+    pub(super) last_expired: u64,
+    pub(super) count: usize,
+    hashes_at: usize,
+    /// The number of writes in all its runs, modulo 2^64.
+    writes: u64,
+}
+
+impl Record {
+    pub(super) fn read(key: &Key, write: Dot<Identity>, bytes: &Blob, expires: bool) -> Option<Self> {
+        if *key != Key::of_record(crate::snapshot::checksum(bytes)) {
+            return None;
+        }
+        let mut reader = Reader::new(bytes);
+        let (number, last_expired) = read_pair(&mut reader)?;
+        let count = usize::try_from(u64::decode(&mut reader).ok()?).ok()?;
+        let hashes_at = bytes.len() - reader.rest().len();
+        reader.bytes(count.checked_mul(size_of::<Hash>())?).ok()?;
+        let mut writes = 0_u64;
+        for _ in 0..count {
+            let (first, last) = read_pair(&mut reader)?;
+            writes = writes.wrapping_add(last.checked_sub(first)?).wrapping_add(1);
+        }
+        Some(Self {
+            key: key.clone(),
+            bytes: bytes.clone(),
+            expires,
+            write,
+            number,
+            last_expired,
+            count,
+            hashes_at,
+            writes,
+        })
+    }
+
+    fn add_runs(&self, writer: Identity, hash: u64, runs: &mut Context<Identity>) {
+        let (hashes, pairs) = self.bytes[self.hashes_at..].split_at(self.count * size_of::<Hash>());
+        let hash_at = |index: usize| {
+            hashes[index * size_of::<Hash>()..].first_chunk().map_or(0, |hash| u64::from_be_bytes(*hash))
+        };
+        let mut range = 0..self.count;
+        while !range.is_empty() {
+            let middle = range.start.midpoint(range.end);
+            range = if hash_at(middle) <= hash { middle + 1..range.end } else { range.start..middle };
+        }
+        if range.end == 0 || hash_at(range.end - 1) != hash {
+            return;
+        }
+        let mut reader = Reader::new(pairs);
+        for index in 0..range.end {
+            if let Some((first, last)) = read_pair(&mut reader).filter(|_| hash_at(index) == hash) {
+                runs.insert_run(writer, first, last);
+            }
+        }
+    }
+}
+
+fn read_pair(reader: &mut Reader<'_>) -> Option<(u64, u64)> {
+    Some((u64::decode(reader).ok()?, u64::decode(reader).ok()?))
+}
+
+/// Returns the writes of one writer that these records list.
+pub(in crate::kv) fn runs_in(records: &[Record], writer: Identity) -> Context<Identity> {
+    let mut runs = Context::new();
+    if !records.is_empty() {
+        let hash = u64::from_be_bytes(hash_of(writer));
+        records.iter().for_each(|record| record.add_runs(writer, hash, &mut runs));
+    }
+    runs
+}
+
+/// All records that the store holds.
+#[derive(Debug, Default)]
+pub(in crate::kv) struct Records {
+    pub(in crate::kv) all: Vec<Record>,
+    /// The number of writes that they list, modulo 2^64.
+    pub(in crate::kv) writes: u64,
+    /// The highest number of any record so far.
+    pub(super) last_number: u64,
+    pub(super) last_expired: u64,
+}
+
+impl Records {
+    /// Replaces the record under a key. A new one becomes the last.
+    pub(super) fn put(&mut self, key: &Key, record: Option<Record>) {
+        if let Some(index) = self.all.iter().position(|known| known.key == *key) {
+            let former = self.all.swap_remove(index);
+            self.writes = self.writes.wrapping_sub(former.writes);
+            if former.expires && record.is_none() {
+                self.last_expired = self.last_expired.max(former.number);
+            }
+        }
+        if let Some(record) = record {
+            self.writes = self.writes.wrapping_add(record.writes);
+            self.last_number = self.last_number.max(record.number);
+            self.last_expired = self.last_expired.max(record.last_expired);
+            self.all.push(record);
+        }
+    }
+}
+
+/// A record that is being written.
+#[derive(Debug, Default)]
+pub(super) struct Draft {
+    runs: Vec<(Hash, u64, u64)>,
+    len: usize,
+}
+
+impl Draft {
+    /// Adds a run, if the record then has `max_len` bytes at most.
+    pub(super) fn add(&mut self, writer: Identity, (first, last): (u64, u64), max_len: usize) {
+        self.len += size_of::<Hash>() + first.size() + last.size();
+        if !self.is_full(max_len) {
+            let hash = hash_of(writer);
+            let index = self.runs.iter().take_while(|run| run.0 <= hash).count();
+            self.runs.insert(index, (hash, first, last));
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.runs.is_empty()
+    }
+
+    pub(super) fn is_full(&self, max_len: usize) -> bool {
+        HEAD_BYTES + self.len > max_len || self.runs.len() == MAX_RUNS
+    }
+
+    /// Encodes the record that follows all these.
+    pub(super) fn finish(&self, records: &Records) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let put: &mut dyn FnMut(&[u8]) = &mut |piece| bytes.extend_from_slice(piece);
+        records.last_number.saturating_add(1).encode(put);
+        records.last_expired.encode(put);
+        (self.runs.len() as u64).encode(put);
+        self.runs.iter().for_each(|run| put(&run.0));
+        for (_, first, last) in &self.runs {
+            first.encode(put);
+            last.encode(put);
+        }
+        bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::NodeId;
+
+    fn writer(life: u64) -> Identity {
+        Identity::new(NodeId::from_bytes([7; 16]), life)
+    }
+
+    fn read(bytes: &[u8]) -> Option<Record> {
+        Record::read(&Key::of_record(crate::snapshot::checksum(bytes)), Dot::new(writer(0), 1), &bytes.into(), false)
+    }
+
+    #[test]
+    fn a_record_lists_exactly_its_runs() {
+        let mut draft = Draft::default();
+        for life in 1..100 {
+            draft.add(writer(life), (1, life), usize::MAX);
+            draft.add(writer(life), (200, 200 + life), usize::MAX);
+        }
+        let bytes = draft.finish(&Records::default());
+        let records = [read(&bytes).unwrap()];
+        for life in 1..100 {
+            assert_eq!(runs_in(&records, writer(life)).of(&writer(life)), [(1, life), (200, 200 + life)]);
+            assert!(runs_in(&records, writer(100 + life)).is_empty());
+        }
+        assert!((0..bytes.len()).all(|len| read(&bytes[..len]).is_none()));
+    }
+
+    #[test]
+    fn the_format_of_a_record_stays() {
+        let mut draft = Draft::default();
+        draft.add(writer(5), (1, 300), 64);
+        let bytes = draft.finish(&Records { last_number: 8, last_expired: 2, ..Records::default() });
+        assert_eq!(bytes, [9, 2, 1, 154, 231, 162, 4, 249, 216, 27, 97, 1, 172, 2]);
+    }
+}

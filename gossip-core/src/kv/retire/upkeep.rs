@@ -1,0 +1,234 @@
+//! Decides when to retire writers, and writes their records.
+
+use core::time::Duration;
+
+use super::records::{Draft, MAX_RUNS, Record, runs_in};
+use super::roll_call::{PROBE, RESTART_TIME};
+use super::{HORIZON, Writers, max_ledger_bytes};
+use crate::Config;
+use crate::identity::{Identity, NodeId};
+use crate::kv::data::content::Blob;
+use crate::kv::data::context::max_writers_for_local_write;
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
+use crate::kv::version::writer_of;
+use crate::kv::{Intent, KvMut, KvState, Scope, WriteOptions};
+use crate::membership::Status;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Target};
+use crate::snapshot::checksum;
+
+/// Minimum time between two questions outside of a roll call.
+const QUESTION_INTERVAL: Duration = Duration::from_secs(10);
+/// Time between two notes of the last record. It is longer than a member takes to catch up.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(3600);
+/// Maximum number of records, and of keys with ledgers, that one turn writes.
+pub(super) const MAX_WRITES: usize = 16;
+
+/// Returns the number of writers that this node has room for.
+fn room<P>(cx: &Cx<'_, P>) -> usize {
+    max_writers_for_local_write(cx.config).min(cx.budget.writers)
+}
+
+fn max_records<P>(cx: &Cx<'_, P>) -> usize {
+    cx.config.kv.max_entries / 4
+}
+
+/// Guesses whether a writer will write no more. `me` is this node's writer.
+pub(super) fn is_gone<P: Peer>(cx: &Cx<'_, P>, me: Identity, writer: Identity) -> bool {
+    if writer.id == me.id {
+        return writer != me;
+    }
+    let row = cx.table.find(writer.id).map(|index| cx.table.row(index));
+    row.is_none_or(|row| !row.status.is_live() || writer.generation < writer_of(row.member, 0).generation)
+}
+
+impl<P: Peer> KvState<P> {
+    pub(crate) fn writers(&self, config: &Config) -> Writers {
+        Writers {
+            active: self.context.writers(),
+            max_active: max_writers_for_local_write(config),
+            retired: self.context.records.all.iter().map(|record| record.count).sum(),
+            #[cfg(feature = "values")]
+            ledger_bytes: self.retiring.watched.values().map(|watched| watched.ledger_bytes).max().unwrap_or(0),
+            #[cfg(not(feature = "values"))]
+            ledger_bytes: 0,
+            max_ledger_bytes: max_ledger_bytes(config),
+            waits_for: self.retiring.roll_call.older.map(|(member, _)| member),
+            missed_horizon_at: self.retiring.missed_horizon_at,
+        }
+    }
+
+    /// Applies the new state of a record's key to the context.
+    pub(in crate::kv) fn note_record(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
+        let value = item.content().siblings().and_then(|register| register.values().next());
+        let record = value.and_then(|(write, _, bytes)| Record::read(key, *write, bytes, item.expires.is_some()));
+        let last_expired = record.as_ref().map(|record| record.last_expired);
+        self.context.records.put(key, record);
+
+        let Some(last_expired) = last_expired else { return };
+        self.context.apply_records(cx.hashes, self.context.records.all.len() - 1);
+        if self.retiring.known_record.is_some_and(|known| known < last_expired) {
+            self.retiring.missed_horizon_at = Some(cx.now);
+        }
+    }
+
+    /// Notes which records this node has, to notice later that it has missed some for good.
+    pub(in crate::kv) fn sample_records(&mut self, cx: &Cx<'_, P>) {
+        self.retiring.known_record = (self.context.writers() > 0).then_some(self.context.records.last_number);
+        self.retiring.sampled_at = cx.now;
+        self.retiring.check_at = cx.now;
+    }
+
+    pub(in crate::kv) fn hear_roll_call(&mut self, cx: &Cx<'_, P>, member: NodeId, is_older: bool) {
+        self.retiring.roll_call.hear(cx.now, member, is_older);
+        self.context.keep_retired(cx.hashes, self.retiring.roll_call.older.is_some());
+    }
+
+    /// Asks one member for its version, unless another one was asked lately.
+    pub(in crate::kv) fn ask_version(&mut self, cx: &mut Cx<'_, P>, member: NodeId) {
+        let Some(index) = cx.table.find(member).filter(|_| cx.now >= self.retiring.roll_call.ask_at) else { return };
+        self.retiring.roll_call.ask_at = cx.now + QUESTION_INTERVAL;
+        self.intents.push(cx.stats, Target::member(cx.table, index), Intent::RequestReceipt(PROBE));
+    }
+
+    /// Returns whether an older member is there, or may return.
+    fn waits_for_older(&mut self, cx: &mut Cx<'_, P>) -> bool {
+        let Some((member, heard_at)) = self.retiring.roll_call.older else { return false };
+        match cx.table.find(member).map(|index| cx.table.row(index).status) {
+            Some(status) if status.is_live() => self.ask_version(cx, member),
+            None | Some(Status::Left) if cx.now >= heard_at + RESTART_TIME => self.hear_roll_call(cx, member, false),
+            _ => (),
+        }
+        true
+    }
+
+    /// Whether more than half of the room for writers is used.
+    pub(super) fn is_crowded(&self, cx: &Cx<'_, P>) -> bool {
+        self.context.writers() > room(cx) / 2
+    }
+
+    /// Looks for work, and begins a roll call if there is some. Returns whether it did.
+    fn check(&mut self, cx: &mut Cx<'_, P>) -> bool {
+        if cx.now >= self.retiring.sampled_at + SAMPLE_INTERVAL {
+            self.sample_records(cx);
+        }
+        // About one member of the cluster looks in each second, so that few do the same work. A look costs time for each
+        // writer.
+        let turn = (u64::from(self.salts.first) * cx.table.live().len() as u64) >> 6;
+        self.retiring.check_at = cx.now + Duration::from_millis(500 + turn + self.context.writers() as u64 / 16);
+        if self.is_crowded(cx) {
+            // A tombstone holds its writer, and each start begins its time anew. The context does its job as well.
+            let me = self.writer_identity(*cx.me);
+            for _ in 0..self.store.deletions().min(MAX_WRITES * MAX_RUNS) {
+                self.store
+                    .forget_oldest(cx.now, &|head| is_gone(cx, me, head.writer) && self.stability.is_stable(head));
+            }
+        }
+        if self.waits_for_older(cx) {
+            return false;
+        }
+
+        let has_work = self.next_record(cx).is_some() || self.surplus_record(cx).is_some();
+        #[cfg(feature = "values")]
+        let has_work = has_work || self.next_ledger(cx).is_some();
+        if has_work {
+            let live = cx.table.rows().filter(|row| row.status.is_live()).map(|row| row.member.id);
+            live.filter(|id| *id != cx.me.id).for_each(|id| self.retiring.roll_call.add(id));
+        }
+        has_work
+    }
+
+    /// Returns a new record, if enough writers are gone of which no key shows anything.
+    fn next_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
+        let shown = self.store.shown_writers();
+        // The record itself holds one writer.
+        let mut needed = (room(cx).saturating_sub(shown) / 3).clamp(2, MAX_RUNS);
+        if self.context.writers() < shown + needed || self.context.records.all.len() >= max_records(cx) {
+            return None;
+        }
+
+        let me = self.writer_identity(*cx.me);
+        let max_len = cx.config.kv.max_value.min(cx.budget.value);
+        let mut draft = Draft::default();
+        for (writer, runs) in self.context.writers_after(None) {
+            if self.store.shows(writer) || !is_gone(cx, me, writer) {
+                continue;
+            }
+            needed = needed.saturating_sub(1);
+            if !draft.is_full(max_len) {
+                // A writer with many gaps takes several records.
+                let retired = runs_in(&self.context.records.all, writer);
+                let open = runs.iter().filter(|run| !retired.of(&writer).contains(run));
+                open.for_each(|run| draft.add(writer, *run, max_len));
+            }
+        }
+        (needed == 0 && !draft.is_empty()).then(|| Blob::from(&*draft.finish(&self.context.records)))
+    }
+
+    /// Returns the oldest record without an expiry, if the later ones list as many writers as there is room for.
+    fn surplus_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
+        let mut oldest: Option<&Record> = None;
+        let mut records = 0;
+        let mut runs = 0;
+        for record in self.context.records.all.iter().filter(|record| !record.expires) {
+            oldest = oldest.filter(|oldest| oldest.number <= record.number).or(Some(record));
+            records += 1;
+            runs += record.count;
+        }
+        let surplus = oldest.filter(|oldest| runs - oldest.count >= room(cx) || records > max_records(cx) / 2);
+        surplus.map(|record| record.bytes.clone())
+    }
+
+    /// Whether [`KvMut::retire_writers`] has anything to do.
+    pub(crate) fn is_retirement_due(&self, now: crate::Instant) -> bool {
+        now >= self.retiring.roll_call.round_at.unwrap_or(self.retiring.check_at)
+    }
+}
+
+impl<P: Peer> KvMut<'_, P> {
+    /// Looks for work, or goes on with the roll call. Does the work once no member has turned out to be too old for it.
+    #[inline(never)]
+    pub(crate) fn retire_writers(&mut self) {
+        let expects_members = self.state.is_joining || self.membership.absent_members() > 0;
+        let misses_members = expects_members && self.cx.now < self.state.retiring.started_at + RESTART_TIME;
+        // They may be older ones. Records do them no harm, so a node that could not write otherwise does not wait.
+        if self.check_running().is_err() || misses_members && self.state.context.writers() < room(&self.cx) {
+            return self.state.retiring.roll_call.cancel();
+        }
+        let Self { state, cx, .. } = self;
+        if state.retiring.roll_call.round_at.is_none() && !state.check(cx) {
+            return;
+        }
+        let is_over = state.retiring.roll_call.round(cx.now, |member| {
+            let live = cx.table.find(member).filter(|index| cx.table.row(*index).status.is_live());
+            let Some(index) = live else { return false };
+            state.intents.push(cx.stats, Target::member(cx.table, index), Intent::RequestReceipt(PROBE));
+            true
+        });
+        if !is_over {
+            return;
+        }
+
+        self.is_upkeep = true;
+        #[cfg(feature = "values")]
+        if !misses_members {
+            self.write_ledgers();
+        }
+        for _ in 0..MAX_WRITES {
+            if self.write_record().is_none() {
+                break;
+            }
+        }
+        self.is_upkeep = false;
+    }
+
+    /// Lets a surplus record expire, or writes a new one. After a failure the writers stay, which [`Writers`] shows.
+    fn write_record(&mut self) -> Option<()> {
+        let surplus = self.state.surplus_record(&self.cx);
+        let options = WriteOptions { expires: surplus.is_some().then_some(HORIZON), expect: None };
+        let bytes = surplus.or_else(|| self.state.next_record(&self.cx))?;
+        let key = Key::of_record(checksum(&bytes));
+        self.set_by_general_path(Scope::Shared, key.name(), bytes, &options).ok().map(drop)
+    }
+}
