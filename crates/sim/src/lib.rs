@@ -21,7 +21,7 @@
 //!
 //! [`builtin`] has ready scenarios, [`floors`] the results that they must reach, and [`weather`] random networks.
 //! With the section `[member]` the nodes of a scenario are whole [`gossip_member::Member`]s, with disks and workloads.
-//! [`lab`] runs protocols above the node, for their own tests.
+//! [`lab`] runs protocols above the node, for their own tests. [`turnover`] runs months in which members come and go.
 //!
 //! # How it works
 //! A node hands each packet to the engine, the network decides whether and when it arrives, and an event queue holds it
@@ -39,6 +39,7 @@ mod random;
 mod report;
 mod scenario;
 mod trace;
+pub mod turnover;
 pub mod weather;
 #[doc(hidden)]
 pub mod world;

@@ -22,6 +22,7 @@ mod payloads_use_the_stream_lane;
 mod slow_uplinks_keep_members_alive;
 mod time_goes_in_rounds;
 mod trust;
+mod turnover_stays_flat;
 mod whole_members_keep_their_promises;
 mod world;
 

@@ -1,0 +1,92 @@
+//! A network on which nodes come and go. It keeps nothing of those that are gone.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use gossip_core::{Instant, Lane, Node};
+
+const LATENCY: Duration = Duration::from_millis(1);
+
+#[derive(Debug)]
+pub(super) struct Host {
+    pub(super) node: Node<u64>,
+    /// Packets pass only between hosts on the same side.
+    pub(super) side: usize,
+    pub(super) received_bytes: usize,
+}
+
+#[derive(Debug)]
+struct Packet {
+    arrives_at: Instant,
+    from: u64,
+    to: u64,
+    side: usize,
+    lane: Lane,
+    bytes: Vec<u8>,
+}
+
+#[derive(Debug)]
+pub(super) struct Net {
+    pub(super) now: Instant,
+    pub(super) hosts: BTreeMap<u64, Box<Host>>,
+    packets: VecDeque<Packet>,
+    buffer: Vec<u8>,
+}
+
+impl Net {
+    pub(super) fn new() -> Self {
+        Self { now: Instant::ZERO, hosts: BTreeMap::new(), packets: VecDeque::new(), buffer: vec![0; 1 << 17] }
+    }
+
+    pub(super) fn host(&mut self, addr: u64) -> &mut Host {
+        self.hosts.get_mut(&addr).expect("only running hosts are named")
+    }
+
+    pub(super) fn node(&self, addr: u64) -> &Node<u64> {
+        &self.hosts[&addr].node
+    }
+
+    /// Runs until a condition holds, for `time` at most. Returns whether it holds.
+    pub(super) fn run_until(&mut self, time: Duration, holds: impl Fn(&Self) -> bool) -> bool {
+        let end = self.now + time;
+        for addr in self.hosts.keys().copied().collect::<Vec<_>>() {
+            self.flush(addr);
+        }
+        while !holds(self) {
+            let timers = self.hosts.iter().filter_map(|(addr, host)| Some((host.node.poll_timeout()?, *addr)));
+            let timer = timers.min().filter(|(at, _)| *at <= end);
+            let next = timer.map_or(end, |(at, _)| at).max(self.now);
+            if self.packets.front().is_some_and(|packet| packet.arrives_at <= next) {
+                self.deliver();
+                continue;
+            }
+            self.now = next;
+            let Some((_, addr)) = timer else { return false };
+            self.host(addr).node.handle_timeout(next);
+            self.flush(addr);
+        }
+        true
+    }
+
+    fn deliver(&mut self) {
+        let Some(mut packet) = self.packets.pop_front() else { return };
+        self.now = packet.arrives_at;
+        if let Some(host) = self.hosts.get_mut(&packet.to).filter(|host| host.side == packet.side) {
+            host.received_bytes += packet.bytes.len();
+            _ = host.node.handle_packet(self.now, packet.lane, &packet.from, &mut packet.bytes);
+            self.flush(packet.to);
+        }
+    }
+
+    fn flush(&mut self, from: u64) {
+        let Some(host) = self.hosts.get_mut(&from) else { return };
+        for lane in [Lane::Datagram, Lane::Stream] {
+            while let Some(sent) = host.node.poll_transmit(self.now, lane, &mut self.buffer) {
+                let bytes = self.buffer[..sent.len].to_vec();
+                let arrives_at = self.now + LATENCY;
+                self.packets.push_back(Packet { arrives_at, from, to: sent.to, side: host.side, lane, bytes });
+            }
+        }
+        while host.node.poll_event().is_some() {}
+    }
+}

@@ -1,0 +1,47 @@
+//! Under endless churn no write is lost or repeated, and memory, disk and the bytes of a join stop growing.
+
+use std::time::Duration;
+
+use gossip_core::Config;
+use gossip_sim::turnover::Turnover;
+
+/// Rare probes make months of virtual time cheap.
+fn config(probe_interval: Duration) -> Config {
+    let mut config = Config::lan();
+    config.membership.probe_interval = probe_interval;
+    config.membership.reconnect_interval = 4 * probe_interval;
+    config.membership.suspicion.patience = probe_interval * 5 / 2;
+    config
+}
+
+/// Runs four quarters, and returns how much memory, disk and the bytes of a join grow in the last one.
+fn growth(mut run: Turnover, jobs: usize) -> [f64; 3] {
+    let [.., third, fourth] = [(); 4].map(|()| {
+        let (costs, server) = run.run(jobs / 4).unwrap();
+        let memory = allocation_counter::measure(|| drop(server)).bytes_current.unsigned_abs();
+        println!("memory {memory}, {costs:?}");
+        [memory as f64, costs.disk as f64, costs.join as f64]
+    });
+    [0, 1, 2].map(|cost| fourth[cost] / third[cost] - 1.0)
+}
+
+#[test]
+fn five_times_as_many_writers_as_there_is_room_for_come_and_go() {
+    let mut config = config(Duration::from_secs(900));
+    config.broadcast.enabled = false;
+    config.kv.max_value = 1024;
+    config.kv.max_writers = 160;
+    config.membership.max_members = 32;
+    let mut run = Turnover::new(config, Duration::from_secs(16 * 3600), 1).unwrap();
+    let (_, server) = run.run(400).unwrap();
+    let writers = server.writers();
+    assert!(writers.retired < 500 && writers.ledger_bytes < writers.max_ledger_bytes, "{writers:?}");
+}
+
+#[test]
+#[ignore = "takes a quarter of an hour in a release build"]
+fn a_job_a_minute_for_139_days_stays_flat() {
+    let run = Turnover::new(config(Duration::from_secs(20)), Duration::from_secs(60), 1).unwrap();
+    let growth = growth(run, 200_000);
+    assert!(growth.iter().all(|growth| *growth < 0.1), "{growth:?}");
+}
