@@ -16,6 +16,7 @@ use gossip_core::{Instant, KeyPair, Node, NodeId, Peer};
 
 use crate::catch_up::helper::Helper;
 use crate::catch_up::learner::Learner;
+use crate::census::table::Census;
 use crate::clock::Clock;
 use crate::discovery::Discovery;
 use crate::discovery::notice::Notice;
@@ -91,6 +92,8 @@ pub struct Committee<M: Machine> {
     pub(crate) log: Log,
     /// Tracks which seats are reachable.
     pub(crate) links: Links,
+    /// Tracks which seats are able to vote.
+    pub(crate) census: Census,
     /// Packs messages into datagrams, and tracks those in flight.
     pub(crate) outbox: Outbox,
     /// Tracks which protocol version each other member speaks.
@@ -105,8 +108,10 @@ pub(crate) enum HeldOutput<M: Machine> {
     Datagram(NodeId, Vec<u8>),
     /// The list of seats, to be published in the key-value store.
     Notice(Notice),
-    /// An event for the application.
-    News(News<M>),
+    /// An event for the application, and the height of the last decision before it.
+    News(u64, News<M>),
+    /// This member's request for a seat. It becomes a command once the new log is on disk.
+    SeatRequest,
 }
 
 /// An event for the application, from [`Committee::take_news`].
@@ -154,6 +159,7 @@ impl<M: Machine> Committee<M> {
             clock: Clock::default(),
             log: Log::default(),
             links: Links::default(),
+            census: Census::default(),
             outbox: Outbox::default(),
             versions: Versions::default(),
         }

@@ -5,7 +5,8 @@
 
 use gossip_core::{Instant, NodeId};
 
-use crate::committee::{Committee, HeldOutput, News};
+use crate::census::table::CENSUS;
+use crate::committee::{Committee, News};
 use crate::machine::Machine;
 use crate::state::Seat;
 use crate::wire::batch::Batch;
@@ -58,11 +59,18 @@ impl<M: Machine> Committee<M> {
                 self.add_to_pool(commands);
             }
             Message::Need(height) => self.needed(now, from, height),
-            Message::At(height) => self.at(now, from, height),
+            Message::At(height) => {
+                self.confirm_decisions(from, height);
+                self.at(now, from, height);
+            }
             Message::NeedPart { height, part } => self.part_needed(now, from, height, part),
             Message::Part { height, len, part, bytes } => self.part(now, from, height, len, part, bytes),
             Message::Sum { height, sum, asks: true } => self.check_sum(from, height, sum),
             Message::Sum { height, sum, asks: false } => self.vouched(now, from, height, sum),
+            Message::NeedBound(CENSUS) => self.tell_condition(from),
+            Message::Bound { question: CENSUS, born, height, .. } => {
+                self.hear_condition(now, Seat { id: from, born }, height);
+            }
             Message::NeedBound(question) => self.tell_bound(from, question),
             Message::Bound { question, born, height, signature } => {
                 self.hear_bound(now, Seat { id: from, born }, question, height, &signature);
@@ -104,8 +112,9 @@ impl<M: Machine> Committee<M> {
         self.keep_for_catch_up(decision.clone());
 
         self.answer_commands(now, applied);
+        self.renumber_if_forgotten();
         if !events.is_empty() {
-            self.journal.hold(HeldOutput::News(News::Events(moment, events)));
+            self.hold_news(News::Events(moment, events));
         }
         self.tell_followers(decision);
         if has_new_seats {

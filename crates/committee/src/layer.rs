@@ -65,6 +65,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
 
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         self.start_clock(now);
+        self.poll_during_stall(now);
         self.handle_round_timeout(now);
         self.handle_command_timeouts(now, node.identity().generation);
         self.beat(now);
@@ -88,6 +89,8 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
             self.discovery.poll_timeout(),
             self.links.poll_timeout(),
             self.log.poll_timeout(),
+            self.stall_timeout(),
+            self.census.poll_timeout(),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -103,6 +106,7 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn make_progress<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.yield_to_restored(now);
         self.review_history(node);
+        self.review_census(node, now);
         self.note_mode(node, now);
         self.find_down_seats(node, now);
         self.advance_consensus(now);

@@ -6,6 +6,7 @@ extern crate self as gossip_committee;
 #[cfg(test)]
 mod arbitrary;
 mod catch_up;
+mod census;
 mod clock;
 #[cfg(test)]
 #[allow(dead_code, reason = "the storms of the integration tests use the rest")]

@@ -21,6 +21,10 @@ pub trait Machine: Default {
     /// A change that members are told about.
     type Event;
 
+    /// Prepares the first state of a new committee. Only the founder calls it, with its Unix time in milliseconds. The
+    /// other members get the result through [`Self::write`].
+    fn handle_founding(&mut self, _unix_ms: u64) {}
+
     /// Begins a decision. Acts on every deadline that has passed.
     fn advance(&mut self, now: Moment, events: &mut Vec<Self::Event>);
 

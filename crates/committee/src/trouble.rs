@@ -31,7 +31,7 @@ pub enum Trouble {
         /// When it began.
         since: Instant,
     },
-    /// The disk refuses the log. This member takes no part until the write succeeds.
+    /// The disk refuses the log. This member does not vote until the write succeeds.
     LogRefused {
         /// When the write failed first.
         since: Instant,
@@ -64,7 +64,7 @@ pub enum Trouble {
         /// The member.
         member: NodeId,
     },
-    /// A write of the log has not ended for ten seconds. This member takes no part until it does.
+    /// A write of the log has not ended for ten seconds. This member does not vote until it does.
     LogHung {
         /// When the write began.
         since: Instant,

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use gossip_committee::registry::{Command, Condition, Registry};
-use gossip_committee::{Committee, Faults};
-use gossip_core::{Config, Identity, Instant, KeyPair, Layer, Node};
+use gossip_committee::{Committee, Faults, PORT, Put as _};
+use gossip_core::direct::Direct;
+use gossip_core::{Config, Event, Identity, Instant, KeyPair, Layer, Node, NodeId};
 
 pub(crate) struct Solo {
     pub(crate) committee: Committee<Registry>,
@@ -76,4 +77,25 @@ fn a_member_whose_date_was_corrected_gets_decisions_again() {
         }
         assert!(solo.committee.machine().unwrap().keys.get(key).is_some(), "{key}");
     }
+}
+
+#[test]
+fn a_member_that_was_idle_while_thousands_came_and_went_gets_decisions_again() {
+    let mut solo = Solo::found(Faults::Crashes);
+    solo.run(Duration::from_secs(1));
+    for visitor in 0..4100 {
+        let from = Identity::new(NodeId::from_name(&format!("visitor {visitor}")), 1);
+        let mut data = solo.committee.id().unwrap().to_le_bytes().to_vec();
+        data.push(0);
+        data.put_node(from.id);
+        // The generation, the number of the first command, and a list of one command that changes nothing.
+        data.extend([1, 1, 1, 1, 0]);
+        let event = Event::Direct(Direct { from, port: PORT, data: data.into() });
+        solo.committee.handle_event(&mut solo.node, solo.now, &event);
+    }
+    assert!(solo.committee.moment().height > 4100);
+
+    solo.ask(&Command::Write { key: "k".into(), value: Some(Vec::new()), condition: Condition::Always });
+    solo.run(Duration::from_secs(1));
+    assert!(solo.committee.machine().unwrap().keys.get("k").is_some());
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
-use crate::committee::{Committee, HeldOutput, News};
+use crate::committee::{Committee, News};
 use crate::machine::Machine;
 use crate::signing::Faults;
 use crate::state::State;
@@ -347,7 +347,7 @@ impl<M: Machine> Committee<M> {
             self.begin_log(now);
         }
 
-        self.journal.hold(HeldOutput::News(News::Restored));
+        self.hold_news(News::Restored);
         self.skip_commands(now, decided);
         self.claim_seat(now);
         self.heartbeat.schedule(now);

@@ -80,7 +80,9 @@ impl<M: Machine> Committee<M> {
         if faults == Faults::Lies && self.key.is_none() {
             return Err(Refused::NoKey);
         }
-        self.begin(now, self.first_state(node, members, faults));
+        let mut state = self.first_state(node, members, faults);
+        state.machine.handle_founding(node.wall_clock(now));
+        self.begin(now, state);
         self.make_progress(node, now);
         Ok(())
     }

@@ -152,6 +152,7 @@ impl<M: Machine> Committee<M> {
         self.log_generation = None;
         self.revision += 1;
         self.history = History::default();
+        self.log.stall.forget_reports();
         self.helper.abandon();
         self.voter.abandon();
     }
@@ -160,9 +161,11 @@ impl<M: Machine> Committee<M> {
     fn leave(&mut self) {
         self.learner.abandon();
         self.outbox.abandon();
+        self.census.clear();
+        self.log.stall.forget_reports();
         self.clock.forget_proposals();
         self.voter.forget_accused();
-        self.journal.hold(HeldOutput::News(News::Replaced));
+        self.hold_news(News::Replaced);
         self.abandon_requests();
     }
 
@@ -178,7 +181,7 @@ impl<M: Machine> Committee<M> {
         if let Some(state) = self.state.as_ref().filter(|_| self.discovery.must_announce) {
             self.discovery.must_announce = false;
             // A founder that crashes before its log is on disk must leave no notice behind.
-            self.journal.hold(HeldOutput::Notice(Notice::of(state)));
+            self.hold_for_network(HeldOutput::Notice(Notice::of(state)));
         }
     }
 

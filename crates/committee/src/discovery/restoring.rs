@@ -54,9 +54,11 @@ impl<M: Machine> Committee<M> {
         self.refresh_discovery(node, now);
 
         // No committee gives out a million tokens a second. So the date puts a restore above all that it never heard of.
-        let known = highest.max(self.moment().height).max(self.discovery.notice().map_or(0, |notice| notice.height));
-        let height =
-            known.saturating_add(MARGIN).max(node.wall_clock(now).saturating_mul(1000)).clamp(RESTORED, HIGHEST);
+        // Tokens stay at a plausible date, because a later founding begins there.
+        let date = node.wall_clock(now).saturating_mul(1000);
+        let above_tokens = if date > highest { date } else { highest.saturating_add(MARGIN) };
+        let known_height = self.moment().height.max(self.discovery.notice().map_or(0, |notice| notice.height));
+        let height = known_height.saturating_add(MARGIN).max(above_tokens).clamp(RESTORED, HIGHEST);
         let mut state = self.first_state(node, members, faults);
         state.committee ^= height.rotate_left(16);
         state.begin_with(machine, height);
@@ -100,7 +102,7 @@ impl<M: Machine> Committee<M> {
 
     fn give_up_committee(&mut self) {
         // Messages that wait for the log must not leave under another committee's number.
-        self.journal.retain_held(|item| matches!(item, HeldOutput::News(_)));
+        self.journal.retain_held(|item| matches!(item, HeldOutput::News(..)));
         self.drop_state();
         self.leave();
     }

@@ -73,8 +73,12 @@ impl<M: Machine> Committee<M> {
         id: NodeId,
         result: Result<(), Undelivered>,
     ) {
-        if !self.links.heard.contains_key(&id) && !self.seats().contains(&id) {
-            return;
+        if !self.links.heard.contains_key(&id) {
+            let seats = self.seats();
+            if !seats.contains(&id) {
+                return;
+            }
+            self.links.heard.retain(|known, _| seats.contains(known));
         }
         let heard = self.links.heard.get(&id).copied().flatten();
         if result.is_ok() {
@@ -95,7 +99,7 @@ impl<M: Machine> Committee<M> {
         self.links.probe_at = self.links.heard.values().any(Option::is_none).then_some(now + BEAT / 2);
         let mut bytes = Vec::new();
         bytes.put_fixed(self.wire_id());
-        seats.into_iter().for_each(|id| self.journal.hold(HeldOutput::Datagram(id, bytes.clone())));
+        seats.into_iter().for_each(|id| self.hold_for_network(HeldOutput::Datagram(id, bytes.clone())));
     }
 
     /// Whether enough seats seem to be alive for a decision. Seats that the cluster considers down still count as

@@ -66,18 +66,21 @@ impl Outbox {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Queues a message for these members. It is sent once the log records before it are on disk.
+    /// Queues a message for these members. It is normally sent once the log records before it are on disk.
     pub(crate) fn send(&mut self, to: impl IntoIterator<Item = NodeId>, message: &Message) {
+        if self.bypasses_log(message) {
+            return to.into_iter().for_each(|to| self.outbox.send_without_sync(to, message.clone()));
+        }
         let mut bytes = Vec::new();
         message.write(&mut bytes);
         let bytes = std::sync::Arc::<[u8]>::from(bytes);
         for to in to {
             #[cfg(test)]
             if let Some(lie) = crate::voter::liars::lie(self, to, message) {
-                self.journal.hold(HeldOutput::Send(to, lie));
+                self.hold_for_network(HeldOutput::Send(to, lie));
                 continue;
             }
-            self.journal.hold(HeldOutput::Send(to, bytes.clone()));
+            self.hold_for_network(HeldOutput::Send(to, bytes.clone()));
         }
     }
 
@@ -134,7 +137,11 @@ impl<M: Machine> Committee<M> {
         }
         while let Some(item) = self.journal.pop_ready() {
             let (to, message) = match item {
-                HeldOutput::News(news) => {
+                HeldOutput::SeatRequest => {
+                    self.submit_seat_request(now);
+                    continue;
+                }
+                HeldOutput::News(_, news) => {
                     self.news.push_back(news);
                     continue;
                 }

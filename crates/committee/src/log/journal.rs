@@ -175,6 +175,13 @@ impl<T> Journal<T> {
         self.held.retain(|held| keep(&held.item));
     }
 
+    /// Releases the chosen items ahead of their records, oldest first.
+    pub(crate) fn take_held(&mut self, mut is_chosen: impl FnMut(&T) -> bool) -> Vec<T> {
+        let (chosen, rest): (VecDeque<_>, _) = self.held.drain(..).partition(|held| is_chosen(&held.item));
+        self.held = rest;
+        chosen.into_iter().map(|held| held.item).collect()
+    }
+
     /// Whether no message or event is held back any more.
     pub(crate) fn holds_nothing(&self) -> bool {
         self.held.is_empty()

@@ -8,8 +8,10 @@
 //! compared. Such a state is called *common*. While the state is small, that is every 64 heights, as version 0.1.1
 //! expects.
 
+mod bypass;
 pub(crate) mod journal;
 pub(crate) mod record;
+mod stall;
 
 use std::time::Duration;
 
@@ -18,6 +20,7 @@ use gossip_core::{Instant, Node, Peer};
 use crate::committee::Committee;
 use crate::log::journal::LogSize;
 use crate::log::record::Record;
+use crate::log::stall::Stall;
 use crate::machine::Machine;
 use crate::refused::Refused;
 use crate::signing::Faults;
@@ -39,6 +42,7 @@ pub(crate) struct Log {
     flush_at: Option<Instant>,
     /// Since when a write has been due or in flight.
     writing_since: Option<Instant>,
+    pub(crate) stall: Stall,
 }
 
 impl Log {
@@ -190,6 +194,9 @@ impl<M: Machine> Committee<M> {
     pub fn written<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
         self.start_clock(now);
         self.journal.on_written(number);
+        if std::mem::take(&mut self.log.stall).has_failed() {
+            self.announce_condition();
+        }
         if let Some(since) = self.log.writing_since.take() {
             self.voter.on_log_synced(now.since(since));
         }

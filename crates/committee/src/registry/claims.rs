@@ -45,6 +45,8 @@ const CLAIM_NUMBERS_PER_GENERATION: u64 = 1 << 32;
 /// While the committee has no majority, a caller that claims and releases in a loop would otherwise fill the queue of
 /// commands.
 const MAX_CLAIMS_RELEASED_IN_FLIGHT: usize = 16;
+/// The note of a claim that only records the time of a restart.
+const RESTART_MARKER_NOTE: &str = "restarted";
 
 /// The state of a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +77,7 @@ struct OpenClaim {
 pub(super) struct LeaseCommand {
     /// When the command was submitted, by the lease clock.
     submitted_at: Instant,
-    /// The call that waits for the result. It is set only for a [`Command::Claim`].
+    /// The call that waits for the result. It is set only for a claim of the application.
     pub(super) claim_call: Option<ClaimCall>,
     /// Whether the command is a [`Command::Renew`], which only extends the lease.
     pub(super) is_renewal: bool,
@@ -147,6 +149,8 @@ pub(super) struct Claims {
     open_claims: BTreeMap<u64, OpenClaim>,
     /// Claims that are not submitted to the committee yet, oldest first.
     unsubmitted_claims: VecDeque<UnsubmittedClaim>,
+    /// Restart markers that are not submitted yet, each with its registry number: see [`Self::adopt_session`].
+    unsubmitted_markers: Vec<(u64, Name)>,
     /// Releases that are not submitted yet, each with the name of its lock.
     scheduled_releases: BTreeMap<ScheduledRelease, Name>,
     /// Local numbers of claims that were released while their [`Command::Claim`] was in flight.
@@ -181,6 +185,7 @@ impl Claims {
             last_local_number: 0,
             open_claims: BTreeMap::new(),
             unsubmitted_claims: VecDeque::new(),
+            unsubmitted_markers: Vec::new(),
             scheduled_releases: BTreeMap::new(),
             released_in_flight: BTreeSet::new(),
             withdrawn_at_shutdown: None,
@@ -207,9 +212,13 @@ impl Claims {
     /// A command under a new generation would end the old claims at once, while their holders may still be stopping. So
     /// while old claims exist, the new session's commands carry the old generation. The old locks are released when
     /// their lease is over.
+    ///
+    /// This generation may crash before that, too. So it queues a *restart marker* behind each old holder: a claim whose
+    /// time tells later generations when the holder's lease is over. Markers take the first registry numbers.
     pub(super) fn adopt_session(&mut self, now: Instant, locks: &Locks, registry_time_ms: u64) {
         let mut generation = self.identity.generation.max(locks.session_generation(self.identity.id).unwrap_or(0));
-        let mut number_offset = 0;
+        let mut number_offset = 0_u64;
+        let mut unmarked_locks = Vec::new();
         // A new generation takes its registry numbers from a range above all claims that this member still has in the
         // registry. So a claim in a higher range is from a later generation.
         let generation_index = |claim: &Claim| claim.id.number / CLAIM_NUMBERS_PER_GENERATION;
@@ -228,6 +237,8 @@ impl Claims {
             if let Some(successor) = successor {
                 let waited = Duration::from_millis(registry_time_ms.saturating_sub(successor.since));
                 old_lease_end = old_lease_end.min(now + LEASE_DURATION.saturating_sub(waited));
+            } else if holder.is_some() && old_lease_end > now {
+                unmarked_locks.push(name.clone());
             }
 
             for claim in our_claims() {
@@ -240,6 +251,14 @@ impl Claims {
                 let next_range_start = (generation_index(claim) + 1).saturating_mul(CLAIM_NUMBERS_PER_GENERATION);
                 number_offset = number_offset.max(next_range_start);
             }
+        }
+
+        let due_at = self.generation_started_at + LEASE_DURATION;
+        for name in unmarked_locks {
+            number_offset = number_offset.saturating_add(1);
+            let release = ScheduledRelease { due_at, registry_number: Reverse(number_offset) };
+            self.scheduled_releases.insert(release, name.clone());
+            self.unsubmitted_markers.push((number_offset, name));
         }
         self.session = Some(Session { generation, number_offset });
     }
@@ -352,7 +371,7 @@ impl Claims {
         self.renew_at = now;
     }
 
-    /// Passes the most urgent due command to `submit`: a renewal, else a release, else a new claim.
+    /// Passes the most urgent due command to `submit`: a renewal, a restart marker, a release, or else a new claim.
     ///
     /// `submit` returns whether the committee has queued the command. This function returns whether one was queued.
     pub(super) fn submit_next(&mut self, now: Instant, submit: impl FnOnce(&Command, LeaseCommand) -> bool) -> bool {
@@ -365,6 +384,15 @@ impl Claims {
                 submit(&Command::Renew { life: generation }, LeaseCommand { is_renewal: true, ..lease_command });
             self.renew_at = now + RENEWAL_INTERVAL;
             return self.is_renewal_in_flight;
+        }
+
+        if let Some((number, name)) = self.unsubmitted_markers.last().cloned() {
+            let marker = Command::Claim { life: generation, number, name, note: RESTART_MARKER_NOTE.into() };
+            let is_queued = submit(&marker, lease_command);
+            if is_queued {
+                self.unsubmitted_markers.pop();
+            }
+            return is_queued;
         }
 
         if let Some((release, name)) = self.scheduled_releases.first_key_value()
@@ -485,6 +513,7 @@ impl Claims {
             self.end_claim(local_number);
         }
 
+        self.unsubmitted_markers.clear();
         self.scheduled_releases.clear();
         self.released_in_flight.clear();
         self.session = None;

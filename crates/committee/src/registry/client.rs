@@ -6,7 +6,7 @@
 //! - It matches each decided command to the call that submitted it. A *ticket* identifies a call until its result
 //!   comes.
 //! - It submits this member's *claims* (requests for locks and roles), and renews the *lease* that they share.
-//! - It retries failed writes to the log, and keeps the member out of the protocol while the disk fails.
+//! - It retries failed writes to the log, and keeps the member from voting while the disk fails.
 //!
 //! To *found* a committee is to create the cluster's first one. [`Client::advance`] runs after each input.
 
@@ -344,16 +344,17 @@ impl Client {
     }
 
     /// Reports that a write failed. [`Self::take_write`] returns it again after a pause. Until it succeeds the
-    /// member acts as if it were down, so that nothing piles up behind the write.
+    /// member does not vote. The other seats still decide its commands.
     pub fn write_failed(&mut self, now: Instant, number: u64) {
         if let Some(pending) = self.pending_write.as_mut().filter(|pending| pending.write.number == number) {
             pending.state = WriteState::RetryAt(now + WRITE_RETRY_DELAY);
             self.is_changed_event_due |= self.health.write_failing_since.is_none();
             self.health.write_failing_since.get_or_insert(now);
+            self.committee.log.stall.fail(now);
         }
     }
 
-    /// When the write in flight counts as hung. The member then acts as if it were down, as after a failure.
+    /// When the write in flight counts as hung. The member then stops voting, as after a failure.
     fn write_hang_deadline(&self) -> Option<Instant> {
         self.committee.log.writing_since().filter(|_| !self.health.is_down()).map(|since| since + WRITE_HANG_TIMEOUT)
     }
@@ -499,10 +500,6 @@ impl<P: Peer> Layer<P> for Client {
     }
 
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
-        // While its disk fails, the member drops all committee messages.
-        if self.health.is_down() && matches!(event, Event::Direct(direct) if direct.port == PORT) {
-            return true;
-        }
         if let Event::Acknowledged(version) = event
             && self.founding_ack_wait.is_some_and(|wait| wait.key_version == *version)
         {
@@ -520,9 +517,10 @@ impl<P: Peer> Layer<P> for Client {
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         if self.write_hang_deadline().is_some_and(|at| at <= now) {
             self.health.write_hung_since = self.committee.log.writing_since();
+            self.committee.log.stall.fail(now);
             self.is_changed_event_due = true;
         }
-        if !self.health.is_down() && Layer::<P>::poll_timeout(&self.committee).is_some_and(|due| due <= now) {
+        if Layer::<P>::poll_timeout(&self.committee).is_some_and(|due| due <= now) {
             self.committee.handle_timeout(node, now);
         }
 
@@ -539,7 +537,7 @@ impl<P: Peer> Layer<P> for Client {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        let committee_deadline = Layer::<P>::poll_timeout(&self.committee).filter(|_| !self.health.is_down());
+        let committee_deadline = Layer::<P>::poll_timeout(&self.committee);
         let write_retry_at = match self.pending_write {
             Some(PendingWrite { state: WriteState::RetryAt(at), .. }) => Some(at),
             _ => None,

@@ -28,7 +28,7 @@ pub(super) struct Health {
 }
 
 impl Health {
-    /// Whether the disk keeps this member from taking part.
+    /// Whether the disk keeps this member from voting.
     pub(super) fn is_down(&self) -> bool {
         self.write_failing_since.is_some() || self.write_hung_since.is_some()
     }

@@ -28,6 +28,9 @@ pub use polls::{Ballot, MAX_VOTERS, Outcome, Poll, Polls};
 use crate::machine::{Machine, Moment};
 use crate::wire::bytes::{Put, Reader};
 
+/// Keeps the tokens within the counters of an encoded state, whatever the founder's date.
+const MAX_FIRST_TOKEN: u64 = 1 << 59;
+
 /// The state that the committee's decisions change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Registry {
@@ -122,6 +125,11 @@ impl Registry {
 impl Machine for Registry {
     type Answer = Reply;
     type Event = Change;
+
+    /// Tokens begin at the date in microseconds. No former committee has given out a million of them a second.
+    fn handle_founding(&mut self, unix_ms: u64) {
+        self.token = unix_ms.saturating_mul(1000).min(MAX_FIRST_TOKEN);
+    }
 
     fn advance(&mut self, now: Moment, events: &mut Vec<Change>) {
         let mut tokens = Tokens { height: now.height, last: &mut self.token };

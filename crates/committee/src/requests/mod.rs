@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use crate::committee::{Committee, HeldOutput, MAX_COMMAND, News};
+use crate::committee::{Committee, MAX_COMMAND, News};
 use crate::machine::Machine;
 use crate::refused::Refused;
 use crate::state::{self};
@@ -247,6 +247,21 @@ impl<M: Machine> Committee<M> {
         }
     }
 
+    /// Whether the state has dropped the number of this member's last command, to make room for other members.
+    fn is_forgotten(&self) -> bool {
+        self.requests.pending.has_any_decided()
+            && self.state.as_ref().is_some_and(|state| state.generation(self.me).is_none())
+    }
+
+    /// Numbers the commands from 1 again, as the committee expects of a member that it has forgotten. A higher
+    /// generation keeps copies with the old numbers from being decided.
+    pub(crate) fn renumber_if_forgotten(&mut self) {
+        if self.is_forgotten() {
+            self.requests.pending.renumber(self.requests.generation().saturating_add(1));
+            self.requests.window = Window::default();
+        }
+    }
+
     /// Reports the results of this member's commands in a decision.
     pub(crate) fn answer_commands(&mut self, now: Instant, applied: Vec<Applied<M::Answer>>) {
         if self.requests.pending.is_empty() {
@@ -260,7 +275,7 @@ impl<M: Machine> Committee<M> {
                 requests.waiting_since = None;
                 requests.retransmit_at = requests.pending.has_in_flight().then_some(now + FIRST_RETRANSMIT_DELAY);
                 requests.window.decided(now, command.number, requests.pending.has_unsent());
-                self.journal.hold(HeldOutput::News(News::Answer { ticket, answer: Some(command.answer) }));
+                self.hold_news(News::Answer { ticket, answer: Some(command.answer) });
             }
         }
     }
@@ -275,9 +290,13 @@ impl<M: Machine> Committee<M> {
     /// Reports the commands up to the number `last` as decided with an unknown result, because this member missed those
     /// decisions.
     pub(crate) fn skip_commands(&mut self, now: Instant, last: u64) {
-        for ticket in self.requests.pending.remove_decided(last) {
-            self.journal.hold(HeldOutput::News(News::Answer { ticket, answer: None }));
+        // A state that has forgotten this member cannot tell which of its commands in flight were decided.
+        let last = if self.is_forgotten() { self.requests.pending.last_sent_number() } else { last };
+        let tickets: Vec<Ticket> = self.requests.pending.remove_decided(last).collect();
+        for ticket in tickets {
+            self.hold_news(News::Answer { ticket, answer: None });
         }
+        self.renumber_if_forgotten();
         if !self.requests.pending.is_empty() {
             self.schedule_commands(now);
         }
@@ -286,9 +305,10 @@ impl<M: Machine> Committee<M> {
     /// Ends all commands and reads with an unknown result, because their committee is gone.
     pub(crate) fn abandon_requests(&mut self) {
         self.requests.window = Window::default();
-        for ticket in self.requests.pending.abandon().chain(self.reads.abandon().into_iter().map(|(ticket, _)| ticket))
-        {
-            self.journal.hold(HeldOutput::News(News::Answer { ticket, answer: None }));
+        let mut tickets: Vec<Ticket> = self.requests.pending.abandon().collect();
+        tickets.extend(self.reads.abandon().into_iter().map(|(ticket, _)| ticket));
+        for ticket in tickets {
+            self.hold_news(News::Answer { ticket, answer: None });
         }
     }
 

@@ -140,6 +140,10 @@ impl PendingCommands {
         self.last_decided_number + 1 + index as u64
     }
 
+    pub(crate) fn last_sent_number(&self) -> u64 {
+        self.last_decided_number + self.in_flight_count as u64
+    }
+
     /// Signs the commands at these indices, and packs them into messages of about `target_len` bytes.
     pub(crate) fn pack_messages(
         &self,

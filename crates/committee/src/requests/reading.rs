@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use crate::committee::{Committee, HeldOutput, News};
+use crate::committee::{Committee, News};
 use crate::machine::Machine;
 use crate::refused::Refused;
 use crate::requests::pending::{MAX_PENDING_COMMANDS, Ticket};
@@ -117,6 +117,10 @@ impl<M: Machine> Committee<M> {
 
     /// Answers a reader. Every vote that has left is in the log, so the answer need not wait for it.
     pub(crate) fn tell_bound(&mut self, to: NodeId, question: Question) {
+        // Released members would count any answer to a roll call as a vote.
+        if self.log.stall.has_failed() && is_roll_call(question) && !self.voter.is_retiring() {
+            return;
+        }
         let bound =
             if self.voter.is_retiring() && is_roll_call(question) { Some((RETIRING, u64::MAX)) } else { self.bound() };
         let Some((born, height)) = bound.filter(|_| self.can_sign()) else { return };
@@ -194,7 +198,7 @@ impl<M: Machine> Committee<M> {
         (missing, rest)
     }
 
-    fn ask_for_bounds(&mut self, question: Question, seats: impl Iterator<Item = NodeId>) {
+    pub(crate) fn ask_for_bounds(&mut self, question: Question, seats: impl Iterator<Item = NodeId>) {
         let me = self.me;
         for seat in seats.filter(|seat| *seat != me) {
             if self.versions.get(seat).is_none() {
@@ -209,7 +213,7 @@ impl<M: Machine> Committee<M> {
     fn answer_read(&mut self, now: Instant, ticket: Ticket, command: &[u8]) {
         match self.machine().and_then(|machine| machine.query(command)) {
             Some(answer) => {
-                self.journal.hold(HeldOutput::News(News::Answer { ticket, answer: Some(Answer::Machine(answer)) }));
+                self.hold_news(News::Answer { ticket, answer: Some(Answer::Machine(answer)) });
             }
             None => self.log_read(now, ticket, command),
         }

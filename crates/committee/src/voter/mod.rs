@@ -68,6 +68,8 @@ pub(crate) struct Voter {
     accused: BTreeSet<NodeId>,
     /// Whether this member is about to stop. It still votes, but asks for no new seat.
     is_retiring: bool,
+    /// Whether a request for a seat waits until the new log is on disk.
+    is_seat_request_held: bool,
     /// A poll that finds out which seats are still able to vote.
     roll_call: RollCall,
     stats: Stats,
@@ -122,6 +124,7 @@ impl Voter {
     pub(crate) fn abandon(&mut self) {
         self.consensus = None;
         self.paused_until = None;
+        self.is_seat_request_held = false;
         self.replay_inputs.clear();
         self.pool = Pool::default();
         self.tenure = None;
@@ -210,6 +213,9 @@ impl<M: Machine> Committee<M> {
         if self.voter.paused_until.is_some() {
             return self.voter.paused_until;
         }
+        if self.log.stall.has_failed() {
+            return None;
+        }
         let consensus = self.voter.consensus.as_ref().filter(|_| !self.journal.is_waiting_for_sync());
         consensus.and_then(Consensus::poll_timeout).or_else(|| self.machine_deadline())
     }
@@ -218,7 +224,7 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn start_if_due(&mut self, now: Instant) -> bool {
         self.voter.paused_until.take_if(|until| *until <= now);
         let is_idle = self.has_vote() && !self.voter.is_deciding() && self.voter.paused_until.is_none();
-        if !is_idle || !self.has_work_to_decide(now) || self.is_outvoted() {
+        if !is_idle || !self.has_work_to_decide(now) || self.is_outvoted() || self.log.stall.has_failed() {
             return false;
         }
 
@@ -272,6 +278,10 @@ impl<M: Machine> Committee<M> {
 
     /// Calls `step` on the consensus and handles the output. After a restart it replays the logged inputs first.
     fn drive_consensus(&mut self, now: Instant, step: impl FnOnce(&mut Consensus, BuildValue<'_>) -> Option<Decision>) {
+        // No vote can leave while the disk fails, and its records would pile up.
+        if self.log.stall.has_failed() {
+            return;
+        }
         // Without the replay, this member could contradict a vote that it sent before the restart.
         if self.has_vote() && !self.voter.replay_inputs.is_empty() {
             let inputs = std::mem::take(&mut self.voter.replay_inputs);

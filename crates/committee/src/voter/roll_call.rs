@@ -80,6 +80,7 @@ impl<M: Machine> Committee<M> {
         let has_seat = |born| self.state.as_ref().is_some_and(|state| state.place(Seat { id, born }).is_some());
         match born {
             Some(RETIRING) => Presence::Retiring,
+            _ if self.has_failing_disk(id) => Presence::Absent,
             Some(born) if has_seat(born) => Presence::Voting,
             None if self.versions.is_old(id) && !self.links.is_down(id) => Presence::Voting,
             _ => Presence::Absent,

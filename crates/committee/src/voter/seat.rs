@@ -5,7 +5,7 @@
 
 use gossip_core::{Instant, Node, Peer};
 
-use crate::committee::Committee;
+use crate::committee::{Committee, HeldOutput};
 use crate::machine::Machine;
 use crate::state;
 use crate::wire::decision::Decision;
@@ -23,9 +23,18 @@ impl<M: Machine> Committee<M> {
         // higher one than a lost log had, even if the application repeats a generation.
         let min_generation =
             state.seats.iter().find(|seat| seat.id == self.me).map_or(0, |seat| seat.born.saturating_add(1));
-        let born = *self.log_generation.get_or_insert(self.requests.generation().max(min_generation));
-        if !self.requests.contains(&state::sit(born)) {
+        self.log_generation.get_or_insert(self.requests.generation().max(min_generation));
+        if !self.is_claiming_seat() {
             self.begin_log(now);
+            self.voter.is_seat_request_held = true;
+            self.journal.hold(HeldOutput::SeatRequest);
+        }
+    }
+
+    /// Submits the request for a seat, now that the log is on disk. Other commands did not have to wait behind it.
+    pub(crate) fn submit_seat_request(&mut self, now: Instant) {
+        self.voter.is_seat_request_held = false;
+        if let Some(born) = self.log_generation {
             self.enqueue_command(now, state::sit(born));
         }
     }
@@ -48,6 +57,7 @@ impl<M: Machine> Committee<M> {
 
     /// Whether this member has asked for a seat, and that is not decided yet.
     pub fn is_claiming_seat(&self) -> bool {
-        self.log_generation.is_some_and(|born| self.requests.contains(&state::sit(born)))
+        self.voter.is_seat_request_held
+            || self.log_generation.is_some_and(|born| self.requests.contains(&state::sit(born)))
     }
 }

@@ -57,15 +57,17 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Number of seats that may still fail before the committee is read-only. `None` if it is, or if there is none.
-    /// A seat that runs but does not catch up counts as failed.
+    /// A seat that has lost its log counts as failed. A seat whose disk fails, or that does not catch up, lowers the
+    /// number too. But it may vote again at any moment, so it does not make the committee read-only.
     pub fn spare<P: Peer>(&self, node: &Node<P>) -> Option<usize> {
         let seats = self.seats();
-        let takes_part = |id: NodeId| self.reaches(node, id) && !self.history.differs(id);
+        let takes_part = |id: NodeId| self.reaches(node, id) && !self.history.differs(id) && !self.has_lost_vote(id);
         let counts = |id: NodeId| if id == self.me { self.has_vote() } else { takes_part(id) };
         let spare =
             seats.iter().filter(|id| counts(**id)).count().checked_sub(self.faults().quorum(seats.len()).max(1))?;
-        let behind = self.seats_behind().filter(|(id, _)| takes_part(*id)).count();
-        (!self.is_outvoted()).then_some(spare.saturating_sub(behind))
+        let is_impaired = |id: NodeId| self.has_failing_disk(id) || self.seats_behind().any(|(behind, _)| behind == id);
+        let impaired = seats.iter().filter(|id| is_impaired(**id) && counts(**id)).count();
+        (!self.is_outvoted()).then_some(spare.saturating_sub(impaired))
     }
 
     /// Counts a decision, before it is applied.

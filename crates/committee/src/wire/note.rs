@@ -92,6 +92,6 @@ impl<M: Machine> Committee<M> {
         let mut bytes = Vec::new();
         bytes.put_fixed(0);
         note.write(&mut bytes);
-        self.journal.hold(HeldOutput::Datagram(to, bytes));
+        self.hold_for_network(HeldOutput::Datagram(to, bytes));
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use gossip_committee::registry::{Client, ClientNews, Command, Condition, Held, Kind, Name, Reply};
 use gossip_committee::{Answer, Faults, Refused, Ticket, Trouble};
 use gossip_core::{Config, Instant, Node, NodeId};
-use gossip_member::{Output, Stored};
+use gossip_member::{Output, Problem, Stored};
 use gossip_sim::world::{Application, World};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
@@ -80,6 +80,13 @@ impl Cluster {
             contacts.truncate(1);
         }
         self.world.start(member, settings, contacts);
+    }
+
+    /// Starts a member with an empty disk.
+    pub(crate) fn start_empty(&mut self, member: usize) {
+        self.crash(member);
+        self.world.replace_disk(member, Some(Stored::default()));
+        self.start(member);
     }
 
     /// The committee's log on a member's disk.
@@ -159,6 +166,24 @@ impl Cluster {
 
     pub(crate) fn troubles(&mut self, member: usize) -> Vec<Trouble> {
         self.with(member, |client, node, now| client.troubles(node, now))
+    }
+
+    /// The first problem that makes a member's status fail.
+    pub(crate) fn failure(&mut self, member: usize) -> Option<Problem> {
+        let problems = self.world.with_member(member, |services, node, now| services.problems(node, now));
+        problems.into_iter().find(|problem| problem.is_failure)
+    }
+
+    pub(crate) fn spare(&mut self, member: usize) -> Option<usize> {
+        self.with(member, |client, node, _| client.committee().spare(node))
+    }
+
+    /// Runs for some time, in which the holders at this member must never be told to stop.
+    pub(crate) fn run_holding(&mut self, member: usize, time: Duration) {
+        let must_stop = |cluster: &mut Self| {
+            cluster.world.with_member(member, |services, _, now| services.time_to_work(now).is_zero())
+        };
+        assert_eq!(self.try_wait(time, must_stop), None, "the holder at {member} has to stop");
     }
 
     pub(crate) fn height(&mut self, member: usize) -> u64 {

@@ -8,6 +8,8 @@ mod load;
 mod log;
 mod mode;
 mod reads;
+mod replacement;
 mod restart;
 mod size;
 mod storm;
+mod votes;

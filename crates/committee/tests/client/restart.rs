@@ -41,3 +41,33 @@ fn a_member_that_restarts_again_and_again_does_not_keep_its_old_lock() {
     }
     assert!(cluster.holds(1, waiter));
 }
+
+#[test]
+fn a_crash_loop_that_takes_other_locks_does_not_keep_the_old_one() {
+    let mut cluster = Cluster::seated(1, 4, 3);
+    cluster.claim(3, "door");
+    let waiter = cluster.claim(1, "door");
+    for _ in 0..4 {
+        cluster.start(3);
+        cluster.wait(5 * SECOND, |cluster| cluster.with(3, |client, _, _| client.committee().id().is_some()));
+        let other = cluster.claim(3, "another");
+        cluster.release(3, other);
+        cluster.run(3 * SECOND);
+    }
+    assert!(cluster.holds(1, waiter));
+}
+
+#[test]
+fn tokens_rise_across_a_new_founding() {
+    let mut cluster = Cluster::seated(1, 1, 1);
+    for _ in 0..5 {
+        let number = cluster.claim(0, "door");
+        cluster.release(0, number);
+    }
+    cluster.start_empty(0);
+    cluster.set_members(0, &[0]);
+    cluster.wait_for_votes(&[0]);
+    // The cluster compares each token with the one before.
+    let number = cluster.claim(0, "door");
+    assert!(cluster.holds(0, number));
+}

@@ -1,4 +1,4 @@
-//! Locks under random restarts, splits, and full or damaged disks. `COMMITTEE_SEEDS` chooses the seeds.
+//! Locks under random restarts, splits, and full, hung or damaged disks. `COMMITTEE_SEEDS` chooses the seeds.
 
 use gossip_committee::registry::Held;
 use gossip_sim::world::Application;
@@ -46,7 +46,7 @@ fn release(cluster: &mut Cluster, is_chosen: impl Fn(usize) -> bool) {
 }
 
 fn fault(cluster: &mut Cluster, member: usize) {
-    match cluster.world.below(8) {
+    match cluster.world.below(9) {
         0 | 1 => cluster.start(member),
         2 => cluster.world.split_off([member]),
         3 => cluster.world.fill_disk(member),
@@ -59,6 +59,7 @@ fn fault(cluster: &mut Cluster, member: usize) {
             cluster.log(0)[bit / 8] ^= 1 << (bit % 8);
             cluster.start(0);
         }
+        6 => cluster.world.hang_disk(member),
         _ => heal(cluster),
     }
 }

@@ -1,11 +1,42 @@
 //! Problems of the committee.
 
+use std::time::Duration;
+
 use gossip_committee::registry::Registry;
 use gossip_committee::{Committee, MAX_SEATS, Mode, Trouble};
-use gossip_core::{Node, NodeId, Peer};
+use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
 use super::{Kind, Problem, count, names};
+use crate::placement::Placement;
 use crate::seats::{Declared, Intent, find, find_waiting};
+
+/// Time without a majority before a committee counts as lost. An update about new seats may be on its way.
+const LOSS_TIME: Duration = Duration::from_secs(10);
+
+/// The failure behind a missing majority, if too few seats can ever vote again. A seat that is down may only be cut off.
+pub(crate) fn lost<P: Peer>(
+    node: &Node<P>,
+    now: Instant,
+    committee: &Committee<Registry>,
+    trouble: &Trouble,
+) -> Option<Problem> {
+    let Trouble::NoMajority { since } = *trouble else { return None };
+    let has_left_without_disk = |id| {
+        node.members().get(id).is_some_and(|it| it.status == Status::Left && Placement::of(&it).has_disk == Some(false))
+    };
+    let seats = committee.seats();
+    let mut gone = seats.clone();
+    gone.retain(|id| committee.has_lost_vote(*id) || has_left_without_disk(*id));
+    if now.since(since) < LOSS_TIME || seats.len() - gone.len() >= committee.faults().quorum(seats.len()) {
+        return None;
+    }
+
+    let message =
+        format!("the committee cannot decide, and needs a restore: the logs of {} are lost", names(node, &gone));
+    let next = "run `gossip snapshot save FILE` at a remaining seat, then `gossip snapshot restore FILE`; \
+                docs/backup.md has the steps";
+    Some(Problem::failure(Kind::CommitteeReadOnly, Some(since), message, next))
+}
 
 /// Compares the committee with the one that the operator wants.
 pub(crate) fn seats<P: Peer>(
@@ -35,6 +66,14 @@ pub(crate) fn seats<P: Peer>(
         let message = format!("the committee lacks {}; {spare} may fail", names(node, &missing));
         let next = "start the missing members, or name others with `gossip committee NAME NAME NAME`";
         return warning(message, next).map(|problem| problem.with_extent(missing.len()));
+    }
+    let mut voteless = seats.clone();
+    voteless
+        .retain(|id| *id != node.identity().id && (committee.has_lost_vote(*id) || committee.has_failing_disk(*id)));
+    if !voteless.is_empty() {
+        let message = format!("the committee lacks the vote of {}", names(node, &voteless));
+        let next = "`gossip status` there names the cause: a failing disk, or a lost log";
+        return warning(message, next).map(|problem| problem.with_extent(voteless.len()));
     }
     if !committee.has_vote() {
         return None;

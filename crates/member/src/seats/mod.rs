@@ -3,6 +3,7 @@
 //! `intent` is the wanted committee, `plan` the next list of members, and `review` has that list decided. The other
 //! files say when that is done.
 
+mod absences;
 mod arrival;
 mod choice;
 mod context;

@@ -16,7 +16,7 @@ use crate::placement::Placement;
 pub(super) enum Goal {
     /// Fills vacant seats, and gives named members their seats back.
     Fill,
-    /// Also replaces seats that have stopped, and could come back with their disks. Moves seats to disks.
+    /// Also replaces seats that have stopped or died, and could come back with their disks. Moves seats to disks.
     Replace,
     /// Carries out the operator's wish. Only this goal removes running seats because they are too many.
     Resize,
@@ -49,6 +49,8 @@ pub(super) struct Plan<'a, P: Peer> {
     goal: Goal,
     /// The members that have said in roll calls that they stop. `None` before a roll call.
     retiring: Option<&'a [NodeId]>,
+    /// The seats that have been unable to vote for the grace time.
+    dead: &'a [NodeId],
 }
 
 impl<'a, P: Peer> Plan<'a, P> {
@@ -64,7 +66,12 @@ impl<'a, P: Peer> Plan<'a, P> {
             intent,
             goal,
             retiring: None,
+            dead: &[],
         }
+    }
+
+    pub(super) fn replacing(self, dead: &'a [NodeId]) -> Self {
+        Self { dead, ..self }
     }
 
     pub(super) fn after_roll_call(self, retiring: &'a [NodeId]) -> Self {
@@ -166,7 +173,8 @@ impl<'a, P: Peer> Plan<'a, P> {
         let is_stopping = self.retiring.is_some_and(|retiring| retiring.contains(&id))
             || member.as_ref().is_some_and(|member| member.status == Status::Left || Placement::of(member).is_draining);
         if !self.committee.seats().contains(&id) {
-            return if is_live && !is_stopping && self.goal != Goal::StepOut { Standing::Sound } else { Standing::Out };
+            let can_take_seat = is_live && !is_stopping && !self.committee.has_failing_disk(id);
+            return if can_take_seat && self.goal != Goal::StepOut { Standing::Sound } else { Standing::Out };
         }
 
         let is_named = self.intent.named().contains(&id);
@@ -181,6 +189,9 @@ impl<'a, P: Peer> Plan<'a, P> {
         }
         // A member does not hear of those that left before it joined. Released seats do not replace them in time.
         if member.is_none() && !is_named && (self.goal != Goal::Fill || self.has_released_seat()) {
+            return Standing::Replaceable;
+        }
+        if self.goal == Goal::Replace && !is_named && self.dead.contains(&id) {
             return Standing::Replaceable;
         }
         let votes = self.retiring.is_none() || self.committee.presence(id) == Presence::Voting;

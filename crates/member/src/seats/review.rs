@@ -56,11 +56,16 @@ impl Review {
 
     /// Takes the next step towards a goal. Returns whether the list needs no change.
     pub(super) fn pursue<P: Peer>(&mut self, cx: &mut Cx<'_, P>, goal: Goal) -> bool {
-        if Plan::new(cx, goal).change().is_none() {
+        self.pursue_replacing(cx, goal, &[])
+    }
+
+    /// As [`Self::pursue`], with the seats whose grace time is over.
+    pub(super) fn pursue_replacing<P: Peer>(&mut self, cx: &mut Cx<'_, P>, goal: Goal, dead: &[NodeId]) -> bool {
+        if Plan::new(cx, goal).replacing(dead).change().is_none() {
             return !self.has_command();
         }
         let Some(retiring) = self.call_roll(cx) else { return false };
-        let Some(list) = Plan::new(cx, goal).after_roll_call(&retiring).change() else { return true };
+        let Some(list) = Plan::new(cx, goal).replacing(dead).after_roll_call(&retiring).change() else { return true };
         self.propose(cx, list);
         false
     }

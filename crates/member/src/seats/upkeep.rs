@@ -1,4 +1,5 @@
-//! Fills seats that no starting or stopping member has taken care of. The first running seat does that.
+//! Fills seats that no starting or stopping member has taken care of, and replaces dead ones. The first running seat
+//! does that.
 
 use std::time::Duration;
 
@@ -6,6 +7,7 @@ use gossip_committee::Mode;
 use gossip_core::{Instant, NodeId, Peer};
 
 use super::Cx;
+use super::absences::Absences;
 use super::plan::{Goal, Plan};
 use super::review::Review;
 use crate::placement::Placement;
@@ -14,17 +16,26 @@ use crate::placement::Placement;
 const VACANCY_TIME: Duration = Duration::from_secs(1);
 /// Time for a stopped seat to come back with its disk.
 const RESTART_TIME: Duration = Duration::from_secs(5);
+/// Time after which a seat that is down, or whose disk fails, is treated like a stopped one.
+const GRACE_TIME: Duration = Duration::from_secs(25);
+/// Time after which all seats act on such a seat. The first one may restart again and again, or have an older version.
+const TAKEOVER_TIME: Duration = Duration::from_secs(35);
 
 #[derive(Debug, Default)]
 pub(super) struct Upkeep {
     /// The wanted members that should stay, and since when the list needs this change.
     vacancy: Option<(Vec<NodeId>, Instant)>,
+    absences: Absences,
 }
 
 impl Upkeep {
     /// Takes the next step. Returns whether a review runs.
     pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) -> bool {
-        let Some(mut staying) = is_in_charge(cx).then(|| Plan::new(cx, Goal::Replace).change()).flatten() else {
+        self.absences.observe(cx.now, &absent_seats(cx));
+        let dead = self.absences.lasting(GRACE_TIME);
+        let may_act = is_in_charge(cx) || !self.absences.lasting(TAKEOVER_TIME).is_empty();
+        let Some(mut staying) = may_act.then(|| Plan::new(cx, Goal::Replace).replacing(&dead).change()).flatten()
+        else {
             self.vacancy = None;
             return false;
         };
@@ -32,8 +43,18 @@ impl Upkeep {
         self.vacancy.take_if(|(before, _)| *before != staying);
         let waited = cx.now.since(self.vacancy.get_or_insert((staying, cx.now)).1);
         let goal = if waited < RESTART_TIME { Goal::Fill } else { Goal::Replace };
-        waited >= VACANCY_TIME && !review.pursue(cx, goal)
+        waited >= VACANCY_TIME && !review.pursue_replacing(cx, goal, &dead)
     }
+}
+
+/// The seats that cannot vote. A member without a majority names none, since it may be the one that is cut off.
+fn absent_seats<P: Peer>(cx: &Cx<'_, P>) -> Vec<NodeId> {
+    let committee = cx.committee();
+    if committee.mode(cx.node) != Mode::Normal {
+        return Vec::new();
+    }
+    let is_absent = |id: NodeId| !cx.is_live(id) || committee.has_failing_disk(id);
+    committee.seats().into_iter().filter(|id| is_absent(*id)).collect()
 }
 
 fn is_in_charge<P: Peer>(cx: &Cx<'_, P>) -> bool {

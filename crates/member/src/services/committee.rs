@@ -159,7 +159,11 @@ impl<P: Peer> Part<P> for CommitteePart<'_, P> {
     fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
         let Services { committee, seats, .. } = self.0;
         let troubles = committee.troubles(node, now);
-        let mut problems: Vec<_> = troubles.iter().map(|trouble| health::committee::problem(node, trouble)).collect();
+        let describe = |trouble| {
+            health::committee::lost(node, now, committee.committee(), trouble)
+                .unwrap_or_else(|| health::committee::problem(node, trouble))
+        };
+        let mut problems: Vec<_> = troubles.iter().map(describe).collect();
         if self.0.phase() == Phase::Ready {
             let silent_contact = self.0.contacts.silent().next().filter(|_| self.0.awaits_contact());
             let declared = seats.declared.as_ref();

@@ -1,6 +1,6 @@
 //! Drives whole members: their start and stop, their disks, and their events and outputs.
 //!
-//! A member has no disk until the test gives it one. A write ends at the instant at which it begins.
+//! A member has no disk until the test gives it one. A write ends at the instant at which it begins, unless the disk hangs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,6 +33,7 @@ impl<A> World<A> {
     pub fn start(&mut self, member: usize, settings: Settings<u64>, contacts: impl IntoIterator<Item = usize>) {
         self.crash(member);
         self.generations.insert(member, settings.generation);
+        self.machines.hung_writes.entry(member).and_modify(Vec::clear);
 
         let now = self.lab.now();
         let stored = self.machines.disks.get(&member).map(|disk| disk.stored.clone());
@@ -144,10 +145,20 @@ impl<A> World<A> {
         self.machines.disks.get_mut(&member).expect("the member has a disk").full_until = self.lab.now() + FOREVER;
     }
 
+    /// Makes a member's disk finish no write, until [`World::free_disks`]. A crash loses the writes that wait.
+    pub fn hang_disk(&mut self, member: usize) {
+        self.machines.hung_writes.entry(member).or_default();
+    }
+
     /// Makes all disks accept writes again.
     pub fn free_disks(&mut self) {
         for disk in self.machines.disks.values_mut() {
             disk.full_until = Instant::ZERO;
+        }
+        for (member, writes) in std::mem::take(&mut self.machines.hung_writes) {
+            if self.is_running(member) {
+                writes.into_iter().for_each(|write| self.write(member, write));
+            }
         }
     }
 
@@ -158,6 +169,9 @@ impl<A> World<A> {
 
     /// Makes a write, and tells the member its outcome.
     fn write(&mut self, member: usize, write: Write) {
+        if let Some(waiting) = self.machines.hung_writes.get_mut(&member) {
+            return waiting.push(write);
+        }
         let now = self.lab.now();
         let file = write.file();
         let log_bytes = if let Write::Committee { bytes, .. } = &write { bytes.len() } else { 0 };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use gossip_core::{Event, Instant, Layer, Node};
-use gossip_member::{Output, Services};
+use gossip_member::{Output, Services, Write};
 
 use crate::engine::Disk;
 use crate::random::{Random, Stream};
@@ -34,6 +34,8 @@ pub struct LogWrites {
 /// The state that outlasts the processes of whole members.
 pub(super) struct Machines {
     pub(super) disks: BTreeMap<usize, Disk>,
+    /// The members whose disks hang, each with the writes that wait.
+    pub(super) hung_writes: BTreeMap<usize, Vec<Write>>,
     /// Randomness of the disks.
     pub(super) random: Random,
     pub(super) log_writes: LogWrites,
@@ -48,6 +50,7 @@ impl Machines {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             disks: BTreeMap::new(),
+            hung_writes: BTreeMap::new(),
             random: Random::new(seed, Stream::Members),
             log_writes: LogWrites::default(),
             dropped_events: BTreeMap::new(),

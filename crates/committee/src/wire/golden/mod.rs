@@ -1,10 +1,11 @@
-//! Golden packets. The files have the bytes of version 0.1.2, an item in each line. Their lines never change.
+//! Golden packets. The files have an item in each line, and all but the census are from 0.1.2. Their lines never change.
 
 use std::fmt::Debug;
 
 use arc_malachitebft_core_types::{NilOrVal, Round, SignedMessage, VoteType};
 use gossip_core::NodeId;
 
+use crate::census::table::{CENSUS, FAILING_DISK, NO_VOTE, VOTING};
 use crate::registry::{Command, Condition, Kind, Name};
 use crate::signing::Signature;
 use crate::wire::batch::{Batch, Commands};
@@ -56,6 +57,13 @@ fn vote(kind: VoteType, value: NilOrVal<Id>) -> Vote {
 fn a_digest_has_its_bytes() {
     let digest = Message::Digest { height: 1000, digest: 0x0102_0304_0506_0708 };
     check("0de8070807060504030201\n", &[digest], Message::write, Message::read);
+}
+
+#[test]
+fn the_census_has_its_bytes() {
+    let response = |height| Message::Bound { question: CENSUS, born: 9, height, signature: Signature::default() };
+    let messages = [Message::NeedBound(CENSUS), response(NO_VOTE), response(FAILING_DISK), response(VOTING)];
+    check(include_str!("census.txt"), &messages, Message::write, Message::read);
 }
 
 #[test]

@@ -1,0 +1,109 @@
+//! The census: finds the seats that are live, but have lost their logs or cannot write to them.
+//!
+//! A log is lost only in a restart. So each member asks a seat once for each run of that seat, and a steady cluster sends
+//! nothing. A member whose disk fails tells the seats by itself. No decision and no read rests on the census.
+
+pub(crate) mod table;
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use self::table::{CENSUS, FAILING_DISK, NO_VOTE, VOTING};
+use crate::committee::Committee;
+use crate::machine::Machine;
+use crate::signing::Signature;
+use crate::state::Seat;
+use crate::wire::message::Message;
+
+impl<M: Machine> Committee<M> {
+    /// Whether a seat is known to have restarted without its log. Only a majority can give it a vote again.
+    pub fn has_lost_vote(&self, id: NodeId) -> bool {
+        self.census.has_lost_vote(id)
+    }
+
+    /// Whether a member's disk refuses the log, or hangs. Only that member and the seats know this.
+    pub fn has_failing_disk(&self, id: NodeId) -> bool {
+        if id == self.me { self.log.stall.has_failed() } else { self.census.has_failing_disk(id) }
+    }
+
+    /// Asks all seats whether they can vote, for [`Self::unconfirmed_seats`].
+    pub fn take_census<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        self.start_clock(now);
+        self.ask_for_bounds(CENSUS, self.other_seats().into_iter());
+        self.make_progress(node, now);
+    }
+
+    /// The seats that have not confirmed their vote since a call of [`Self::take_census`] at this time. Version 0.1.1
+    /// cannot respond, and votes unless it seems to be down.
+    pub fn unconfirmed_seats(&self, since: Instant) -> Vec<NodeId> {
+        let has_confirmed = |id: NodeId| {
+            id == self.me && self.has_vote()
+                || self.census.has_confirmed_vote(id, since)
+                || self.versions.is_old(id) && !self.links.is_down(id)
+        };
+        self.seats().into_iter().filter(|id| !has_confirmed(*id) || self.has_failing_disk(*id)).collect()
+    }
+
+    /// Whether these members would be a quorum without the [`Self::unconfirmed_seats`]. A member without a seat counts
+    /// as a vote, because the present seats stay until it has taken its own.
+    pub fn would_have_quorum(&self, members: &[NodeId], since: Instant) -> bool {
+        let unconfirmed = self.unconfirmed_seats(since);
+        members.iter().filter(|id| !unconfirmed.contains(id)).count() >= self.faults().quorum(members.len())
+    }
+
+    /// Notices restarts of seats, and sends the questions that are due.
+    pub(crate) fn review_census<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
+        let seats = self.seats();
+        let announced = self.discovery.notice().map_or(0, |notice| notice.height);
+        let changed = self.state.as_ref().map_or(announced, |state| state.changed.max(announced));
+        self.census.prune(now, &seats, changed);
+        for member in seats.iter().filter_map(|id| node.members().get(*id)) {
+            let began_log = self.seat_generation(member.id) == Some(member.generation);
+            self.census.note_generation(now, member.id, member.generation, began_log);
+        }
+
+        while let Some(id) = self.census.take_due(now) {
+            if id == self.me {
+                self.census.note_vote(now, id, self.own_place().is_some());
+            } else {
+                self.outbox.send_without_sync(id, Message::NeedBound(CENSUS));
+            }
+        }
+    }
+
+    /// Tells all seats that this member's disk fails, or works again.
+    pub(crate) fn announce_condition(&mut self) {
+        self.other_seats().into_iter().for_each(|seat| self.tell_condition(seat));
+    }
+
+    pub(crate) fn tell_condition(&mut self, to: NodeId) {
+        let height = match self.own_place() {
+            _ if self.log.stall.has_failed() => FAILING_DISK,
+            None => NO_VOTE,
+            Some(_) if self.can_sign() => VOTING,
+            // The seat has no vote now, but a start with its key pair brings the vote back.
+            Some(_) => return,
+        };
+        let born = self.log_generation.unwrap_or(0);
+        self.outbox
+            .send_without_sync(to, Message::Bound { question: CENSUS, born, height, signature: Signature::default() });
+    }
+
+    pub(crate) fn hear_condition(&mut self, now: Instant, by: Seat, height: u64) {
+        let seat_generation = self.seat_generation(by.id);
+        let has_vote = match height {
+            FAILING_DISK => return self.census.note_disk(now, by.id, true),
+            VOTING => true,
+            // A new seat may not know yet that its request is decided.
+            NO_VOTE => by.born > 0 && seat_generation == Some(by.born),
+            // Versions 0.1.2 and 0.1.3 name their bound. A later state than this member's may have given them a new seat.
+            bound => bound > self.moment().height || seat_generation.is_none_or(|born| born == by.born),
+        };
+        self.census.note_disk(now, by.id, false);
+        self.census.note_vote(now, by.id, has_vote);
+    }
+
+    /// The generation in which the log of a member's seat began.
+    fn seat_generation(&self, id: NodeId) -> Option<u64> {
+        self.state.as_ref()?.seats.iter().find(|seat| seat.id == id).map(|seat| seat.born)
+    }
+}

@@ -1,0 +1,125 @@
+//! The responses of the seats to the census, and the times of the next questions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+
+/// The question for a bound that stands for the census. It has the mark of a roll call.
+pub(crate) const CENSUS: (u64, u64) = (0, 3 << 47);
+/// The height in the response of a member that lacks the log of a seat.
+pub(crate) const NO_VOTE: u64 = u64::MAX - 1;
+/// The height in the response of a member whose disk fails.
+pub(crate) const FAILING_DISK: u64 = u64::MAX - 2;
+/// The height in the response of a member that can vote.
+pub(crate) const VOTING: u64 = u64::MAX - 3;
+
+/// Pause before the first question. Each further pause is twice as long, up to the limit.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(64);
+/// Time for which a seat has to deny its vote. A majority usually gives it a new one sooner.
+const DENIAL_TIME: Duration = Duration::from_secs(1);
+/// Time for which a report of a failing disk holds, unless it is repeated.
+const DISK_REPORT_TIME: Duration = Duration::from_secs(5);
+/// Maximum number of members whose failing disks are remembered.
+const MAX_FAILING_DISKS: usize = 256;
+
+#[derive(Debug, Default)]
+pub(crate) struct Census {
+    seats: BTreeMap<NodeId, Entry>,
+    /// The height of the last change of the seats.
+    changed: u64,
+    /// The members whose disks fail, each with the end of its report.
+    failing_disks: BTreeMap<NodeId, Instant>,
+}
+
+/// The knowledge about one run of a seat's member.
+#[derive(Debug)]
+struct Entry {
+    generation: u64,
+    vote: Vote,
+    ask_at: Instant,
+    pause: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Vote {
+    Unknown,
+    /// The seat has its log. The time is that of its last response, if one was needed.
+    Present(Option<Instant>),
+    DeniedSince(Instant),
+    Lost,
+}
+
+impl Entry {
+    fn new(now: Instant, generation: u64, vote: Vote) -> Self {
+        Self { generation, vote, ask_at: now + FIRST_PAUSE, pause: FIRST_PAUSE }
+    }
+
+    fn is_in_doubt(&self) -> bool {
+        !matches!(self.vote, Vote::Present(_))
+    }
+}
+
+impl Census {
+    pub(crate) fn clear(&mut self) {
+        *self = Self::default();
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        let questions = self.seats.values().filter(|entry| entry.is_in_doubt()).map(|entry| entry.ask_at);
+        questions.chain(self.failing_disks.values().copied()).min()
+    }
+
+    /// Forgets former seats and old reports. A change of the seats may have given lost votes back.
+    pub(super) fn prune(&mut self, now: Instant, seats: &[NodeId], changed: u64) {
+        let has_changed = std::mem::replace(&mut self.changed, changed) != changed;
+        self.seats.retain(|id, entry| seats.contains(id) && !(has_changed && entry.is_in_doubt()));
+        self.failing_disks.retain(|_, until| *until > now);
+    }
+
+    /// Notes the generation in which a seat's member runs, and whether the seat's log began in that one.
+    pub(super) fn note_generation(&mut self, now: Instant, id: NodeId, generation: u64, began_log: bool) {
+        if self.seats.get(&id).is_none_or(|entry| entry.generation != generation || began_log && entry.is_in_doubt()) {
+            let vote = if began_log { Vote::Present(None) } else { Vote::Unknown };
+            self.seats.insert(id, Entry::new(now, generation, vote));
+        }
+    }
+
+    /// Takes a seat whose question is due, and schedules the next one.
+    pub(super) fn take_due(&mut self, now: Instant) -> Option<NodeId> {
+        let (id, entry) = self.seats.iter_mut().find(|(_, entry)| entry.is_in_doubt() && entry.ask_at <= now)?;
+        entry.pause = (2 * entry.pause).min(MAX_PAUSE);
+        entry.ask_at = now + entry.pause;
+        Some(*id)
+    }
+
+    pub(super) fn note_vote(&mut self, now: Instant, id: NodeId, has_vote: bool) {
+        let Some(entry) = self.seats.get_mut(&id) else { return };
+        match entry.vote {
+            _ if has_vote => entry.vote = Vote::Present(Some(now)),
+            Vote::Unknown | Vote::Present(_) => *entry = Entry::new(now, entry.generation, Vote::DeniedSince(now)),
+            Vote::DeniedSince(since) if now.since(since) >= DENIAL_TIME => entry.vote = Vote::Lost,
+            Vote::DeniedSince(_) | Vote::Lost => {}
+        }
+    }
+
+    pub(super) fn note_disk(&mut self, now: Instant, id: NodeId, is_failing: bool) {
+        self.failing_disks.remove(&id);
+        if is_failing && self.failing_disks.len() < MAX_FAILING_DISKS {
+            self.failing_disks.insert(id, now + DISK_REPORT_TIME);
+        }
+    }
+
+    pub(super) fn has_lost_vote(&self, id: NodeId) -> bool {
+        self.seats.get(&id).is_some_and(|entry| entry.vote == Vote::Lost)
+    }
+
+    pub(super) fn has_failing_disk(&self, id: NodeId) -> bool {
+        self.failing_disks.contains_key(&id)
+    }
+
+    pub(super) fn has_confirmed_vote(&self, id: NodeId, since: Instant) -> bool {
+        self.seats.get(&id).is_some_and(|entry| matches!(entry.vote, Vote::Present(Some(at)) if at >= since))
+    }
+}

@@ -1,0 +1,95 @@
+//! Lets a member go on as a client while a write to its log is overdue.
+//!
+//! Requests promise nothing, so they may overtake the write. Results may not: this member may have counted a vote of its
+//! own that a crash would erase. But a seat reports a height only after its own sync. That decision is therefore final,
+//! and by the safety of consensus it is the one that this member has applied. So results up to that height are released.
+
+use std::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+
+use crate::committee::{Committee, HeldOutput, News};
+use crate::machine::Machine;
+use crate::wire::message::Message;
+
+/// Time after which a write is overdue. A renewal may take 3.4 s before the holders of locks are told to stop.
+const OVERDUE_AFTER: Duration = Duration::from_secs(1);
+/// Time between two requests for decisions. Seats send decisions unasked only to members without a seat.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+impl<M: Machine> Committee<M> {
+    /// Reports an event once the decisions so far are final.
+    pub(crate) fn hold_news(&mut self, news: News<M>) {
+        self.journal.hold(HeldOutput::News(self.moment().height, news));
+    }
+
+    /// Holds output for the network until the log is on disk. While the disk fails the output is dropped, so that it
+    /// does not pile up. The protocol repeats it like any lost message.
+    pub(crate) fn hold_for_network(&mut self, output: HeldOutput<M>) {
+        if !self.log.stall.has_failed() {
+            self.journal.hold(output);
+        }
+    }
+
+    /// Whether a message is sent without waiting for the log.
+    pub(crate) fn bypasses_log(&self, message: &Message) -> bool {
+        self.log.stall.is_active()
+            && matches!(
+                message,
+                Message::Ask(_) | Message::Need(_) | Message::NeedPart { .. } | Message::Sum { asks: true, .. }
+            )
+    }
+
+    pub(crate) fn stall_timeout(&self) -> Option<Instant> {
+        self.log.stall.poll_at.or(self.log.writing_since.map(|since| since + OVERDUE_AFTER))
+    }
+
+    /// Asks the next seats in turn for their decisions, if that is due.
+    pub(crate) fn poll_during_stall(&mut self, now: Instant) {
+        if self.stall_timeout().is_none_or(|at| at > now) {
+            return;
+        }
+        self.log.stall.poll_at = Some(now + POLL_INTERVAL);
+        if self.log.stall.has_failed() {
+            self.announce_condition();
+        }
+        if self.learner.is_receiving() || self.state.is_none() {
+            return;
+        }
+
+        let mut seats = self.sources();
+        seats.retain(|id| !self.links.is_down(*id));
+        for _ in 0..self.witnesses().min(seats.len()) {
+            self.heartbeat.rotate();
+            self.send([self.heartbeat.pick(&seats)], &Message::Need(self.next_height()));
+        }
+    }
+
+    /// Handles a member's report of its next height, and releases the events that are final by now.
+    pub(crate) fn confirm_decisions(&mut self, from: NodeId, next_height: u64) {
+        if !self.log.stall.is_active() {
+            return;
+        }
+        let seats = self.other_seats();
+        self.log.stall.note_report(from, next_height.saturating_sub(1), &seats);
+        let Some(confirmed) = self.log.stall.confirmed_height(self.witnesses()) else { return };
+
+        // Events keep their order, even if the heights begin anew with another committee.
+        let mut is_final = true;
+        let released = self.journal.take_held(|output| {
+            let HeldOutput::News(height, _) = output else { return false };
+            is_final &= *height <= confirmed;
+            is_final
+        });
+        for output in released {
+            if let HeldOutput::News(_, news) = output {
+                self.news.push_back(news);
+            }
+        }
+    }
+
+    /// Number of seats among which one is honest.
+    fn witnesses(&self) -> usize {
+        self.faults().believable(self.seats().len())
+    }
+}

@@ -1,0 +1,64 @@
+//! The state of a member whose write to the log is overdue.
+
+use std::collections::BTreeMap;
+
+use gossip_core::{Instant, NodeId};
+
+/// It is reset when the write succeeds.
+#[derive(Debug, Default)]
+pub(crate) struct Stall {
+    /// When the seats are asked for their decisions next. `None` unless the write is overdue.
+    pub(super) poll_at: Option<Instant>,
+    /// Whether the write has failed or hangs. The member casts no further vote then.
+    pub(super) has_failed: bool,
+    /// By seat: the last height that it has reported as decided.
+    decided: BTreeMap<NodeId, u64>,
+}
+
+impl Stall {
+    pub(crate) fn is_active(&self) -> bool {
+        self.poll_at.is_some()
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+
+    pub(crate) fn fail(&mut self, now: Instant) {
+        self.has_failed = true;
+        self.poll_at.get_or_insert(now);
+    }
+
+    pub(crate) fn forget_reports(&mut self) {
+        self.decided.clear();
+    }
+
+    /// Notes a member's last decided height. Only the reports of these seats are kept.
+    pub(super) fn note_report(&mut self, from: NodeId, height: u64, seats: &[NodeId]) {
+        self.decided.insert(from, height);
+        self.decided.retain(|id, _| seats.contains(id));
+    }
+
+    /// The highest height that this number of seats has decided.
+    pub(super) fn confirmed_height(&self, witnesses: usize) -> Option<u64> {
+        let mut heights: Vec<u64> = self.decided.values().copied().collect();
+        heights.sort_unstable();
+        heights.into_iter().nth_back(witnesses.saturating_sub(1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_a_liar_nor_a_member_without_a_seat_confirms_a_height() {
+        let [liar, honest, outsider] = ["a", "b", "c"].map(NodeId::from_name);
+        let mut stall = Stall::default();
+        stall.note_report(liar, 99, &[liar, honest]);
+        stall.note_report(outsider, 99, &[liar, honest]);
+        assert_eq!(stall.confirmed_height(2), None);
+        stall.note_report(honest, 7, &[liar, honest]);
+        assert_eq!(stall.confirmed_height(2), Some(7));
+    }
+}
