@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::exit::Failure;
 use crate::profile;
 
+/// The warning for a committee of two seats.
+pub(crate) const TWO_SEATS: &str = "a committee of 2 stops when either member fails; 3 members tolerate one failure";
+
 /// A number of seats, or the names of their members. No names mean that nothing is declared.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(untagged, expecting = "expected a number of seats, or a list of names")]
@@ -25,6 +28,16 @@ impl DeclaredCommittee {
         }
         let Self::Names(names) = self else { return Ok(()) };
         names.iter().try_for_each(|name| profile::check_name(name))
+    }
+
+    pub(crate) fn warn_if_fragile(&self) {
+        let size = match self {
+            Self::Size(size) => *size,
+            Self::Names(names) => names.len(),
+        };
+        if size == 2 {
+            tracing::warn!("{TWO_SEATS}");
+        }
     }
 
     pub(crate) fn get(&self) -> Option<Declared> {

@@ -428,3 +428,12 @@ fn a_member_is_chosen_by_its_tag_zone_and_by_its_configured_zone() {
         agent.run(&["submit", "--can", "echo", "--tag", tag, "--text", "x", "--wait"]).ok();
     }
 }
+
+#[test]
+fn a_committee_is_written_as_in_the_declaration() {
+    let site = Site::new();
+    let agents = committee(&site, &["a", "b", "1"]);
+    assert!(agents[0].run(&["committee", "a,b"]).ok().stderr.contains("a committee of 2"));
+    assert_eq!(agents[0].ask(&["committee", "3"])["members"].as_array().unwrap().len(), 3);
+    assert_eq!(agents[0].ask(&["committee", "1"])["members"][0]["name"], "1");
+}

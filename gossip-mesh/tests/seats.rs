@@ -340,3 +340,24 @@ fn seats_move_to_disks_once_there_are_enough() {
         Ok(())
     });
 }
+
+#[test]
+fn only_a_change_that_would_end_the_majority_is_refused_unless_it_is_forced() {
+    Network::run(13, async |net| {
+        let [a, b, c, d] = net.start(["a", "b", "c", "d"]).await?;
+        a.found_committee(NAMES).await?;
+        net.sleep(S).await;
+        net.crash(&c).await;
+        for asker in [&a, &d] {
+            let refused = asker.committee().change(&[a.id(), c.id()], Faults::Crashes, None, 10 * S).await.unwrap_err();
+            assert_eq!(refused.kind, ErrorKind::Conflict);
+        }
+        b.agreed().set("k", "v").await?;
+        a.committee().change(&[a.id(), c.id(), d.id()], Faults::Crashes, None, 10 * S).await?;
+
+        let forced = a.committee().force_change(&[a.id(), c.id()], Faults::Crashes, None, 5 * S).await;
+        assert_eq!(forced.unwrap_err().kind, ErrorKind::Timeout);
+        assert_eq!(seats(&a), ["a", "c"]);
+        Ok(())
+    });
+}

@@ -29,6 +29,7 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
         .task_limits(file.tasks.with_weights(file.agent.task_weights));
     builder = bind.iter().fold(builder, Builder::bind);
     builder = settings.invite.iter().cloned().fold(builder, Builder::invite);
+    file.agent.committee.warn_if_fragile();
     builder = file.agent.committee.get().into_iter().fold(builder, Builder::committee);
     builder = file.agent.tags.iter().fold(builder, |builder, (key, value)| builder.tag(key, value));
     if let Some(text) = &args.advertise {

@@ -12,7 +12,8 @@ Examples:
   gossip committee                    who is in it, and whether it can decide
   gossip committee a b c              create it, or change its members
   gossip committee --tag role=db      the same, with all members that have this tag
-  gossip committee --size 5           grow or shrink to five members, and replace those that leave
+  gossip committee --size 5           grow or shrink to five members, and replace those that leave or die
+  gossip committee 5                  the same, unless a member has this name
   gossip committee --byzantine a b c d
 
 Three members can decide while one is down, five while two are. Those that are no longer named leave
@@ -78,10 +79,10 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = COMMITTEE_EXAMPLES)]
 pub(crate) struct CommitteeArgs {
-    /// Members that shall form the committee, by name or id: 1 to 13
+    /// Members that shall form the committee, by name or id: 1 to 13, with spaces or commas between them
     #[arg(value_name = "MEMBER")]
     pub(crate) members: Vec<String>,
-    /// Let it grow to N members by itself: the longest running ones, from different zones
+    /// Let it keep N members by itself: first those with a disk, then by zone, host and age
     #[arg(long, value_name = "N", conflicts_with = "members", value_parser = clap::value_parser!(u64).range(1..=13))]
     pub(crate) size: Option<u64>,
     /// Choose the members by this tag. Repeatable: all must match
@@ -90,6 +91,9 @@ pub(crate) struct CommitteeArgs {
     /// Tolerate also members that lie: fewer than a third of them. All agents need key pairs (--identity)
     #[arg(long)]
     pub(crate) byzantine: bool,
+    /// Change the members even if too few of them can vote. Nothing is decided then until the others return
+    #[arg(long, conflicts_with = "size")]
+    pub(crate) force: bool,
     /// Maximum time to wait until all of them have joined
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration::parse)]
     pub(crate) timeout: Duration,

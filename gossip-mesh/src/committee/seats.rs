@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_lite::future::or;
 use gossip_committee_handle::Error as Refusal;
 use gossip_core::{Node, NodeId};
-use gossip_member::Services;
+use gossip_member::{Profile, Services};
 
 use super::{COMMITTEE_TIMEOUT, Committee, Faults, Growth, Mode, to_mesh_error};
 use crate::error::{Error, ErrorKind, Result};
@@ -14,6 +14,8 @@ use crate::transport::Address;
 
 /// Time between two looks at a condition that a call waits for.
 const POLL_PAUSE: Duration = Duration::from_millis(10);
+/// Time for the seats to confirm their votes before a change.
+const CENSUS_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl<P: Address> Mesh<P> {
     /// Founds a committee of these members, unless the cluster has one. It waits until all of them are live and have
@@ -68,7 +70,24 @@ impl<P: Address> Committee<P> {
     ///
     /// # Errors
     /// If one of the steps takes longer than `timeout`, or the committee tolerates other faults.
+    /// [`ErrorKind::Conflict`] if the committee has a majority, and would have none with these members.
     pub async fn change(
+        &self,
+        members: &[NodeId],
+        faults: Faults,
+        growth: Option<&Growth>,
+        timeout: Duration,
+    ) -> Result<()> {
+        self.joined(timeout).await?;
+        self.check_majority(members, timeout).await?;
+        self.force_change(members, faults, growth, timeout).await
+    }
+
+    /// As [`Self::change`], even if the committee then decides nothing until missing seats return.
+    ///
+    /// # Errors
+    /// If one of the steps takes longer than `timeout`, or the committee tolerates other faults.
+    pub async fn force_change(
         &self,
         members: &[NodeId],
         faults: Faults,
@@ -125,6 +144,31 @@ impl<P: Address> Committee<P> {
             Error::new(ErrorKind::Timeout, "this member has not joined its cluster yet, which may have a committee")
                 .hint("`gossip status` shows what it waits for")
         })?
+    }
+
+    /// Refuses a list that would end the majority. It asks the seats, because the member table shows a crash late.
+    async fn check_majority(&self, members: &[NodeId], timeout: Duration) -> Result<()> {
+        let keeps_all_seats = self.inspect(|layer, _| layer.seats().iter().all(|id| members.contains(id)));
+        if keeps_all_seats || members.is_empty() || self.mode() != Mode::Normal {
+            return Ok(());
+        }
+        let asked_at = self.with(|layer, node, now| {
+            layer.take_census(node, now);
+            now
+        });
+        let confirmed = self.until(|services, _| services.committee().committee().would_have_quorum(members, asked_at));
+        self.shared.runtime.timeout(timeout.min(CENSUS_TIMEOUT), confirmed).await.transpose()?;
+
+        self.inspect(|layer, node| {
+            if layer.would_have_quorum(members, asked_at) || !layer.would_have_quorum(&layer.seats(), asked_at) {
+                return Ok(());
+            }
+            let silent = layer.unconfirmed_seats(asked_at).into_iter().filter(|id| members.contains(id));
+            let names: Vec<String> = silent.map(|id| Profile::of(&node.members(), id).name).collect();
+            let message = format!("this change would end the committee's majority: {} cannot vote", names.join(", "));
+            Err(Error::new(ErrorKind::Conflict, message)
+                .hint("name members that run; `gossip committee --force` or `force_change` makes the change anyway"))
+        })
     }
 
     fn check_faults(&self, faults: Faults) -> Result<()> {

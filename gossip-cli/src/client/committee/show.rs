@@ -1,32 +1,53 @@
 //! Commands `committee` and `locks`.
 
 use gossip_api::current::{
-    Committee, CommitteeMember, GetCommittee, Liar, ListLocks, Lock, Mode, SetCommittee, millis,
+    Committee, CommitteeMember, GetCommittee, Liar, ListLocks, ListMembers, Lock, Mode, SetCommittee, millis,
 };
 
 use crate::args::CommitteeArgs;
 use crate::client::http::Client;
+use crate::declared::TWO_SEATS;
 use crate::exit::Failure;
 use crate::output::{self, printable};
 
 /// Shows the committee. If members are named, founds it or changes it first.
 pub(in crate::client) async fn committee(client: &Client, args: CommitteeArgs, json: bool) -> Result<(), Failure> {
-    let CommitteeArgs { members, size, tag, byzantine, timeout } = args;
+    let CommitteeArgs { members, size, tag, byzantine, force, timeout } = args;
     let answer = if members.is_empty() && size.is_none() && tag.is_empty() {
         if byzantine {
             return Err(Failure::input("--byzantine needs members, --size or --tag"));
         }
         client.call(&GetCommittee).await?
     } else {
-        let timeout_ms = Some(millis(timeout));
-        client.call(&SetCommittee { members, size, tags: tag, byzantine, timeout_ms }).await?
+        let mut request = SetCommittee::default();
+        request.size = size.or(size_among(client, &members).await?);
+        if request.size.is_none() {
+            request.members = members.iter().flat_map(|list| list.split(',')).map(|name| name.trim().into()).collect();
+        }
+        request.tags = tag;
+        request.byzantine = byzantine;
+        request.force = force;
+        request.timeout_ms = Some(millis(timeout));
+        let answer = client.call(&request).await?;
+        if !json && request.size.map_or(answer.members.len() == 2, |size| size == 2) {
+            output::warn(TWO_SEATS);
+        }
+        answer
     };
     answer.show(json, print)?;
     if answer.mode == Mode::ReadOnly {
         return Err(Failure::unacknowledged("too few members of the committee are live, so it is read-only")
-            .hint("it decides again once a majority is back"));
+            .hint("it decides again once a majority is back; `gossip status` says if it needs a restore"));
     }
     Ok(())
+}
+
+/// The size that a single number stands for, as in `--committee 3`. A member with that name goes first.
+async fn size_among(client: &Client, words: &[String]) -> Result<Option<u64>, Failure> {
+    let [word] = words else { return Ok(None) };
+    let Ok(size) = word.parse::<u64>() else { return Ok(None) };
+    let known = client.call(&ListMembers { all: true, ..ListMembers::default() }).await?;
+    Ok(known.members.iter().all(|member| member.name != *word && member.id != *word).then_some(size))
 }
 
 fn print(Committee { members, liars, spare, .. }: &Committee) -> Result<(), Failure> {

@@ -101,9 +101,9 @@ impl Mesh {
         } else if members.alive <= members.suspect + members.down {
             "this member does not reach most of the cluster"
         } else {
-            let timeout_ms = Some(FOUNDING_TIMEOUT_MS);
-            let size = Some(self.committee_size().await?);
-            let request = api::SetCommittee { size, timeout_ms, ..api::SetCommittee::default() };
+            let mut request = api::SetCommittee::default();
+            request.size = Some(self.committee_size().await?);
+            request.timeout_ms = Some(FOUNDING_TIMEOUT_MS);
             return self.request(&request).await.map(drop);
         };
         Err(Failure::failed(format!("there is no committee yet: {obstacle}"))

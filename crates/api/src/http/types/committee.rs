@@ -50,28 +50,6 @@ parameters! {
 }
 
 bodies! {
-    /// Create the committee, or change its members.
-    pub struct SetCommittee {
-        /// Names or ids.
-        #[serde(default)]
-        #[cfg_attr(feature = "routes", schemars(length(max = 13)))]
-        pub members: Vec<String>,
-        /// Instead of `members`: the committee grows to this size by itself.
-        #[serde(default, deserialize_with = "whole")]
-        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 13)))]
-        pub size: Option<u64>,
-        /// Tags that its members must have, as KEY=VALUE. Without `size`, all of them are chosen, once.
-        #[serde(default)]
-        pub tags: Vec<String>,
-        /// Tolerate members that lie. Only a new committee can do so.
-        #[serde(default)]
-        pub byzantine: bool,
-        /// Maximum time to wait for the committee.
-        #[serde(default, deserialize_with = "whole")]
-        #[cfg_attr(feature = "routes", schemars(extend("default" = 10_000)))]
-        pub timeout_ms: Option<u64>,
-    }
-
     /// Claim a lock or a role for as long as the request lasts.
     pub struct ClaimLock {
         pub name: String,
@@ -210,6 +188,34 @@ variants! {
 }
 
 grown! {
+    bodies {
+        /// Create the committee, or change its members.
+        pub struct SetCommittee {
+            /// Names or ids.
+            #[serde(default)]
+            #[cfg_attr(feature = "routes", schemars(length(max = 13)))]
+            pub members: Vec<String>,
+            /// Instead of `members`: the committee grows to this size by itself.
+            #[serde(default, deserialize_with = "whole")]
+            #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 13)))]
+            pub size: Option<u64>,
+            /// Tags that its members must have, as KEY=VALUE. Without `size`, all of them are chosen, once.
+            #[serde(default)]
+            pub tags: Vec<String>,
+            /// Tolerate members that lie. Only a new committee can do so.
+            #[serde(default)]
+            pub byzantine: bool,
+            /// Maximum time to wait for the committee.
+            #[serde(default, deserialize_with = "whole")]
+            #[cfg_attr(feature = "routes", schemars(extend("default" = 10_000)))]
+            pub timeout_ms: Option<u64>,
+        } adds {
+            /// Change the members even if too few of them can vote for a majority.
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            pub force: bool,
+        }
+    }
+
     answers {
         pub struct Locks {
             pub locks: Vec<Lock>,

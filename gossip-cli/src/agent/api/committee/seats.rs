@@ -48,7 +48,7 @@ pub(crate) fn show(state: &State) -> api::Committee {
 
 /// Creates the committee, or changes its members.
 pub(crate) async fn set(state: &State, request: SetCommittee) -> Result<api::Committee, ApiError> {
-    let SetCommittee { members, size, tags, byzantine, timeout_ms } = request;
+    let SetCommittee { members, size, tags, byzantine, timeout_ms, force, .. } = request;
     if !members.is_empty() && (size.is_some() || !tags.is_empty()) {
         return Err(ApiError::input("`members` cannot be used with `size` or `tags`"));
     }
@@ -69,7 +69,11 @@ pub(crate) async fn set(state: &State, request: SetCommittee) -> Result<api::Com
     } else {
         members.iter().map(|name| member_named(state, name).map(|(_, id)| id)).collect::<Result<_, _>>()?
     };
-    state.committee.change(&ids, faults, None, time(timeout_ms)).await?;
+    if force {
+        state.committee.force_change(&ids, faults, None, time(timeout_ms)).await?;
+    } else {
+        state.committee.change(&ids, faults, None, time(timeout_ms)).await?;
+    }
     Ok(show(state))
 }
 
