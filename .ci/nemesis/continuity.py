@@ -1,4 +1,4 @@
-"""Workloads whose promises hold only while all stops are orderly."""
+"""Workloads whose promises hold only while all stops are orderly. Locks and decisions also bear single crashes."""
 
 import asyncio
 from collections import defaultdict

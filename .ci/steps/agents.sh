@@ -118,6 +118,8 @@ nemesis_rollouts() {
     in_namespaces nemesis.start_and_stop
     # Ten rollouts with tasks that outlast each drain take seven minutes.
     ! $long || in_namespaces nemesis.backlog --seed "$seed"
+    # Seven kills take eleven minutes.
+    ! $long || in_namespaces nemesis.attrition --seed "$seed"
 }
 
 mixed_rollout() {
