@@ -165,6 +165,16 @@ impl Cluster {
         self.reconsider(id);
     }
 
+    pub(crate) fn retain_members(&mut self, is_known: impl Fn(&NodeId) -> bool) {
+        let is_known = |id: &NodeId| self.live.contains_key(id) || is_known(id);
+        self.draining.retain(is_known);
+        self.silent.retain(is_known);
+        self.passed_over.retain(is_known);
+        self.adverts.retain(|id, _| is_known(id));
+        self.sets.retain(|id, _| is_known(id));
+        self.hot.retain(|id, _| is_known(id));
+    }
+
     pub(crate) fn set_site(&mut self, id: NodeId, site: Option<Site>) {
         if self.sites.get(&id) != site.as_ref() {
             _ = if let Some(site) = site { self.sites.insert(id, site) } else { self.sites.remove(&id) };

@@ -21,6 +21,9 @@ use crate::tasks::{ADVERT_KEY, PORT, Tasks};
 use crate::wire::Message;
 use crate::worker::slots::Offer;
 
+/// Minimum time between two searches for the state of former members.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+
 impl<P: Peer> Layer<P> for Tasks {
     fn port(&self) -> u8 {
         PORT
@@ -92,6 +95,11 @@ impl<P: Peer> Layer<P> for Tasks {
         }
         self.expire_tasks();
         self.store.forget(now);
+        self.forget_former_members(node);
+        if self.advert_check_at.is_some_and(|at| at <= now) {
+            // A full store is reported as a problem of its own, and the next check tries again.
+            _ = self.advertise(node, now);
+        }
         self.worker.handle_timeout(now);
         self.handle_owner_timeouts();
         self.repeat_copies();
@@ -119,6 +127,7 @@ impl Tasks {
             self.outbox.poll_timeout(),
             self.owner.poll_timeout(),
             self.lookups.deadline,
+            self.advert_check_at,
             self.joining.waits_until(),
             self.greetings.poll_timeout(),
             self.transfers.poll_timeout(self.now),
@@ -231,11 +240,29 @@ impl Tasks {
         // An advert of this member's previous generation may also be there without an event, so write the current one.
         // If that fails, the only harm is that this member gets offers which it cannot use.
         _ = self.advertise(node, self.now);
+        self.forget_former_members(node);
         self.rebalance(&left);
         for id in came_up {
             self.send_owed_greeting(id);
         }
         true
+    }
+
+    /// Drops all that is kept about the members that the node has forgotten. Some of it outlasts a member's departure on
+    /// purpose, and its last messages may be handled after that.
+    fn forget_former_members<P: Peer>(&mut self, node: &Node<P>) {
+        if self.now < self.sweep_at {
+            return;
+        }
+        self.sweep_at = self.now + SWEEP_INTERVAL;
+
+        let members = node.members();
+        self.cluster.retain_members(|id| members.get(*id).is_some());
+        let is_known = |id: &NodeId| self.cluster.is_live(*id) || members.get(*id).is_some();
+        self.owner.retain_members(is_known);
+        self.greetings.retain_members(is_known);
+        self.lanes.retain_members(is_known);
+        self.store.drop_empty_logs(|origin| self.cluster.is_live_generation(origin));
     }
 
     /// Sets the clock, and catches up with two changes of the node: a suspension of the machine, and a new generation.
@@ -355,6 +382,56 @@ mod tests {
         let refused = tasks.submit(&mut node, NOW, task);
         assert_eq!(refused, Err(crate::news::SubmitError::Full { max: 20_000 }));
         assert!(tasks.store.logs.len() < 50, "{} logs", tasks.store.logs.len());
+    }
+
+    #[test]
+    fn members_that_came_and_went_leave_nothing_behind() {
+        let (mut node, mut tasks) = start();
+        let mut now = NOW;
+        for number in 2..10 {
+            let visitor = member(number);
+            tasks.handle_members(&mut node, vec![(visitor, MemberChange::Up)]);
+            tasks.handle_members(&mut node, vec![(visitor, MemberChange::Left)]);
+
+            // Its last messages are handled after its departure.
+            let id = TaskId { origin: visitor, number: 1 };
+            let state = State::Ended { outcome: Outcome::Done, by: visitor.id, result: [].into() };
+            let record = Record { state, ..Record::new(Task::new("ocr".parse().unwrap(), b""), now) };
+            tasks.on_message_from(visitor.id);
+            tasks.handle_message(visitor, Message::Copies(vec![(id, record)]));
+            tasks.handle_message(visitor, Message::Version(3));
+            tasks.owe_greeting(visitor.id);
+            tasks.cluster.advertise(visitor.id, Some(b"slots=1 can=a,b sets=a,b hot=a"));
+            tasks.record_run_outcome(id, visitor.id, crate::owner::evidence::RunOutcome::Failed);
+
+            // The result expires, and then its tombstone.
+            for _ in 0..2 {
+                now = now + crate::store::ends::KEEP_ENDS;
+                tasks.handle_timeout(&mut node, now);
+            }
+        }
+
+        tasks.cluster.clear_replica_cache();
+        let state = alloc::format!("{tasks:?}");
+        let traces = |number| state.matches(&alloc::format!("{:?}", member(number).id)).count();
+        assert_eq!((2..9).map(traces).collect::<Vec<_>>(), [0; 7]);
+    }
+
+    #[test]
+    fn an_advert_lasts_while_its_worker_runs_and_expires_after_it() {
+        let (mut node, mut tasks) = start();
+        for hour in 1..=100 {
+            let now = NOW + Duration::from_secs(3600 * hour);
+            node.handle_timeout(now);
+            let is_advertised = node.kv().get(Scope::Own(member(1).id), ADVERT_KEY).is_some();
+            if hour <= 72 {
+                assert!(is_advertised, "hour {hour}");
+                if tasks.deadline.is_some_and(|at| at <= now) {
+                    tasks.handle_timeout(&mut node, now);
+                }
+            }
+        }
+        assert!(node.kv().get(Scope::Own(member(1).id), ADVERT_KEY).is_none());
     }
 
     #[test]

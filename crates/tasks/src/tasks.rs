@@ -83,6 +83,10 @@ pub struct Tasks {
     pub(crate) flush_at: Option<Instant>,
     /// The earliest timer, as computed by the last flush.
     pub(crate) deadline: Option<Instant>,
+    /// When the age of this member's advert is checked next.
+    pub(crate) advert_check_at: Option<Instant>,
+    /// The earliest time at which the state of former members is dropped again.
+    pub(crate) sweep_at: Instant,
     /// How many random numbers have been drawn. [`Self::random_below`] hashes this counter.
     random_draw_count: u64,
 }
@@ -112,6 +116,8 @@ impl Tasks {
             is_flush_deferred: false,
             flush_at: None,
             deadline: None,
+            advert_check_at: None,
+            sweep_at: Instant::ZERO,
             random_draw_count: 0,
             config,
         };

@@ -49,6 +49,15 @@ impl Greetings {
         self.awaited.remove(&member);
     }
 
+    pub(crate) fn retain_members(&mut self, is_known: impl Fn(&NodeId) -> bool) {
+        self.heard.retain(&is_known);
+        self.owed.retain(&is_known);
+        self.short.retain(&is_known);
+        self.greeted.retain(|id, _| is_known(id));
+        self.versions.retain(|id, _| is_known(id));
+        self.awaited.retain(|id, _| is_known(id));
+    }
+
     /// Keeps a copy back until the version of its receiver is known. Call it after [`Tasks::version`].
     pub(crate) fn hold_copy(&mut self, to: NodeId, id: TaskId) {
         self.awaited.entry(to).and_modify(|(_, ids)| _ = ids.insert(id));

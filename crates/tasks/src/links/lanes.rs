@@ -53,6 +53,10 @@ impl Lanes {
         self.framed.insert(to);
     }
 
+    pub(crate) fn retain_members(&mut self, is_known: impl Fn(&NodeId) -> bool) {
+        self.framed.retain(is_known);
+    }
+
     /// Fills no frames for this member until the node has been asked again.
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.framed.remove(&member);

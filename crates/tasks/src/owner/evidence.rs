@@ -128,6 +128,10 @@ impl Rests {
         }
     }
 
+    pub(crate) fn retain_members(&mut self, is_known: impl Fn(&NodeId) -> bool) {
+        self.0.values_mut().for_each(|streaks| streaks.retain(|id, _| is_known(id)));
+    }
+
     pub(crate) fn forget(&mut self, worker: NodeId) {
         self.0.values_mut().for_each(|streaks| _ = streaks.remove(&worker));
     }

@@ -176,6 +176,12 @@ impl Owner {
         self.forget_offers(member);
     }
 
+    pub(crate) fn retain_members(&mut self, is_known: impl Fn(&NodeId) -> bool) {
+        self.starts.silent.retain(&is_known);
+        self.evidence.retain(|id, _| is_known(id));
+        self.rests.retain_members(is_known);
+    }
+
     pub(crate) fn mark_reachable(&mut self, worker: NodeId) {
         self.unreachable.remove(&worker);
     }

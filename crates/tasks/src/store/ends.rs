@@ -85,7 +85,8 @@ impl Ends {
         (id.number <= *last).then_some(Mark { origin: id.origin, numbers: id.number..=*last, retention_left })
     }
 
-    /// Adds a mark. Returns whether it has new numbers.
+    /// Adds a mark. Returns whether it has new numbers, and is kept. Keepers with full tables would otherwise pass an
+    /// old mark round and round.
     pub(crate) fn add(&mut self, now: Instant, mark: &Mark) -> bool {
         let origin = self.origins.entry(mark.origin).or_default();
         let (mut first, mut last) = mark.numbers.clone().into_inner();
@@ -113,7 +114,11 @@ impl Ends {
         while self.origins.len() > MAX_ORIGINS || self.ranges > MAX_RANGES {
             self.drop_oldest();
         }
-        true
+        self.origins.get(&mark.origin).is_some_and(|origin| origin.ranges.contains_key(&first))
+    }
+
+    pub(crate) fn has(&self, origin: Identity) -> bool {
+        self.origins.contains_key(&origin)
     }
 
     fn drop_oldest(&mut self) {
@@ -191,5 +196,14 @@ mod tests {
         assert_eq!(Mark::from_ids(&ids), Some(mark(1, 3..=9)));
         assert_eq!(Mark::from_ids(&[ids[0], ids[2], ids[1]]), None);
         assert_eq!(Mark::from_ids(&[ids[1], ids[1], ids[2]]), None);
+    }
+
+    #[test]
+    fn a_mark_that_a_full_table_drops_at_once_is_no_news_to_pass_on() {
+        let mut ends = Ends::default();
+        for generation in 1..=MAX_ORIGINS as u64 {
+            assert!(ends.add(Instant::ZERO, &mark(generation, 1..=1)));
+        }
+        assert!(!ends.add(Instant::ZERO, &Mark { retention_left: KEEP_ENDS / 2, ..mark(0, 1..=1) }));
     }
 }

@@ -338,6 +338,11 @@ impl Store {
         }
     }
 
+    /// Deletes the logs of former generations that have neither records nor tombstones.
+    pub(crate) fn drop_empty_logs(&mut self, is_live: impl Fn(Identity) -> bool) {
+        self.logs.retain(|origin, log| !log.records.is_empty() || is_live(*origin) || self.tombstones.has(*origin));
+    }
+
     /// Returns the tasks that run at `worker`, according to the local records.
     pub(crate) fn running_at(&self, worker: NodeId) -> impl Iterator<Item = TaskId> + '_ {
         let first = TaskId { origin: Identity::new(NodeId::from_bytes([0; 16]), 0), number: 0 };

@@ -5,13 +5,16 @@
 
 use core::time::Duration;
 
-use gossip_core::kv::{KvError, Scope};
+use gossip_core::kv::{KvError, Scope, WriteOptions};
 use gossip_core::{Instant, Node, Peer};
 
 use crate::cluster::{Advert, MAX_ADVERTISED};
 use crate::task::{Skill, TaskId};
 use crate::tasks::{ADVERT_KEY, Tasks};
 
+/// Time after which an advert expires, because a worker that is killed cannot delete it. It is renewed after half of that.
+const ADVERT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+const ADVERT_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// A hot worker resumes below this CPU load, or below three quarters of its limit if that is less.
 const RESUME_LOAD_PERCENT: u8 = 30;
 /// A hot worker also resumes once the load has been within its limit for this long. Otherwise a steady load just below
@@ -135,14 +138,18 @@ impl Tasks {
         self.worker.slots.failures.backoff_until(skill).since(now)
     }
 
-    /// Writes the advert, if it has changed.
+    /// Writes the advert, if it has changed or is old.
     pub(crate) fn advertise<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), KvError> {
         let scope = Scope::Own(self.me.id);
         let text = self.worker.slots.advert();
         let published = node.kv().get(scope, ADVERT_KEY).map(|entry| entry.value.to_vec());
-        if published.as_deref() != text.as_ref().map(|text| text.as_bytes()) {
+        let time_left = node.kv().key(scope, ADVERT_KEY).and_then(|key| key.expires_in());
+        let is_old = text.is_some() && time_left.is_none_or(|left| left <= ADVERT_LIFETIME / 2);
+        self.advert_check_at = text.is_some().then(|| now + ADVERT_CHECK_INTERVAL);
+        if is_old || published.as_deref() != text.as_ref().map(|text| text.as_bytes()) {
+            let options = WriteOptions { expires: Some(ADVERT_LIFETIME), ..WriteOptions::default() };
             match &text {
-                Some(text) => node.kv_mut(now).set(scope, ADVERT_KEY, text.as_bytes())?,
+                Some(text) => node.kv_mut(now).set_with(scope, ADVERT_KEY, text.as_bytes(), &options)?,
                 None => node.kv_mut(now).delete(scope, ADVERT_KEY)?,
             };
         }
