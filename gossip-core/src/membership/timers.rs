@@ -64,7 +64,7 @@ impl<P: Peer> Membership<P> {
             self.watch_partition(cx);
             self.ask_namesakes(cx);
             while self.tombstones.front().is_some_and(|(forgotten, _)| *forgotten <= cx.now) {
-                self.forget_one(cx);
+                self.drop_oldest_tombstone(cx);
             }
         }
         if self.gossip_at.is_some_and(|at| at <= cx.now) {

@@ -287,17 +287,19 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Forgets the member that has been down or gone for longest. Returns whether there was one.
-    pub(in crate::membership) fn forget_one(&mut self, cx: &mut Cx<'_, P>) -> bool {
-        while let Some((_, tombstone)) = self.tombstones.pop_front() {
-            if let Some(index) = tombstone.occupant(cx.table) {
-                self.updates.remove(index);
-                self.lazy.queue.remove(index);
-                self.signing.forget(index);
-                cx.table.remove(index);
-                return true;
-            }
-        }
-        false
+    fn forget_one(&mut self, cx: &mut Cx<'_, P>) -> bool {
+        (0..self.tombstones.len()).any(|_| self.drop_oldest_tombstone(cx))
+    }
+
+    /// Forgets the member of the oldest tombstone, unless it has returned since. Returns whether it is forgotten.
+    pub(in crate::membership) fn drop_oldest_tombstone(&mut self, cx: &mut Cx<'_, P>) -> bool {
+        let oldest = self.tombstones.pop_front();
+        let Some(index) = oldest.and_then(|(_, tombstone)| tombstone.occupant(cx.table)) else { return false };
+        self.updates.remove(index);
+        self.lazy.queue.remove(index);
+        self.signing.forget(index);
+        cx.table.remove(index);
+        true
     }
 
     /// Handles a record about this node. An accusation is refuted under a higher incarnation (SWIM §4.2).
