@@ -28,6 +28,9 @@ pub fn read(folder: &Path) -> Result<Vec<(NodeId, Vec<u8>)>, Error> {
     let bytes = atomic::read(&path)?.unwrap_or_default();
     // Version 0.1.2 leaves an empty file when all is read, and does not update the mark.
     if bytes.is_empty() {
+        if mark_expects_messages(folder) {
+            tracing::error!("{} was emptied or removed, so its unread messages are lost", path.display());
+        }
         return Ok(Vec::new());
     }
     let sums = mark::read::<16>(&folder.join(MARK)).map_err(|error| error.hint("remove it: it only has checksums"))?;
@@ -44,6 +47,12 @@ pub fn read(folder: &Path) -> Result<Vec<(NodeId, Vec<u8>)>, Error> {
     Ok(messages)
 }
 
+/// Whether the mark rules out an empty inbox.
+fn mark_expects_messages(folder: &Path) -> bool {
+    let empty = checksum(&[&[]]);
+    matches!(mark::read::<16>(&folder.join(MARK)), Ok(Some(sums)) if !sums.starts_with(&empty) && !sums.ends_with(&empty))
+}
+
 /// Replaces the messages. They are on disk when this returns.
 ///
 /// # Errors
@@ -58,10 +67,18 @@ pub fn write<'a>(folder: &Path, messages: impl IntoIterator<Item = (NodeId, &'a 
     }
     let path = folder.join(FILE);
     let before = atomic::read(&path)?.unwrap_or_default();
-    let sums = [checksum(&[&before]), checksum(&[&lines])].concat();
-    let marked = Mark::open(folder, MARK, &sums).and_then(|mark| mark.set(&sums).and_then(|()| mark.sync()));
-    marked.map_err(|error| Error::cannot("write", &folder.join(MARK), &error))?;
-    atomic::write(folder, FILE, &lines).map_err(|error| Error::cannot("write", &path, &error))
+    let sum = checksum(&[&lines]);
+    let sums = [checksum(&[&before]), sum].concat();
+    let mark_error = |error| Error::cannot("write", &folder.join(MARK), &error);
+    let mark = Mark::open(folder, MARK, &sums).map_err(mark_error)?;
+    mark.set(&sums).and_then(|()| mark.sync()).map_err(mark_error)?;
+    atomic::write(folder, FILE, &lines).map_err(|error| Error::cannot("write", &path, &error))?;
+
+    if before.is_empty() {
+        // An empty file is a loss from now on. The messages are saved even if the mark cannot say so.
+        _ = mark.set(&[sum, sum].concat());
+    }
+    Ok(())
 }
 
 fn decode(line: &str) -> Option<(NodeId, Vec<u8>)> {
@@ -120,5 +137,15 @@ mod tests {
         let [a, b] = ["a", "b"].map(NodeId::from_name);
         fs::write(folder.path().join(FILE), format!("{a} 70617920313030ff\n{a} 7\n{b} \n")).unwrap();
         assert_eq!(read(folder.path()), Ok(messages()));
+    }
+
+    #[test]
+    fn the_mark_tells_whether_an_empty_inbox_has_lost_messages() {
+        let folder = tempfile::tempdir().unwrap();
+        assert!(!mark_expects_messages(folder.path()));
+        for count in [1, 2, 0] {
+            write(folder.path(), messages().iter().take(count).map(|(sender, data)| (*sender, &data[..]))).unwrap();
+            assert_eq!(mark_expects_messages(folder.path()), count > 0);
+        }
     }
 }
