@@ -8,7 +8,7 @@ from math import inf
 
 from .reader import Malformed, Reader, check, text
 
-TAGS = {44, 45, 46, 56, 57, 58, 59, *range(67, 74), *range(80, 84), 98, 99}
+TAGS = {44, 45, 46, 47, 56, 57, 58, 59, *range(67, 74), *range(80, 84), *range(98, 102)}
 STATUSES = ["confirms", "supplies", "question", "confirmed", "doubtful"]
 
 
@@ -93,6 +93,14 @@ def flow_report(r: Reader) -> str:
     return f"flow_report token={token} received={received} unread={unread} dropped={dropped} wanted={wanted}"
 
 
+def origin_head(r: Reader) -> str:
+    """Reads an item of HEADS."""
+    origin = f"0x{r.take(16).hex()} generation={r.varint()}"
+    first = r.varint(1)
+    last = r.varint(first)
+    return f"head {origin} first={first} last={last} quiet={r.varint(last)} ages={r.varint()},{r.varint()}"
+
+
 def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
     """Reads the body of a section."""
     match tag:
@@ -104,6 +112,9 @@ def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
             yield from r.items(lambda r: f"order {r.number(4):08x} first={parts(r)} count={parts(r)}")
         case 46:
             yield f"body_span {r.number(4):08x} first={parts(r)} bytes={text(r.rest())}"
+        case 47:
+            yield f"direct_held to={r.number(4):08x} sequence={r.varint(1)}"
+            r.rest()
         case 56:
             yield f"progress seen={r.varint()}"
             yield from r.items(
@@ -143,6 +154,13 @@ def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
             r.rest()
         case 99:
             yield flow_report(r)
+        case 100:
+            hashes = r.rest()
+            check(len(hashes) in (4, 128), "neither one hash nor 32")
+            yield f"head_digest 0x{hashes.hex()}"
+        case 101:
+            yield "heads"
+            yield from r.items(origin_head)
 
 
 def read(tag: int, r: Reader, transport: str) -> list[str]:

@@ -104,7 +104,7 @@ pub enum Event<P> {
     Unacknowledged(MessageId),
     /// Some or all broadcast messages in this range are missing, and the node has stopped waiting for them. No history
     /// within reach holds them, later messages arrived without them, an ordered message waited for them too long, or
-    /// nobody has their large payloads any more. Messages sent before this node heard of their origin are not reported.
+    /// nobody has their large payloads any more. Messages sent before this member joined are not reported.
     #[cfg(feature = "broadcast")]
     Gap {
         /// The member that sent the messages, and its generation.

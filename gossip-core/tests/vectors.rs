@@ -19,7 +19,7 @@ use gossip_core::wire::{ClusterKey, Packet, Section, Sender, Writer, section_siz
 use gossip_core::{Identity, NodeId, Peer};
 
 /// All tags of this version.
-const TAGS: [u8; 73] = [
+const TAGS: [u8; 76] = [
     tag::PING,
     tag::ACK,
     tag::PING_REQUEST,
@@ -74,6 +74,9 @@ const TAGS: [u8; 73] = [
     tag::BODY_SPAN,
     tag::DIRECT,
     tag::DIRECT_ACK,
+    tag::DIRECT_HELD,
+    tag::HEAD_DIGEST,
+    tag::HEADS,
     tag::COORDINATE,
     tag::NOTICES,
     tag::RECORD_REQUEST,

@@ -15,8 +15,8 @@ use crate::transport::Address;
 
 /// The unread messages of a member, from [`Mesh::inbox`]. They are numbered from 1 in each run. Cheap to clone.
 ///
-/// It holds 1024 messages. Senders are refused while it is full, and while the data directory has no room. That
-/// directory follows each change after some milliseconds, and has the unread messages when the member has ended.
+/// It holds 1024 messages. Senders are refused while it is full, and while the data directory has no room. A
+/// message is acknowledged once that directory has it. Its removal gets there after some milliseconds.
 #[derive(Clone)]
 pub struct Inbox<P: Address = SocketAddr>(Arc<Shared<P>>);
 

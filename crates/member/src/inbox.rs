@@ -1,7 +1,7 @@
 //! The inbox: direct messages that wait for a reader.
 //!
-//! The node acknowledges a message as soon as it accepts it. So the inbox never drops one. It makes the node refuse
-//! further ones instead: while it is full, and while the disk could not keep them.
+//! The node acknowledges a message once the disk has it, or at once if there is no disk. So the inbox never drops one. It
+//! makes the node refuse further ones instead: while it is full, and while the disk could not keep them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -30,6 +30,10 @@ pub struct Inbox {
     removed: u64,
     /// Number of arrivals and removals in this run.
     revision: u64,
+    /// Number of arrivals in this run.
+    arrived: u64,
+    /// The revision that the last message from another member has made.
+    remote_revision: u64,
     /// Whether messages have arrived that the reader was not told of.
     has_arrivals: bool,
     is_refusing: bool,
@@ -43,6 +47,8 @@ impl Inbox {
             unread: unread.into(),
             removed: 0,
             revision: 0,
+            arrived: 0,
+            remote_revision: 0,
             has_arrivals: false,
             is_refusing: false,
             is_frozen: false,
@@ -81,13 +87,17 @@ impl Inbox {
     }
 
     /// Takes a message. Returns whether the event is one.
-    pub(crate) fn handle_event<P>(&mut self, event: &Event<P>) -> bool {
+    pub(crate) fn handle_event<P>(&mut self, me: NodeId, event: &Event<P>) -> bool {
         let Event::Direct(message) = event else { return false };
         if message.port != MESSAGES {
             return false;
         }
         self.unread.push_back(Letter { from: message.from.id, data: Arc::clone(&message.data) });
         self.revision += 1;
+        self.arrived += 1;
+        if message.from.id != me {
+            self.remote_revision = self.revision;
+        }
         self.has_arrivals = true;
         true
     }
@@ -112,6 +122,14 @@ impl Inbox {
 
     pub(crate) fn revision(&self) -> u64 {
         self.revision
+    }
+
+    pub(crate) fn remote_revision(&self) -> u64 {
+        self.remote_revision
+    }
+
+    pub(crate) fn arrived(&self) -> u64 {
+        self.arrived
     }
 
     pub(crate) fn letters(&self) -> Vec<Letter> {

@@ -8,7 +8,7 @@ use std::fmt;
 #[cfg(feature = "committee")]
 use gossip_committee::registry::Client;
 use gossip_core::lifecycle::{Contacts, Readiness};
-use gossip_core::reserved::topic;
+use gossip_core::reserved::{port, topic};
 use gossip_core::wire::direct::PORTS;
 use gossip_core::{Config, ConfigError, ExtraConfig, Identity, Instant, Layer as _, Node, NodeId, Peer, SnapshotError};
 #[cfg(feature = "identities")]
@@ -215,7 +215,7 @@ impl<P: Peer> Member<P> {
         let mut tasks = open_tasks(&mut node, now, settings.tasks, settings.horizons, disk.as_mut().zip(stored))?;
         #[cfg(feature = "tasks")]
         let reputation = load_reputation(&mut tasks, &node, now);
-        let inbox = settings.inbox.map(|unread| open_inbox(&mut node, unread));
+        let inbox = settings.inbox.map(|unread| open_inbox(&mut node, unread, disk.is_some()));
         let mut services = Services::new(
             now,
             placement,
@@ -371,7 +371,10 @@ fn load_reputation<P: Peer>(tasks: &mut Tasks, node: &Node<P>, now: Instant) -> 
 }
 
 /// Creates the inbox with its stored messages, and lets the node accept new direct messages for it.
-fn open_inbox<P: Peer>(node: &mut Node<P>, unread: Vec<Letter>) -> Inbox {
+fn open_inbox<P: Peer>(node: &mut Node<P>, unread: Vec<Letter>, has_disk: bool) -> Inbox {
+    if has_disk {
+        node.defer_acknowledgements(port::MESSAGES);
+    }
     let mut inbox = Inbox::new(unread);
     inbox.set_refusing(node, false);
     inbox

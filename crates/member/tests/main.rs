@@ -3,6 +3,7 @@
 mod support;
 
 mod contacts;
+mod delivery;
 mod disk;
 mod growth;
 mod health;

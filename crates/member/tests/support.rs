@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_core::kv::Scope;
-use gossip_core::{Config, Instant};
+use gossip_core::{Config, Event, Instant};
 use gossip_member::{File, Kind, Member, Output, Profile, Settings, Stored, Write};
 
 pub(crate) fn settings(name: &str, addr: u64, generation: u64) -> Settings<u64> {
@@ -20,6 +20,7 @@ pub(crate) struct Alone {
     task_batches: u64,
     pub(crate) in_flight: BTreeMap<File, Write>,
     pub(crate) news: Vec<Output<u64>>,
+    pub(crate) events: Vec<Event<u64>>,
 }
 
 impl Alone {
@@ -31,7 +32,8 @@ impl Alone {
         let now = Instant::from_micros(77_000_000);
         let member = Member::open(settings, Some(disk.clone()), [1; 32], now).unwrap();
         let task_batches = disk.tasks.len() as u64;
-        let mut alone = Self { member, now, disk, task_batches, in_flight: BTreeMap::new(), news: Vec::new() };
+        let mut alone =
+            Self { member, now, disk, task_batches, in_flight: BTreeMap::new(), news: Vec::new(), events: Vec::new() };
         alone.poll();
         alone
     }
@@ -45,7 +47,7 @@ impl Alone {
         while let Some(output) = self.member.poll(self.now) {
             match output {
                 Output::Write(write) => assert_eq!(self.in_flight.insert(write.file(), write), None),
-                Output::Event(_) => {}
+                Output::Event(event) => self.events.push(event),
                 news => self.news.push(news),
             }
         }

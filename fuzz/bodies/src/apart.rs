@@ -7,7 +7,7 @@ use gossip_core::wire::tag;
 use crate::input::Input;
 
 /// The tags of these sections.
-pub(crate) const TAGS: [u8; 16] = [
+pub(crate) const TAGS: [u8; 19] = [
     tag::BODY_STATUS,
     tag::BODY_ORDER,
     tag::BODY_SPAN,
@@ -24,6 +24,9 @@ pub(crate) const TAGS: [u8; 16] = [
     tag::VIA,
     tag::FLOW_QUESTION,
     tag::FLOW_REPORT,
+    tag::DIRECT_HELD,
+    tag::HEAD_DIGEST,
+    tag::HEADS,
 ];
 
 /// Values that a section must have to concern its receiver.
@@ -59,6 +62,15 @@ pub(crate) fn body(kind: u8, aim: Aim, input: &mut Input<'_>) -> Vec<u8> {
         tag::FLOW_QUESTION | tag::FLOW_REPORT => {
             (0..4).for_each(|_| out.extend(varint::encode(input.number())));
             out.extend([1, input.byte()]);
+        }
+        tag::DIRECT_HELD => {
+            out.extend(short.to_be_bytes());
+            out.extend(varint::encode(input.number()));
+        }
+        tag::HEAD_DIGEST => out.resize([4, 128][input.below(2)], input.byte()),
+        tag::HEADS => {
+            out.resize(16, input.byte());
+            (0..6).for_each(|_| out.extend(varint::encode(input.number())));
         }
         tag::PROGRESS => progress(short, input, &mut out),
         tag::AVERAGE_ASK | tag::AVERAGE_ANSWER => average(aim.period, input, &mut out),

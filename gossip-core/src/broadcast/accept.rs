@@ -156,6 +156,7 @@ impl<P: Peer> Broadcast<P> {
         self.digests_without_progress = 0;
         cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(given_up);
         if let Some((first, last)) = gap {
+            self.log.heads.note_gap(id.origin(), first, last);
             report_gap(cx, id.origin(), first, last);
         }
         cx.stats.broadcast_displaced += u64::from(placed.displaced);

@@ -224,6 +224,12 @@ impl Held {
         }
     }
 
+    /// Like [`Self::is_for_application`], but without the messages of the layers, such as queries.
+    pub(crate) fn is_for_subscribers(&self) -> bool {
+        let is_of_layer = |message: &Message| message.topic().starts_with(crate::reserved::topic::PREFIX);
+        self.is_for_application() && !matches!(self, Self::Content(message, _) if is_of_layer(message))
+    }
+
     pub(crate) fn is_left_out(&self) -> bool {
         matches!(self, Self::LeftOut { .. })
     }

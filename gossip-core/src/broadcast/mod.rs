@@ -53,6 +53,7 @@ pub(crate) use receipts::hand_over::MessageHandOver;
 use self::bulk::{Bulk, MAX_WANTED};
 use self::flow::Flow;
 use self::log::Log;
+use self::log::heads::exchange;
 use self::message::MessagePlace;
 use self::modes::Gossip;
 use self::order::Order;
@@ -116,6 +117,9 @@ pub(crate) enum Intent {
     },
     /// The same for the generations of origins that have restarted since.
     FormerDigest,
+    /// Requests the heads that differ, and the response.
+    HeadRequest,
+    Heads(exchange::Response),
     /// The fingerprint of the kept messages.
     Fingerprint,
     /// The ids of duplicates that the receiver has sent. In rumour mongering they make it stop spreading those.
@@ -250,6 +254,7 @@ impl<P: Peer> Broadcast<P> {
         self.link_intents.keep_to(budget);
         self.flights.keep_to(budget);
         self.bulk.keep_to(budget);
+        self.log.heads.keep_at_most(budget.rows / 4);
     }
 
     /// Returns the read-only view for the application. `others` is the number of other live members.
@@ -434,6 +439,12 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
                 self.log.write_digest(tag, packet);
             }
             Intent::FormerDigest => self.log.write_former_digest(packet),
+            Intent::HeadRequest => exchange::write_request(&self.log.heads, packet),
+            Intent::Heads(response) => {
+                if let Some(rest) = response.write(cx.now, &self.log.heads, packet) {
+                    self.intents.push(cx.stats, to.clone(), Intent::Heads(rest));
+                }
+            }
             Intent::Fingerprint => self.write_fingerprint(cx, packet),
             Intent::Feedback(duplicates) => {
                 let mut duplicates = duplicates.iter();
@@ -449,7 +460,11 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
 
     fn piggyback_on_probe(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
         let config = &cx.config.broadcast;
-        if config.enabled && config.repair && self.log.history.len() > 0 {
+        if !config.enabled || !config.repair {
+            return;
+        }
+        self.log.head_exchange.write_fingerprint_if_due(cx.now, &self.log.heads, packet);
+        if self.log.history.len() > 0 {
             self.write_fingerprint(cx, packet);
             self.sample(cx);
         }

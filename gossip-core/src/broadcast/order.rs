@@ -112,7 +112,8 @@ impl<P: Peer> Broadcast<P> {
         };
         if self.log.is_after_its_successor(message.id) {
             cx.stats.broadcast_late += 1;
-            let is_news = self.log.history.born(place).is_some_and(|born| self.was_member_at(born));
+            let is_news = self.log.history.born(place).is_some_and(|born| self.was_member_at(born))
+                || self.log.heads.is_owed(message.id.origin(), message.id.sequence);
             if is_news && self.topics.wants(&message) && !self.log.is_in_ordered_gap(message.id) {
                 report_gap(cx, message.id.origin(), message.id.sequence, message.id.sequence);
             }

@@ -2,28 +2,30 @@
 
 use super::message::DirectId;
 use super::outbox::Outbox;
+use super::unsaved::Unsaved;
 use crate::peer::Peer;
 
 /// The direct messages in flight, from [`crate::Node::directs`]. Cheap to create.
 #[derive(Clone, Copy, Debug)]
 pub struct Directs<'a, P: Peer> {
     outbox: &'a Outbox<P>,
+    unsaved: &'a Unsaved,
     max_len: usize,
 }
 
 impl<'a, P: Peer> Directs<'a, P> {
-    pub(super) fn new(outbox: &'a Outbox<P>, max_len: usize) -> Self {
-        Self { outbox, max_len }
+    pub(super) fn new(outbox: &'a Outbox<P>, unsaved: &'a Unsaved, max_len: usize) -> Self {
+        Self { outbox, unsaved, max_len }
     }
 
     /// Number of messages in flight.
     pub fn pending(&self) -> usize {
-        self.outbox.len()
+        self.outbox.len() + self.unsaved.own().count()
     }
 
     /// Whether this message is in flight. If so, its [`crate::Event::Sent`] is still to come.
     pub fn is_pending(&self, id: DirectId) -> bool {
-        self.outbox.contains(id)
+        self.outbox.contains(id) || self.unsaved.own().any(|(me, sequence)| id == DirectId { to: me.id, sequence })
     }
 
     /// Maximum length in bytes of a message that every member accepts. Longer ones need a stream lane at both ends.

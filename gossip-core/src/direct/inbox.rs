@@ -5,6 +5,7 @@ use core::ops::Bound;
 use gossip_collections::BTreeMap;
 
 use super::Direct;
+use super::unsaved::Unsaved;
 use crate::event::Event;
 use crate::event_queue::Kind;
 use crate::identity::{Identity, NodeId};
@@ -20,8 +21,9 @@ pub(super) struct Inbox {
     rooms: [usize; PORTS as usize],
     /// Ports that accept nothing, whatever their room.
     closed: [bool; PORTS as usize],
-    /// The sender that was forgotten last. The next search continues after it.
-    forgotten: NodeId,
+    /// The sender that was checked last for its silence. The next search continues after it.
+    checked: NodeId,
+    pub(super) unsaved: Unsaved,
 }
 
 /// The messages that arrived from one generation of a sender.
@@ -38,7 +40,8 @@ impl Inbox {
             senders: BTreeMap::new(),
             rooms: [usize::MAX; PORTS as usize],
             closed: [false; PORTS as usize],
-            forgotten: NodeId::from_bytes([0; 16]),
+            checked: NodeId::from_bytes([0; 16]),
+            unsaved: Unsaved::default(),
         }
     }
 
@@ -77,6 +80,7 @@ impl Inbox {
         let taken = self.take(cx, from, message.port, message.payload);
         if let Some(sender) = self.senders.get_mut(&from.id).filter(|_| taken) {
             sender.window.insert(message.sequence);
+            self.unsaved.hold(message.port, (from, message.sequence));
         }
         Some(taken)
     }
@@ -84,7 +88,8 @@ impl Inbox {
     /// Passes a message to the application, if there is room. Returns whether there was.
     pub(super) fn take<P>(&mut self, cx: &mut Cx<'_, P>, from: Identity, port: u8, data: &[u8]) -> bool {
         let room = &mut self.rooms[usize::from(port)];
-        if *room == 0 || self.closed[usize::from(port)] || !cx.events.has_room(Kind::Direct, data.len()) {
+        let is_refusing = self.closed[usize::from(port)] || self.unsaved.refuses(port);
+        if *room == 0 || is_refusing || !cx.events.has_room(Kind::Direct, data.len()) {
             cx.stats.direct_refused += 1;
             return false;
         }
@@ -106,11 +111,14 @@ impl Inbox {
     /// Makes room for another sender. It forgets the first of the next few that was silent too long to repeat anything.
     fn forget_one<P>(&mut self, cx: &Cx<'_, P>) -> Option<()> {
         let silence = cx.config.direct.timeout * 2;
-        let after = (Bound::Excluded(self.forgotten), Bound::Unbounded);
-        let mut circle = self.senders.range(after).chain(self.senders.iter()).take(32);
-        let (id, _) = circle.find(|(_, sender)| sender.heard + silence <= cx.now)?;
-        self.forgotten = *id;
-        self.senders.remove(&self.forgotten).map(|_| ())
+        let after = (Bound::Excluded(self.checked), Bound::Unbounded);
+        for (id, sender) in self.senders.range(after).chain(self.senders.iter()).take(32) {
+            self.checked = *id;
+            if sender.heard + silence <= cx.now {
+                return self.senders.remove(&self.checked).map(|_| ());
+            }
+        }
+        None
     }
 }
 

@@ -49,6 +49,8 @@ pub enum Undelivered {
     NoAnswer,
     /// The receiver answered the last try: its inbox is full, or nobody reads it.
     InboxFull,
+    /// The receiver has the message in memory, but its disk has failed or was too slow. A crash may lose it.
+    NotSaved,
 }
 
 impl fmt::Display for Undelivered {
@@ -59,6 +61,7 @@ impl fmt::Display for Undelivered {
             Self::Restarted => "the member restarted",
             Self::NoAnswer => "the member did not answer in time",
             Self::InboxFull => "the member's inbox is full",
+            Self::NotSaved => "the member could not save it to its disk in time",
         })
     }
 }

@@ -6,6 +6,7 @@ mod inbox;
 mod message;
 mod outbox;
 mod send_queue;
+mod unsaved;
 
 pub use facade::Directs;
 pub use message::{Direct, DirectId, Undelivered};
@@ -24,8 +25,8 @@ use crate::membership::Table;
 use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Protocol, Source, Target, Urgency};
-use crate::time::Instant;
-use crate::wire::direct::{Answer, Answers, Message, Section};
+use crate::time::{Instant, earliest};
+use crate::wire::direct::{Answer, Answers, Held, Message, Section};
 use crate::wire::{Item as _, List, Writer, tag};
 
 /// Number of ports for direct messages. Ports are numbered from 0.
@@ -44,6 +45,7 @@ const OVERHEAD: usize = 64;
 pub(crate) enum Intent {
     Message { to: NodeId, sequence: u64 },
     Answers { to: u32, answers: Waiting },
+    Held(Held),
 }
 
 impl Urgency for Intent {}
@@ -55,15 +57,22 @@ pub(crate) struct DirectState<P> {
     answers: Intents<P, Intent>,
     outbox: Outbox<P>,
     inbox: Inbox,
+    /// Whether the present packet has caused a `DIRECT_HELD`. One packet must not cause many.
+    has_sent_held: bool,
 }
 
 impl<P: Peer> DirectState<P> {
     pub(crate) fn new(config: &Config) -> Self {
-        Self { answers: Intents::new(MAX_ANSWERS), outbox: Outbox::new(config), inbox: Inbox::new() }
+        Self {
+            answers: Intents::new(MAX_ANSWERS),
+            outbox: Outbox::new(config),
+            inbox: Inbox::new(),
+            has_sent_held: false,
+        }
     }
 
     pub(crate) fn facade(&self, config: &Config) -> Directs<'_, P> {
-        Directs::new(&self.outbox, max_len(config, Lane::Datagram))
+        Directs::new(&self.outbox, &self.inbox.unsaved, max_len(config, Lane::Datagram))
     }
 
     pub(crate) fn max_len_to(config: &Config, table: &Table<P>, to: NodeId) -> usize {
@@ -82,6 +91,23 @@ impl<P: Peer> DirectState<P> {
     /// Sets how many more messages the application accepts at a port.
     pub(crate) fn set_room(&mut self, port: u8, room: usize) {
         self.inbox.set_room(port, room);
+    }
+
+    pub(crate) fn defer_acknowledgements(&mut self, port: u8) {
+        self.inbox.unsaved.port = Some(port);
+    }
+
+    /// Acknowledges the oldest messages that have waited for the disk.
+    pub(crate) fn acknowledge_saved(&mut self, cx: &mut Cx<'_, P>, count: usize) {
+        for _ in 0..count {
+            let Some((sender, sequence)) = self.inbox.unsaved.pop_saved() else { continue };
+            if sender.id == cx.me.id {
+                settle(cx, DirectId { to: sender.id, sequence }, Ok(()));
+            } else if let Some(row) = cx.table.find(sender.id) {
+                let target = Target::member(cx.table, row);
+                self.queue_answer(cx, target, cx.hashes.short(sender), Answer { sequence, taken: true });
+            }
+        }
     }
 
     /// Repeats the messages to a member at once.
@@ -112,23 +138,46 @@ impl<P: Peer> DirectState<P> {
         let id = self.outbox.next_own(to);
         let taken = self.inbox.take(cx, *cx.me, port, &data);
         cx.stats.direct_sent += 1;
-        settle(cx, id, if taken { Ok(()) } else { Err(Undelivered::InboxFull) });
+        let name = (*cx.me, id.sequence);
+        if taken && self.inbox.unsaved.hold(port, name) {
+            self.inbox.unsaved.set_own_deadline(name, cx.now + cx.config.direct.timeout);
+        } else {
+            settle(cx, id, if taken { Ok(()) } else { Err(Undelivered::InboxFull) });
+        }
         Ok(id)
     }
 
     fn handle_message(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, message: Message<'_>) {
         let Some(taken) = self.inbox.handle(cx, from.sender, message) else { return };
         let to = cx.hashes.short(from.sender);
-        let answer = Answer { sequence: message.sequence, taken };
+        let sequence = message.sequence;
+        if !self.inbox.unsaved.contains((from.sender, sequence)) {
+            self.queue_answer(cx, Target::answer(from), to, Answer { sequence, taken });
+        } else if !core::mem::replace(&mut self.has_sent_held, true) {
+            // Without a response, the sender would blame the path for a slow disk.
+            self.answers.push(cx.stats, Target::answer(from), Intent::Held(Held { to, sequence }));
+        }
+    }
+
+    pub(crate) fn handle_held(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, body: &[u8]) {
+        match Held::read(body) {
+            Ok(held) if from.is_known() && held.to == cx.hashes.short(*cx.me) => {
+                self.outbox.note_held(from.sender, held.sequence);
+            }
+            _ => cx.stats.direct_ignored += 1,
+        }
+    }
+
+    fn queue_answer(&mut self, cx: &mut Cx<'_, P>, target: Target<P>, to: u32, answer: Answer) {
         // Answers to a burst of messages share one packet.
-        if let Some((target, Intent::Answers { to: same, answers })) = self.answers.last_mut() {
-            if *same == to && target.addr == *from.addr && answers.len() < MAX_WAITING {
+        if let Some((queued, Intent::Answers { to: same, answers })) = self.answers.last_mut() {
+            if *same == to && queued.addr == target.addr && answers.len() < MAX_WAITING {
                 answers.push(answer);
                 return;
             }
         }
         let answers = SmallVec::from_iter([answer]);
-        self.answers.push(cx.stats, Target::answer(from), Intent::Answers { to, answers });
+        self.answers.push(cx.stats, target, Intent::Answers { to, answers });
     }
 
     fn handle_answers(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, answers: List<'_, Answer>) {
@@ -160,10 +209,17 @@ impl<P: Peer> Protocol<P> for DirectState<P> {
 
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>) {
         self.outbox.handle_timeout(cx);
+        while let Some((me, sequence)) = self.inbox.unsaved.pop_overdue(cx.now) {
+            settle(cx, DirectId { to: me.id, sequence }, Err(Undelivered::NotSaved));
+        }
+    }
+
+    fn settle(&mut self, _: &mut Cx<'_, P>, _: Option<&Source<'_, P>>) {
+        self.has_sent_held = false;
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        self.outbox.poll_timeout()
+        earliest([self.outbox.poll_timeout(), self.inbox.unsaved.poll_timeout()])
     }
 
     fn poll_intent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
@@ -177,6 +233,7 @@ impl<P: Peer> Protocol<P> for DirectState<P> {
     fn write(&mut self, cx: &mut Cx<'_, P>, _to: &Target<P>, intent: Intent, packet: &mut Writer<'_>) {
         match intent {
             Intent::Message { to, sequence } => self.outbox.write(cx, to, sequence, packet),
+            Intent::Held(held) => _ = packet.section(tag::DIRECT_HELD, |w| held.write(w)),
             // Answers that do not fit are left out, and the messages come again.
             Intent::Answers { to, answers } => {
                 _ = packet.section(tag::DIRECT_ACK, |w| {

@@ -63,8 +63,8 @@ struct Pending {
     /// Whether the intent of the message is queued.
     queued: bool,
     sent: bool,
-    /// Whether the receiver reported a full inbox since the last transmission. Then it accepted no earlier one either.
-    refused: bool,
+    /// The reason that the receiver has given since the last transmission for not acknowledging the message.
+    obstacle: Option<Undelivered>,
 }
 
 impl<P: Peer> Outbox<P> {
@@ -160,7 +160,15 @@ impl<P: Peer> Outbox<P> {
             self.len -= 1;
             settle(cx, id, Ok(()));
         } else if let Some(message) = slot {
-            message.refused = true;
+            message.obstacle = Some(Undelivered::InboxFull);
+        }
+    }
+
+    /// Notes that a message waits for its receiver's disk.
+    pub(super) fn note_held(&mut self, from: Identity, sequence: u64) {
+        let receiver = self.receivers.get_mut(&from.id).filter(|receiver| receiver.to == from);
+        if let Some(Some(message)) = receiver.and_then(|receiver| receiver.slot(sequence)) {
+            message.obstacle = Some(Undelivered::NotSaved);
         }
     }
 
@@ -170,7 +178,7 @@ impl<P: Peer> Outbox<P> {
         let known = receiver.from == cx.me.generation;
         let Some(Some(message)) = receiver.slot(sequence) else { return };
         message.queued = false;
-        message.refused = false;
+        message.obstacle = None;
         message.retry = cx.now + message.patience;
         message.patience = gossip_collections::doubled(message.patience, cx.config.membership.probe_interval);
         self.timer = earliest([self.timer, Some(message.due())]);
@@ -210,8 +218,9 @@ impl<P: Peer> Outbox<P> {
                 if !message.queued && message.retry <= cx.now {
                     message.retry = cx.now + message.patience;
                     let (row, age) = (cx.table.find(*to), idle.saturating_sub(message.deadline.since(cx.now)));
-                    is_silent |= message.sent && !message.refused && row.is_some_and(|row| age >= usual_wait(cx, row));
-                    has_lost_frame |= message.sent && !message.refused && age >= wait && message.needs_frame(cx.config);
+                    let is_unanswered = message.sent && message.obstacle.is_none();
+                    is_silent |= is_unanswered && row.is_some_and(|row| age >= usual_wait(cx, row));
+                    has_lost_frame |= is_unanswered && age >= wait && message.needs_frame(cx.config);
                     if let Some(target) = row.and_then(|index| target(cx, index, message.data.len())) {
                         let id = DirectId { to: *to, sequence };
                         message.queued = queue.push(cx.stats, target, id, &mut receiver.last_round);
@@ -365,7 +374,7 @@ impl Pending {
             patience,
             queued: false,
             sent: false,
-            refused: false,
+            obstacle: None,
         }
     }
 
@@ -378,7 +387,7 @@ impl Pending {
     }
 
     fn overdue(&self, now: Instant) -> Option<Undelivered> {
-        let reason = if self.refused { Undelivered::InboxFull } else { Undelivered::NoAnswer };
+        let reason = self.obstacle.unwrap_or(Undelivered::NoAnswer);
         (self.deadline <= now).then_some(reason)
     }
 

@@ -262,6 +262,20 @@ impl<P: Peer> Node<P> {
         self.direct.close_port(port);
     }
 
+    /// Lets the acknowledgements of direct messages at one port wait for [`Self::acknowledge_saved`].
+    #[cfg(feature = "direct")]
+    #[doc(hidden)]
+    pub fn defer_acknowledgements(&mut self, port: u8) {
+        self.direct.defer_acknowledgements(port);
+    }
+
+    /// Acknowledges the next `count` messages at that port, in the order of their events.
+    #[cfg(feature = "direct")]
+    #[doc(hidden)]
+    pub fn acknowledge_saved(&mut self, now: Instant, count: usize) {
+        self.direct.acknowledge_saved(&mut self.shared.cx(now), count);
+    }
+
     /// This node's identity. Its generation grows if other members remember an earlier run under a higher one.
     pub fn identity(&self) -> Identity {
         self.shared.me

@@ -7,7 +7,7 @@
 //! Members, keys and checksum have the form that they have in a snapshot. If the members have hints, the version is 2.
 //!
 //! The record of [`Node::member_record`] has the position 0, no members and no writers, and then "members" and its list.
-//! Versions up to 0.1.3 skip it, as a record that they hold already.
+//! The heads of broadcast may follow. Versions up to 0.1.3 skip it, as a record that they hold already.
 
 use alloc::vec::Vec;
 
@@ -81,7 +81,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns a record with the ids and metadata of up to 256 members. After a restart, the node shows those that do
-    /// not return as down. Without this record it knows only their addresses.
+    /// not return as down. Without this record it knows only their addresses. The record also says which
+    /// broadcast messages the node has had, so that its next run can report those that it has missed.
     ///
     /// Append it behind a record of [`Self::take_changes`], whenever it has changed. No snapshot holds it, so append it
     /// again before the journal drops it.
@@ -89,7 +90,16 @@ impl<P: Peer> Node<P> {
     pub fn member_record(&mut self, now: Instant) -> Vec<u8> {
         let mut out = [MAGIC, &[0; MEMBER_RECORD_ZEROS][..], MEMBER_RECORD_TAG].concat();
         self.membership.put_known_members(&self.shared.cx(now), &mut out);
+        #[cfg(feature = "broadcast")]
+        self.broadcast.put_heads(&self.shared.cx(now), &mut out);
         seal(out)
+    }
+
+    /// A number that grows when [`Self::member_record`] may say something new about broadcast messages.
+    #[cfg(feature = "broadcast")]
+    #[doc(hidden)]
+    pub fn message_revision(&self) -> u64 {
+        self.broadcast.heads_revision()
     }
 
     /// Bounds the memory for changes while a disk takes no records. Returns true if the changes were too many and are
@@ -184,7 +194,10 @@ impl<P: Peer> Recovery<'_, P> {
     fn replay_record(&mut self, mut reader: Reader<'_>, has_hints: bool) -> Option<bool> {
         let after_zeros = reader.rest().strip_prefix(&[0; MEMBER_RECORD_ZEROS]);
         if let Some(list) = after_zeros.and_then(|rest| rest.strip_prefix(MEMBER_RECORD_TAG)) {
-            self.known_members = Some(FormerMember::read_all(&mut Reader::new(list))?);
+            let mut reader = Reader::new(list);
+            self.known_members = Some(FormerMember::read_all(&mut reader)?);
+            #[cfg(feature = "broadcast")]
+            self.node.broadcast.restore_heads(&self.node.shared.cx(self.now), reader.rest())?;
             return Some(true);
         }
 

@@ -272,6 +272,12 @@ impl<P: Peer> Node<P> {
             _ if trust.is_unsigned => cx.stats.ignored_sections += 1,
             #[cfg(feature = "direct")]
             Section::Direct(section) => self.direct.handle(cx, source, section),
+            #[cfg(feature = "direct")]
+            Section::Unknown(tag::DIRECT_HELD, body) => self.direct.handle_held(cx, source, body),
+            #[cfg(feature = "broadcast")]
+            Section::Unknown(tag @ (tag::HEAD_DIGEST | tag::HEADS), body) => {
+                self.broadcast.handle_heads(cx, source, tag, body);
+            }
             #[cfg(feature = "broadcast")]
             Section::Broadcast(section) => self.broadcast.handle(cx, source, section),
             #[cfg(feature = "broadcast")]

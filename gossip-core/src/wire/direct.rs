@@ -113,6 +113,33 @@ impl Item<'_> for Answer {
     }
 }
 
+/// Says that a direct message waits for its receiver's disk: short name of its sender (4 bytes), sequence number (varint).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Held {
+    /// [`super::ClusterKey::short`] of the message's sender.
+    pub to: u32,
+    /// The number of the message.
+    pub sequence: u64,
+}
+
+impl Held {
+    /// Reads the body of a section. Further bytes are ignored.
+    ///
+    /// # Errors
+    /// See [`DecodeError`].
+    pub fn read(body: &[u8]) -> Result<Self, DecodeError> {
+        let reader = &mut Reader::plain(body);
+        Ok(Self { to: reader.u32()?, sequence: sequence(reader)? })
+    }
+
+    #[cfg(feature = "direct")]
+    pub(crate) fn write(&self, writer: &mut Writer<'_>) -> Result<(), NoSpace> {
+        writer.u32(self.to)?;
+        writer.varint(self.sequence)
+    }
+}
+
 fn sequence(reader: &mut Reader<'_>) -> Result<u64, DecodeError> {
     match reader.varint()? {
         0 => Err(DecodeError::OutOfRange),

@@ -19,6 +19,8 @@ mod coordinate;
 pub mod direct;
 #[cfg(feature = "broadcast")]
 pub mod flow;
+#[cfg(feature = "broadcast")]
+pub mod heads;
 mod interests;
 pub mod kv;
 pub mod membership;
@@ -195,6 +197,8 @@ pub mod tag {
     pub const BODY_ORDER: u8 = 45;
     /// Consecutive parts of a body, or the refusal of an order.
     pub const BODY_SPAN: u8 = 46;
+    /// A direct message has arrived, and waits for the disk: [`super::direct::Held`].
+    pub const DIRECT_HELD: u8 = 47;
     /// A direct message: [`super::direct::Message`].
     pub const DIRECT: u8 = 48;
     /// Acknowledges or refuses direct messages: [`super::direct::Answers`].
@@ -241,6 +245,10 @@ pub mod tag {
     pub const FLOW_QUESTION: u8 = 98;
     /// The answer to `FLOW_QUESTION`. It may request missing messages.
     pub const FLOW_REPORT: u8 = 99;
+    /// One hash of the sender's heads, or one for each bucket. The answer to the latter is `HEADS`.
+    pub const HEAD_DIGEST: u8 = 100;
+    /// The first and the last message of some origins.
+    pub const HEADS: u8 = 101;
     /// The ids that sections refer to. It is the last section, and missing if there are none.
     pub const IDS: u8 = 127;
 }

@@ -11,6 +11,8 @@ const LATENCY: Duration = Duration::from_millis(5);
 
 pub struct Cluster {
     pub now: Instant,
+    /// The time that one step takes. Longer steps make long runs cheaper.
+    pub tick: Duration,
     pub nodes: BTreeMap<u64, Node<u64>>,
     pub events: BTreeMap<u64, Vec<Event<u64>>>,
     /// Whether all packets between two nodes are lost.
@@ -68,6 +70,7 @@ impl Cluster {
     pub fn empty() -> Self {
         Self {
             now: Instant::ZERO,
+            tick: Duration::from_millis(1),
             nodes: BTreeMap::new(),
             events: BTreeMap::new(),
             cut: |_, _| false,
@@ -171,7 +174,7 @@ impl Cluster {
                 }
             }
         }
-        self.now = self.now + Duration::from_millis(1);
+        self.now = self.now + self.tick;
         let mut waiting = BTreeMap::new();
         while let Some(first) = self.packets.first_entry().filter(|first| first.key().0 <= self.now) {
             let key = *first.key();

@@ -4,7 +4,9 @@
 use std::fmt::Display;
 
 use gossip_core::wire::average::Average;
+use gossip_core::wire::direct::Held;
 use gossip_core::wire::flow::{Question, Report};
+use gossip_core::wire::heads::{Digest, Head};
 use gossip_core::wire::progress::Progress;
 use gossip_core::wire::relay::{Carried, Path};
 use gossip_core::wire::{streamed, tag};
@@ -27,6 +29,11 @@ pub(super) fn of<P: Peer + Display>(tag: u8, body: &[u8], names: Names<'_>) -> V
             let head = format!("{word} period={period} name={} version={version}", bytes(name.as_bytes()));
             items(head, [extremes(&average, names), sums(&average)])
         }),
+        tag::DIRECT_HELD => {
+            Held::read(body).ok().map(|held| vec![format!("direct_held to={:08x} sequence={}", held.to, held.sequence)])
+        }
+        tag::HEAD_DIGEST => Digest::read(body).ok().map(|_| vec![format!("head_digest {}", hex(body))]),
+        tag::HEADS => Head::read_all(body).ok().map(|heads| items("heads".to_owned(), heads.iter().map(head))),
         tag::FLOW_QUESTION => Question::read(body).ok().map(|Question { token, confirmed, released, mark, .. }| {
             vec![format!("flow_question token={token} confirmed={confirmed} released={released} mark={mark}")]
         }),
@@ -124,4 +131,9 @@ fn signatures(mut body: &[u8]) -> Option<Vec<String>> {
         lines.push(line);
     }
     Some(lines)
+}
+
+fn head(Head { origin, first, last, quiet_through, first_age, last_age, .. }: Head) -> String {
+    let numbers = format!("first={first} last={last} quiet={quiet_through} ages={first_age},{last_age}");
+    format!("head {} generation={} {numbers}", hex(origin.id.as_bytes()), origin.generation)
 }

@@ -1,6 +1,7 @@
 //! Decides when the *inbox*, the direct messages that the application has not consumed yet, is written to disk.
 //!
-//! Each write replaces the whole file. So a pause follows each write, which limits the load on the disk.
+//! Each write replaces the whole file. So a pause follows each write, which limits the load on the disk. A message
+//! from another member ends the pause, because that member repeats it until it is saved.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::inbox::{Inbox, Letter};
 
 /// Minimum pause between two writes of the inbox.
 const MIN_PAUSE_BETWEEN_WRITES: Duration = Duration::from_millis(20);
-/// The pause after a write, as a multiple of its duration. The inbox thus takes at most a fifth of the disk's time.
+/// The pause after a write, as a multiple of its duration. A reader thus takes at most a fifth of the disk's time.
 const PAUSE_PER_WRITE_TIME: u32 = 4;
 
 /// A write of the inbox that the driver has not finished.
@@ -20,6 +21,8 @@ const PAUSE_PER_WRITE_TIME: u32 = 4;
 struct WriteInFlight {
     /// The revision of the inbox that is being written. Each change of the inbox makes a new revision.
     revision: u64,
+    /// Number of messages that had arrived by then.
+    arrived: u64,
     started_at: Instant,
     /// Whether the write began while the member was stopping. No further write follows it.
     is_final: bool,
@@ -30,6 +33,9 @@ struct WriteInFlight {
 pub(crate) struct InboxFile {
     /// The revision of the inbox that the disk has.
     saved_revision: u64,
+    /// Number of messages that had arrived by then, and of those that are acknowledged.
+    saved: u64,
+    acknowledged: u64,
     in_flight: Option<WriteInFlight>,
     paused_until: Option<Instant>,
     /// Why the last write failed or timed out. `None` if it succeeded.
@@ -46,7 +52,8 @@ impl InboxFile {
     /// works again.
     pub(crate) fn is_due(&self, inbox: &Inbox) -> bool {
         let is_needed = inbox.revision() != self.saved_revision || (inbox.is_refusing() && !self.is_closing);
-        let is_pause_over = self.paused_until.is_none() || self.is_closing;
+        let is_awaited = inbox.remote_revision() > self.saved_revision && self.refusal.is_none();
+        let is_pause_over = self.paused_until.is_none() || self.is_closing || is_awaited;
         is_needed && is_pause_over && self.in_flight.is_none() && !self.is_final_write_done
     }
 
@@ -55,7 +62,12 @@ impl InboxFile {
         if !self.is_due(inbox) {
             return None;
         }
-        self.in_flight = Some(WriteInFlight { revision: inbox.revision(), started_at: now, is_final: self.is_closing });
+        self.in_flight = Some(WriteInFlight {
+            revision: inbox.revision(),
+            arrived: inbox.arrived(),
+            started_at: now,
+            is_final: self.is_closing,
+        });
         Some(inbox.letters())
     }
 
@@ -64,12 +76,27 @@ impl InboxFile {
         let Some(write) = self.in_flight.take() else { return };
         if result.is_ok() {
             self.saved_revision = write.revision;
+            self.saved = write.arrived;
         }
         let min_pause =
             if result.is_err() || out_of_space.is_some() { WRITE_RETRY_DELAY } else { MIN_PAUSE_BETWEEN_WRITES };
         self.paused_until = Some(now + now.since(write.started_at).saturating_mul(PAUSE_PER_WRITE_TIME).max(min_pause));
         self.refusal = Refusal::after_write(self.refusal.take(), now, result);
         self.is_final_write_done = write.is_final;
+    }
+
+    pub(crate) fn has_newly_saved(&self) -> bool {
+        self.saved > self.acknowledged
+    }
+
+    /// Returns the number of messages that were saved since the last call. The caller acknowledges them.
+    pub(crate) fn take_newly_saved(&mut self) -> usize {
+        (self.saved - std::mem::replace(&mut self.acknowledged, self.saved)) as usize
+    }
+
+    /// Whether a sender waits for a write that has not failed.
+    pub(crate) fn owes_acknowledgements(&self, inbox: &Inbox) -> bool {
+        inbox.arrived() > self.acknowledged && self.refusal.is_none()
     }
 
     /// Cancels the pause because the member is stopping. One more write follows if the inbox has unsaved changes.

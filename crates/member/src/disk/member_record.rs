@@ -1,12 +1,20 @@
 //! Keeps the node's [member record](Node::member_record) in the journal of keys.
 
+use std::time::Duration;
+
 use gossip_core::{Instant, Node, Peer};
+
+/// New messages alone change the record only after a pause of this time for each of its bytes: 1 kB a second at most.
+const PAUSE_PER_BYTE: Duration = Duration::from_millis(1);
 
 #[derive(Debug, Default)]
 pub(super) struct MemberRecord {
     bytes: Vec<u8>,
     /// The revision of the member table that the bytes describe.
     revision: u64,
+    /// The same for the broadcast messages, and when it is checked again.
+    message_revision: u64,
+    paused_until: Instant,
     has_changed: bool,
     /// Whether the member has ever known another one. If not, the journal needs no record.
     is_needed: bool,
@@ -20,14 +28,19 @@ impl MemberRecord {
         let is_needed = node.cluster_id().is_some();
         let revision = node.members().revision();
         // The record now says since when the members are missing.
-        Self { bytes: node.member_record(now), revision, has_changed: is_needed, is_needed, last_covered_batch: 0 }
+        Self { bytes: node.member_record(now), revision, has_changed: is_needed, is_needed, ..Self::default() }
     }
 
     /// Brings the record up to date. Returns whether the journal lacks it.
     pub(super) fn refresh<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         let revision = node.members().revision();
-        if std::mem::replace(&mut self.revision, revision) != revision {
+        let has_left = || node.members().get(node.identity().id).is_none_or(|me| !me.status.is_live());
+        let has_new_messages =
+            self.message_revision != node.message_revision() && (now >= self.paused_until || has_left());
+        if std::mem::replace(&mut self.revision, revision) != revision || has_new_messages {
             let bytes = node.member_record(now);
+            self.message_revision = node.message_revision();
+            self.paused_until = now + PAUSE_PER_BYTE * bytes.len() as u32;
             self.has_changed |= bytes != self.bytes;
             self.is_needed |= self.has_changed;
             self.bytes = bytes;

@@ -1,5 +1,6 @@
 //! The rules between the inbox and the disk.
 
+use gossip_core::reserved::port;
 use gossip_core::{Instant, Node, Peer};
 
 use super::Services;
@@ -22,6 +23,9 @@ impl<P: Peer> Services<P> {
 
     pub(super) fn poll_inbox(&mut self, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
         let inbox = self.inbox.as_mut()?;
+        if let Some(disk) = self.disk.as_mut().filter(|disk| disk.inbox.has_newly_saved()) {
+            node.acknowledge_saved(now, disk.inbox.take_newly_saved());
+        }
         let must_refuse = self.disk.as_ref().is_some_and(Disk::refuses_letters);
         if must_refuse != inbox.is_refusing() {
             inbox.set_refusing(node, must_refuse);
@@ -32,9 +36,18 @@ impl<P: Peer> Services<P> {
         self.disk.as_mut()?.inbox.poll_write(now, inbox).map(Output::WriteInbox)
     }
 
+    /// Refuses further messages. Returns whether all senders have got the acknowledgements that they can get.
+    pub(super) fn close_inbox(&self, node: &mut Node<P>) -> bool {
+        let Some(inbox) = &self.inbox else { return true };
+        node.close_port(port::MESSAGES);
+        self.disk.as_ref().is_none_or(|disk| !disk.inbox.owes_acknowledgements(inbox))
+    }
+
     pub(super) fn has_inbox_news(&self) -> bool {
         let Some(inbox) = &self.inbox else { return false };
-        let has_work = |disk: &Disk| disk.refuses_letters() != inbox.is_refusing() || disk.inbox.is_due(inbox);
+        let has_work = |disk: &Disk| {
+            disk.refuses_letters() != inbox.is_refusing() || disk.inbox.is_due(inbox) || disk.inbox.has_newly_saved()
+        };
         inbox.has_arrivals() || self.disk.as_ref().is_some_and(has_work)
     }
 }

@@ -193,12 +193,12 @@ impl<P: Peer> Services<P> {
         }
 
         // A message that the node acknowledged from now on would be lost.
+        if !self.close_inbox(node) && now < since + DELIVERY_TIMEOUT {
+            return self.check_later(since, now);
+        }
         #[cfg(feature = "tasks")]
         self.close_tasks(node);
         node.close_port(port::QUERIES);
-        if self.inbox.is_some() {
-            node.close_port(port::MESSAGES);
-        }
         self.step = Step::HandedOver;
         self.outputs.push_back(Output::HandedOver);
     }

@@ -322,7 +322,7 @@ impl<P: Peer> Layer<P> for Services<P> {
     }
 
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
-        if self.inbox.as_mut().is_some_and(|inbox| inbox.handle_event(event)) {
+        if self.inbox.as_mut().is_some_and(|inbox| inbox.handle_event(node.identity().id, event)) {
             return true;
         }
         self.contacts.handle_event(node, now, event);

@@ -38,13 +38,13 @@ impl Log {
 
         if of.generation < latest.generation {
             if latest.record(of.generation).is_none() && has_room && of.generation >= latest.first_open_generation {
-                latest.former.push(Origin::new(of.generation, now));
+                latest.former.push(self.heads.new_record(now, of));
                 self.former.count += 1;
             }
             return latest.record_mut(of.generation);
         }
 
-        let mut replaced = core::mem::replace(latest, Origin::new(of.generation, now));
+        let mut replaced = core::mem::replace(latest, self.heads.new_record(now, of));
         latest.former = core::mem::take(&mut replaced.former);
         latest.first_open_generation = replaced.first_open_generation;
 

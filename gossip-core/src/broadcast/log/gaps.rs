@@ -7,8 +7,10 @@ use crate::broadcast::{Broadcast, Intent};
 use crate::event::Event;
 use crate::identity::Identity;
 use crate::peer::Peer;
-use crate::protocol::{Cx, Target};
+use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
+use crate::wire::heads::{Digest, Head};
+use crate::wire::tag;
 
 /// Interval at which missing numbers are checked, while there are any.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -16,6 +18,8 @@ pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const DROPPED_PATIENCE: Duration = Duration::from_secs(10);
 /// Maximum number of origins that are asked for their digests in one check.
 const MAX_ASKED: usize = 4;
+/// Interval at which the records of old origins are forgotten.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(crate) fn report_gap<P>(cx: &mut Cx<'_, P>, origin: Identity, first: u64, last: u64) {
     cx.stats.broadcast_gaps += 1;
@@ -32,6 +36,7 @@ impl<P: Peer> Broadcast<P> {
     pub(in crate::broadcast) fn tend_gaps(&mut self, cx: &mut Cx<'_, P>) {
         if self.joined.is_none() && cx.table.live().len() > 1 {
             self.joined = Some(cx.now);
+            self.log.heads.note_join(cx.now);
         }
         if self.log.holes_at.is_some_and(|at| at <= cx.now) {
             let mut origins = self.log.check_holes(cx.now, &Keeping::new(cx));
@@ -45,9 +50,110 @@ impl<P: Peer> Broadcast<P> {
             }
         }
         self.check_former_generations(cx);
+        if cx.now >= self.log.review_at && self.log.given_up.is_empty() {
+            self.review_heads(cx);
+            self.forget_old_origins(cx);
+        }
         for (origin, (first, last, count)) in core::mem::take(&mut self.log.given_up) {
             cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(count);
+            self.log.heads.note_gap(origin, first, last);
             report_gap(cx, origin, first, last);
         }
+    }
+
+    /// Gives up the messages that only the heads show to be missing. The probes of membership wake the node for it.
+    fn review_heads(&mut self, cx: &Cx<'_, P>) {
+        let log = &mut self.log;
+        log.review_at = cx.now + CHECK_INTERVAL;
+        let report = |origin, numbers| log.given_up.push((origin, numbers));
+        if log.heads.review(cx.now, cx.me.id, Keeping::new(cx).history, &mut log.origins, report) {
+            log.holes_at.get_or_insert(cx.now + CHECK_INTERVAL);
+        }
+    }
+
+    /// Forgets the origins that are no members any more, once nobody can offer their messages.
+    fn forget_old_origins(&mut self, cx: &Cx<'_, P>) {
+        if cx.now < self.log.sweep_at {
+            return;
+        }
+        self.log.sweep_at = cx.now + SWEEP_INTERVAL;
+        let silence = cx.config.membership.forget_after.max(Keeping::new(cx).history.saturating_mul(3));
+        self.log.origins.retain(|id, origin| {
+            cx.now.since(origin.heard) < silence || !origin.is_unused() || cx.table.find(*id).is_some()
+        });
+    }
+
+    /// Handles a section of the exchange of heads.
+    pub(crate) fn handle_heads(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
+        if !cx.config.broadcast.enabled || !cx.config.broadcast.repair || !from.is_known() {
+            return;
+        }
+        let log = &mut self.log;
+        if tag == tag::HEADS {
+            let Ok(heads) = Head::read_all(body) else { return };
+            for head in heads.iter().filter(|_| log.head_exchange.has_asked(from.sender)) {
+                let record = log.origins.get(&head.origin.id).and_then(|it| it.record(head.origin.generation));
+                log.heads.merge(cx.now, &head, cx.hashes.short(head.origin), record);
+            }
+            return;
+        }
+
+        let intent = match Digest::read(body) {
+            Ok(Digest::Fingerprint(hash)) => log
+                .head_exchange
+                .handle_fingerprint(cx.now, &log.heads, from.sender, hash)
+                .then_some(Intent::HeadRequest),
+            Ok(Digest::Buckets(hashes)) => {
+                log.head_exchange.handle_request(cx.rng, &log.heads, &hashes).map(Intent::Heads)
+            }
+            Err(_) => None,
+        };
+        if let Some(intent) = intent {
+            self.intents.push(cx.stats, Target::answer(from), intent);
+        }
+    }
+}
+
+#[cfg(feature = "kv")]
+impl<P: Peer> Broadcast<P> {
+    pub(crate) fn heads_revision(&self) -> u64 {
+        self.log.heads.revision()
+    }
+
+    pub(crate) fn put_heads(&self, cx: &Cx<'_, P>, out: &mut alloc::vec::Vec<u8>) {
+        self.log.heads.put(cx.wall, &self.log.origins, out);
+    }
+
+    /// Restores the heads from the bytes of [`Self::put_heads`]. Returns `None` if those are damaged.
+    pub(crate) fn restore_heads(&mut self, cx: &Cx<'_, P>, bytes: &[u8]) -> Option<()> {
+        self.log.heads.restore(cx.wall, cx.hashes, bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broadcast::log::Log;
+    use crate::identity::NodeId;
+    use crate::random::Rng;
+
+    #[test]
+    fn busy_origins_do_not_let_a_full_table_grow() {
+        let keeping = Keeping {
+            history: CHECK_INTERVAL,
+            history_bytes: 0,
+            max_messages: 0,
+            settled_after: Duration::ZERO,
+            max_origins: 100,
+            span: 1,
+            origins_kept_for: Duration::ZERO,
+        };
+        let mut log = Log::new(&mut Rng::new([0; 32]));
+        for number in 0..2000_u128 {
+            let origin = Identity::new(NodeId::from_bytes(number.to_be_bytes()), 1);
+            let now = Instant::ZERO + CHECK_INTERVAL * number as u32;
+            log.origin(now, &keeping, true, origin).unwrap().held = usize::from(number < 32);
+        }
+        assert!(log.origins() <= 101, "{}", log.origins());
     }
 }

@@ -2,6 +2,7 @@
 
 mod former;
 pub(super) mod gaps;
+pub(super) mod heads;
 pub(super) mod history;
 pub(super) mod origin;
 mod overdue;
@@ -15,6 +16,8 @@ use core::time::Duration;
 use gossip_collections::{BTreeMap, SmallVec};
 
 use self::gaps::{CHECK_INTERVAL, DROPPED_PATIENCE};
+use self::heads::exchange::Exchange;
+use self::heads::table::{Heads, Sighting};
 use self::history::{History, Placed};
 use self::origin::Origin;
 use self::retained::Retained;
@@ -38,6 +41,13 @@ pub(crate) struct Log {
     pub(crate) retained: Retained,
     /// The last origin that was written into a digest.
     announced: NodeId,
+    /// The last origin that was checked in order to make room.
+    checked: NodeId,
+    pub(crate) heads: Heads,
+    pub(crate) head_exchange: Exchange,
+    /// The earliest times at which the heads are reviewed, and old origins forgotten.
+    review_at: Instant,
+    sweep_at: Instant,
     /// When to look for missing numbers next.
     pub(crate) holes_at: Option<Instant>,
     /// Numbers that were given up and are still to be reported: the first, the last and their count.
@@ -123,6 +133,11 @@ impl Log {
             history,
             retained: Retained::default(),
             announced: NodeId::from_bytes([0; 16]),
+            checked: NodeId::from_bytes([0; 16]),
+            heads: Heads::new(),
+            head_exchange: Exchange::default(),
+            review_at: Instant::ZERO,
+            sweep_at: Instant::ZERO,
             holes_at: None,
             given_up: Vec::new(),
         }
@@ -197,10 +212,25 @@ impl Log {
         if skips || starts_late || overrun > 0 {
             self.holes_at.get_or_insert(now + CHECK_INTERVAL);
         }
-        let born = now.saturating_sub(Duration::from_millis(100) * u32::from(age));
+
+        let age = Duration::from_millis(100) * u32::from(age);
+        self.update_head(now, &held, origin_short, age);
+        let born = now.saturating_sub(age);
         let placed = self.history.push(now, born, held, origin_short);
         self.forget_old(now, keeping);
         Some(Accepted { placed, given_up, gap })
+    }
+
+    fn update_head(&mut self, now: Instant, message: &Held, short_name: u32, age: Duration) {
+        let is_for_subscribers = message.is_for_subscribers();
+        if !is_for_subscribers && self.heads.is_empty() {
+            return;
+        }
+        let id = message.id();
+        if let Some(record) = self.origins.get(&id.origin).and_then(|latest| latest.record(id.generation)) {
+            let seen = Sighting { origin: id.origin(), short_name, number: id.sequence, age, is_for_subscribers };
+            self.heads.note_message(now, &seen, record);
+        }
     }
 
     /// Gives up numbers that their origin has dropped, or that have been missing for longer than messages are kept.
@@ -269,9 +299,13 @@ impl Log {
             // Members always have room, or their messages would end here. The member table bounds their number.
             let is_crowded = known && self.origins.len() >= 2 * keeping.max_origins;
             let made_room = self.forget_origin(now, if is_crowded { Duration::ZERO } else { keeping.origins_kept_for });
+            if self.origins.len() >= keeping.max_origins {
+                // A table that has grown beyond its limit shrinks again.
+                self.forget_origin(now, keeping.history);
+            }
             made_room.or(known.then_some(()))?;
         }
-        let latest = self.origins.entry(of.id).or_insert_with(|| Origin::new(of.generation, now));
+        let latest = self.origins.entry(of.id).or_insert_with(|| self.heads.new_record(now, of));
         if latest.generation != of.generation {
             return self.other_generation(now, keeping, of);
         }
@@ -280,8 +314,10 @@ impl Log {
 
     /// Makes room for another origin. Forgets the one silent longest, out of a few that have nothing in the history.
     fn forget_origin(&mut self, now: Instant, silence: Duration) -> Option<()> {
-        let after = self.origins.range(self.announced..).chain(self.origins.iter()).take(32);
-        let unused = after.filter(|(_, origin)| origin.held == 0 && origin.former.is_empty() && !origin.has_loss());
+        let start = self.checked;
+        let next = || self.origins.range(start..).chain(self.origins.iter()).take(32);
+        self.checked = *next().last()?.0;
+        let unused = next().filter(|(_, origin)| origin.is_unused());
         let silent = unused.min_by_key(|(_, origin)| origin.heard);
         let id = *silent.filter(|(_, origin)| now.since(origin.heard) >= silence)?.0;
         self.origins.remove(&id).map(|_| ())

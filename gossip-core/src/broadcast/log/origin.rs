@@ -4,7 +4,6 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::overdue::Pass;
 use crate::identity::{Identity, NodeId};
 use crate::time::Instant;
 use crate::window::{MAX_SEQUENCE_GAP, Window};
@@ -35,6 +34,15 @@ pub(crate) struct Progress {
     pub(crate) stalled_since: Option<Instant>,
     /// The missing messages up to this number are requested from the origin.
     pub(crate) repair_through: u64,
+}
+
+/// A pass over the missing numbers of one origin.
+#[derive(Debug, Default)]
+pub(crate) struct Pass {
+    /// The last number that was asked for.
+    pub(super) through: u64,
+    /// When the answers to the last request are due. The next pass does not begin before.
+    pub(super) answered_by: Instant,
 }
 
 /// Messages received from one generation of an origin.
@@ -172,6 +180,44 @@ impl Origin {
         // The beginning is known now, and need not be guessed.
         self.late_start = None;
         self.lowest = 0;
+    }
+
+    /// Settles the beginning: exactly the missing numbers from `first` on count as holes.
+    pub(super) fn watch_from(&mut self, first: u64) {
+        self.from = first;
+        self.late_start = None;
+        self.lowest = 0;
+    }
+
+    /// The range in which messages were received, or count as holes.
+    pub(super) fn received_range(&self) -> Option<(u64, u64)> {
+        let low = if self.lowest == 0 { self.from } else { self.from.min(self.lowest) };
+        (1..=self.top).contains(&low).then_some((low, self.top))
+    }
+
+    /// The first missing number above `after` that lies between received ones, but counts as no hole. That happens if
+    /// older messages are pulled after the first one.
+    pub(super) fn first_unwatched(&self, after: u64) -> Option<u64> {
+        let lowest = Some(self.lowest).filter(|lowest| *lowest > 0)?;
+        self.missing(lowest.max(after.saturating_add(1)), self.from.saturating_sub(1)).next()
+    }
+
+    /// The first number above `after` that is missing between received ones, and was not reported.
+    #[cfg(feature = "kv")]
+    pub(super) fn first_unreported(&self, after: u64) -> Option<u64> {
+        let first = after.saturating_add(1);
+        let given_up = self.loss.as_ref().filter(|loss| loss.last >= first).map(|loss| loss.first.max(first));
+        given_up.or_else(|| self.missing(self.received_range()?.0.max(first), self.top).next())
+    }
+
+    /// The number up to which no message after `after` is missing.
+    pub(super) fn complete_through(&self, after: u64) -> u64 {
+        self.missing(after.saturating_add(1), self.top).next().map_or(self.top, |missing| missing - 1).max(after)
+    }
+
+    /// Whether the record has no message in the history, no former generation and no loss to report.
+    pub(super) fn is_unused(&self) -> bool {
+        self.held == 0 && self.former.is_empty() && !self.has_loss()
     }
 
     /// Whether the history has messages of this generation that are old enough to be listed in a digest.

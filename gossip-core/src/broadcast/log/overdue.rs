@@ -3,11 +3,11 @@
 
 use gossip_collections::SmallVec;
 
+use super::origin::Pass;
 use crate::broadcast::pull::MAX_PULLED;
 use crate::broadcast::{Broadcast, Intent, MessageId};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::time::Instant;
 use crate::window::MAX_SEQUENCE_GAP;
 use crate::wire::broadcast::Wanted;
 
@@ -15,15 +15,6 @@ use crate::wire::broadcast::Wanted;
 const OVERDUE_PART: u64 = 8;
 /// Number of messages from one request to the next. A request asks for as many, so repairs at most double the traffic.
 const REQUEST_INTERVAL: u64 = MAX_PULLED as u64;
-
-/// A pass over the missing numbers of one origin.
-#[derive(Debug, Default)]
-pub(crate) struct Pass {
-    /// The last number that was asked for.
-    through: u64,
-    /// When the answers to the last request are due. The next pass does not begin before.
-    answered_by: Instant,
-}
 
 impl<P: Peer> Broadcast<P> {
     /// Asks the member that has pushed a message for overdue ones of the same origin.

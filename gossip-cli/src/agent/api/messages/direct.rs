@@ -109,6 +109,9 @@ fn undelivered(name: &str, failure: SendFailure) -> ApiError {
         SendFailure::Undelivered(Undelivered::InboxFull) => {
             ApiError::failed(message).hint("read it with `gossip inbox` on that member; `gossip status` there shows whether its disk is full")
         }
+        SendFailure::Undelivered(Undelivered::NotSaved) => {
+            ApiError::failed(message).hint("it may still be read there, but a crash loses it; `gossip status` there shows the state of the disk")
+        }
         SendFailure::Undelivered(_) | SendFailure::Missed => {
             ApiError::failed(message).hint("it may have arrived anyway: perhaps only the acknowledgement was lost")
         }

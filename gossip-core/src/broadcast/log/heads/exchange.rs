@@ -1,0 +1,122 @@
+//! Anti-entropy of the heads. Now and then a probe carries their fingerprint. A member with another one sends the hashes
+//! of its buckets, and gets the heads of those that differ. A lost packet costs one more round.
+
+use core::time::Duration;
+
+use gossip_collections::backoff;
+
+use super::table::Heads;
+use crate::identity::Identity;
+use crate::random::Rng;
+use crate::time::Instant;
+use crate::wire::broadcast::ShortId;
+use crate::wire::heads::BUCKETS;
+use crate::wire::{Item as _, Writer, tag};
+
+/// Time between two fingerprints.
+const INTERVAL: Duration = Duration::from_secs(30);
+/// Probes follow a fixed rhythm. A due fingerprint goes with one of about this many, or some members would never get one.
+const PROBES_PER_DRAW: u32 = 4;
+/// Minimum time between two comparisons of fingerprints, each of which reads all heads.
+const COMPARISON_PAUSE: Duration = Duration::from_secs(1);
+/// Maximum number of times that the pause between requests doubles while they change nothing.
+const MAX_DOUBLINGS: u32 = 5;
+/// Maximum number of heads in a response: about four datagrams.
+const MAX_RESPONSE: usize = 128;
+
+#[derive(Debug, Default)]
+pub(crate) struct Exchange {
+    announce_at: Instant,
+    /// The last pseudo-random number that chose a probe.
+    draw: u32,
+    /// Whether the last fingerprint has not led to a response yet. Each allows one.
+    may_respond: bool,
+    compare_at: Instant,
+    /// The member that has got the last request.
+    asked: Option<Identity>,
+    /// The difference of fingerprints that caused the last request, how often it has, and when it may again.
+    difference: u32,
+    repeats: u32,
+    repeat_at: Instant,
+}
+
+/// The unsent rest of a response.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Response {
+    /// A bit for each bucket that differs.
+    buckets: u32,
+    /// The position of the next head in those buckets.
+    next: usize,
+    left: usize,
+}
+
+impl Exchange {
+    pub(crate) fn write_fingerprint_if_due(&mut self, now: Instant, heads: &Heads, packet: &mut Writer<'_>) {
+        if heads.is_empty() {
+            self.announce_at = now + INTERVAL;
+        }
+        if now < self.announce_at {
+            return;
+        }
+        self.draw = ShortId::of(self.draw, now.as_micros()).0;
+        if self.draw % PROBES_PER_DRAW == 0 && packet.section(tag::HEAD_DIGEST, |w| w.u32(heads.fingerprint())).is_ok()
+        {
+            self.announce_at = now + INTERVAL;
+            self.may_respond = true;
+        }
+    }
+
+    /// Returns whether to request the heads of the member with this fingerprint.
+    pub(crate) fn handle_fingerprint(&mut self, now: Instant, heads: &Heads, from: Identity, fingerprint: u32) -> bool {
+        if now < self.compare_at {
+            return false;
+        }
+        self.compare_at = now + COMPARISON_PAUSE;
+
+        // A difference may last, as with a member that keeps fewer heads.
+        let difference = heads.fingerprint() ^ fingerprint;
+        let is_repeated = difference == self.difference;
+        if difference == 0 || is_repeated && now < self.repeat_at {
+            return false;
+        }
+        self.difference = difference;
+        self.repeats = if is_repeated { self.repeats.saturating_add(1) } else { 0 };
+        self.repeat_at = now + backoff(INTERVAL / 2, self.repeats, MAX_DOUBLINGS);
+        self.asked = Some(from);
+        true
+    }
+
+    pub(crate) fn has_asked(&self, member: Identity) -> bool {
+        self.asked == Some(member)
+    }
+
+    pub(crate) fn handle_request(&mut self, rng: &mut Rng, heads: &Heads, theirs: &[u32; BUCKETS]) -> Option<Response> {
+        if !core::mem::take(&mut self.may_respond) {
+            return None;
+        }
+        let mine = heads.bucket_hashes();
+        let buckets = (0..BUCKETS).filter(|at| mine[*at] != theirs[*at]).fold(0, |bits, at| bits | 1 << at);
+
+        // Whole buckets drop out of the next comparison. The choice is random, because some may differ for good.
+        let count_in = |buckets| heads.in_buckets(Instant::ZERO, buckets).count();
+        let mut response = Response { buckets, next: 0, left: count_in(buckets) };
+        while response.left > MAX_RESPONSE && !response.buckets.is_power_of_two() {
+            response.buckets &= !(1 << rng.below(BUCKETS));
+            response.left = count_in(response.buckets);
+        }
+        (response.left > 0).then_some(response)
+    }
+}
+
+pub(crate) fn write_request(heads: &Heads, packet: &mut Writer<'_>) {
+    _ = packet.section(tag::HEAD_DIGEST, |w| heads.bucket_hashes().into_iter().try_for_each(|hash| w.u32(hash)));
+}
+
+impl Response {
+    /// Writes as many heads as fit, and returns the rest.
+    pub(crate) fn write(self, now: Instant, heads: &Heads, packet: &mut Writer<'_>) -> Option<Self> {
+        let mut unsent = heads.in_buckets(now, self.buckets).skip(self.next).take(self.left);
+        let written = packet.list(tag::HEADS, |w| unsent.next().map_or(Ok(false), |head| head.write(w).map(|()| true)));
+        (1..self.left).contains(&written).then(|| Self { next: self.next + written, left: self.left - written, ..self })
+    }
+}

@@ -1,0 +1,82 @@
+//! The heads on disk. All times are Unix milliseconds.
+//!
+//! ```text
+//! owed since 8 | count 4 | heads
+//! head    id 16 | generation 8 | first: number 8, time 8 | last: the same | quiet through 8 | accounted through 8
+//! ```
+
+use alloc::vec::Vec;
+
+use gossip_collections::BTreeMap;
+
+use super::head::{Head, Millis, Published, clock};
+use super::table::Heads;
+use crate::broadcast::log::origin::Origin;
+use crate::identity::{Identity, NodeId};
+use crate::snapshot::{Reader, list};
+use crate::time::Instant;
+use crate::wire::ClusterKey;
+
+/// The Unix time at which this node's clock began, from a reading of both.
+fn epoch((at, unix_ms): (Instant, u64)) -> Millis {
+    (-clock(at)).saturating_add_unsigned(unix_ms)
+}
+
+impl Heads {
+    pub(crate) fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Writes the heads. A member that was always alone writes nothing.
+    pub(crate) fn put(&self, wall: (Instant, u64), records: &BTreeMap<NodeId, Origin>, out: &mut Vec<u8>) {
+        if self.owed_since == Millis::MAX {
+            return;
+        }
+        let date = |time: Millis| time.saturating_add(epoch(wall)).to_be_bytes();
+        out.extend(date(self.owed_since));
+        list(out, self.heads.iter(), |out, (origin, head)| {
+            out.extend(origin.id.as_bytes());
+            out.extend(origin.generation.to_be_bytes());
+            for message in [head.first, head.last] {
+                out.extend(message.number.to_be_bytes());
+                out.extend(date(message.at));
+            }
+            out.extend(head.quiet_through.to_be_bytes());
+            let record = records.get(&origin.id).and_then(|latest| latest.record(origin.generation));
+            out.extend(self.accounted_through(head, record).to_be_bytes());
+        });
+    }
+
+    /// The number up to which each owed message was received or reported.
+    fn accounted_through(&self, head: &Head, record: Option<&Origin>) -> u64 {
+        let owed_after = head.owed_after(self.owed_since).unwrap_or(head.first.number);
+        let Some((_, high)) = head.covered.filter(|_| head.missing_start(self.owed_since).is_none()) else {
+            return owed_after;
+        };
+        let first_missing = record.and_then(|record| record.first_unreported(owed_after));
+        first_missing.map_or(high, |first| first - 1).max(owed_after)
+    }
+
+    /// Replaces the heads by those that [`Self::put`] has written. Returns `None` if the bytes are damaged.
+    pub(crate) fn restore(&mut self, wall: (Instant, u64), key: &ClusterKey, bytes: &[u8]) -> Option<()> {
+        if bytes.is_empty() {
+            return Some(());
+        }
+        let reader = &mut Reader::new(bytes);
+        // The date may have been set back since.
+        let time = |date| Millis::from_be_bytes(date).saturating_sub(epoch(wall)).min(clock(wall.0));
+        let number = |reader: &mut Reader<'_>| reader.array().map(u64::from_be_bytes);
+        self.owed_since = time(reader.array()?);
+        let heads = reader.list(|reader| {
+            let origin = Identity::new(NodeId::from_bytes(reader.array()?), number(reader)?);
+            let first = Published { number: number(reader)?, at: time(reader.array()?) };
+            let last = Published { number: number(reader)?, at: time(reader.array()?) };
+            let quiet_through = number(reader)?;
+            let baseline = Some(number(reader)?);
+            let head = Head { first, quiet_through, baseline, ..Head::new(key.short(origin), last) };
+            [1, first.number, last.number, quiet_through].is_sorted().then_some((origin, head))
+        })?;
+        self.heads = heads.into_iter().collect();
+        Some(())
+    }
+}

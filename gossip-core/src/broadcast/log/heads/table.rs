@@ -1,0 +1,266 @@
+//! The heads of the origins that have published last.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::BTreeMap;
+
+use super::head::{Head, Millis, Published, clock, millis};
+use crate::broadcast::log::origin::Origin;
+use crate::identity::{Identity, NodeId};
+use crate::time::Instant;
+use crate::wire::broadcast::ShortId;
+use crate::wire::heads::{BUCKETS, Head as WireHead};
+
+/// Number of heads that are kept. Between two reviews there may be twice as many.
+const MAX_HEADS: usize = 512;
+/// Members differ by less than this in the age of a message.
+const AGE_TOLERANCE: Millis = 1_000;
+/// Time for which a missing message may still arrive after it is too old for this node's history.
+const ARRIVAL_TIME: Millis = 10_000;
+
+#[derive(Debug)]
+pub(crate) struct Heads {
+    pub(super) heads: BTreeMap<Identity, Head>,
+    pub(super) capacity: usize,
+    /// This member is owed the messages that were sent from then on. It is `Millis::MAX` until the member has joined.
+    pub(super) owed_since: Millis,
+    /// Grows with each change that the disk should get.
+    pub(super) revision: u64,
+}
+
+/// A message that this node has received or published.
+pub(crate) struct Sighting {
+    pub(crate) origin: Identity,
+    pub(crate) short_name: u32,
+    pub(crate) number: u64,
+    pub(crate) age: Duration,
+    pub(crate) is_for_subscribers: bool,
+}
+
+impl Heads {
+    pub(crate) fn new() -> Self {
+        Self { heads: BTreeMap::new(), capacity: MAX_HEADS, owed_since: Millis::MAX, revision: 0 }
+    }
+
+    pub(crate) fn keep_at_most(&mut self, capacity: usize) {
+        self.capacity = self.capacity.min(capacity);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.heads.is_empty()
+    }
+
+    pub(crate) fn note_join(&mut self, now: Instant) {
+        self.owed_since = self.owed_since.min(clock(now) + AGE_TOLERANCE);
+        self.revision += 1;
+    }
+
+    /// Notes a message that its origin's `record` has just got.
+    pub(crate) fn note_message(&mut self, now: Instant, seen: &Sighting, record: &Origin) {
+        let owed_since = self.owed_since;
+        let message = Published { number: seen.number, at: clock(now) - millis(seen.age) };
+        let head = match self.heads.get_mut(&seen.origin) {
+            None if seen.is_for_subscribers => self.insert(seen.origin, seen.short_name, message, Some(record)),
+            known => known,
+        };
+        let Some(head) = head else { return };
+
+        head.cover(seen.number, seen.number);
+        if seen.is_for_subscribers {
+            head.add(message, seen.number, owed_since);
+        }
+        if seen.number < record.top || !seen.is_for_subscribers {
+            // Each received message after the last one is of another kind.
+            head.add(head.last, record.complete_through(head.quiet_through), owed_since);
+        }
+        self.revision += 1;
+    }
+
+    /// Merges another member's head.
+    pub(crate) fn merge(&mut self, now: Instant, told: &WireHead, short_name: u32, record: Option<&Origin>) {
+        let owed_since = self.owed_since;
+        let last = Published { number: told.last, at: clock(now).saturating_sub_unsigned(told.last_age) };
+        let head = match self.heads.get_mut(&told.origin) {
+            None => self.insert(told.origin, short_name, last, record),
+            known => known,
+        };
+        let Some(head) = head else { return };
+
+        let before = hash(head);
+        head.add(last, told.quiet_through, owed_since);
+        head.add_first(Published { number: told.first, at: clock(now).saturating_sub_unsigned(told.first_age) });
+        let has_changed = hash(head) != before;
+        self.revision += u64::from(has_changed);
+    }
+
+    #[cold]
+    fn insert(
+        &mut self,
+        origin: Identity,
+        short_name: u32,
+        last: Published,
+        record: Option<&Origin>,
+    ) -> Option<&mut Head> {
+        self.revision += 1;
+        if self.heads.len() >= 2 * self.capacity {
+            self.waive_until(last.at);
+            return None;
+        }
+        let covered = record.and_then(Origin::received_range);
+        Some(self.heads.entry(origin).or_insert(Head { covered, ..Head::new(short_name, last) }))
+    }
+
+    /// A head that is not kept may come again from another member. Its messages must not look lost then.
+    fn waive_until(&mut self, time: Millis) {
+        self.owed_since = self.owed_since.max(time.saturating_add(AGE_TOLERANCE));
+    }
+
+    /// Notes numbers that were reported as lost.
+    pub(crate) fn note_gap(&mut self, origin: Identity, first: u64, last: u64) {
+        if let Some(head) = self.heads.get_mut(&origin) {
+            head.cover(first, last);
+            self.revision += 1;
+        }
+    }
+
+    /// Makes the log's record of an origin. It goes on after the numbers that this run has received or reported.
+    pub(crate) fn new_record(&self, now: Instant, origin: Identity) -> Origin {
+        let mut record = Origin::new(origin.generation, now);
+        if let Some((_, high)) = self.heads.get(&origin).and_then(|head| head.covered) {
+            record.watch_from(high.saturating_add(1));
+        }
+        record
+    }
+
+    /// Whether a message is known to be meant for this member, and no earlier run has had it.
+    pub(crate) fn is_owed(&self, origin: Identity, number: u64) -> bool {
+        self.heads.get(&origin).and_then(|head| head.owed_after(self.owed_since)).is_some_and(|after| number > after)
+    }
+
+    /// Reports the missing messages that no history holds any more: the first number, the last one and their count.
+    /// Returns whether a record has got new holes.
+    pub(crate) fn review(
+        &mut self,
+        now: Instant,
+        me: NodeId,
+        history: Duration,
+        records: &mut BTreeMap<NodeId, Origin>,
+        mut report: impl FnMut(Identity, (u64, u64, u64)),
+    ) -> bool {
+        let mut has_new_holes = false;
+        for (origin, head) in self.heads.iter_mut().filter(|(origin, _)| origin.id != me) {
+            let record = records.get_mut(&origin.id).and_then(|latest| latest.record_mut(origin.generation));
+            if let Some((low, high)) = record.as_deref().and_then(Origin::received_range) {
+                head.cover(low, high);
+            }
+            let start = head.missing_start(self.owed_since);
+            let unwatched = record.as_deref().and_then(|it| it.first_unwatched(head.owed_after(self.owed_since)?));
+            if start.is_none() && unwatched.is_none() && head.missing_end(self.owed_since, head.last.number).is_none() {
+                head.deadline = None;
+                continue;
+            }
+
+            let gone_at = head.last.at.saturating_add(millis(history)).max(clock(now));
+            head.deadline.get_or_insert((gone_at.saturating_add(ARRIVAL_TIME), head.last.number));
+            let Some((_, last)) = head.deadline.take_if(|(at, _)| *at <= clock(now)) else { continue };
+            let end = head.missing_end(self.owed_since, last);
+            for (first, last) in start.into_iter().chain(end) {
+                head.cover(first, last);
+                report(*origin, (first, last, last - first + 1));
+            }
+
+            let Some(record) = record else { continue };
+            if start.is_some() || unwatched.is_some() {
+                record.watch_from(unwatched.unwrap_or(record.from));
+                has_new_holes |= unwatched.is_some();
+            }
+            if end.is_some() {
+                record.give_up(record.top).into_iter().for_each(|holes| report(*origin, holes));
+                record.watch_from(last.saturating_add(1));
+            }
+        }
+        self.forget_oldest();
+        has_new_holes
+    }
+
+    /// Forgets the heads beyond the capacity, except for those with a loss to report.
+    fn forget_oldest(&mut self) {
+        let excess = self.heads.len().saturating_sub(self.capacity);
+        if excess == 0 {
+            return;
+        }
+        let mut by_age: Vec<_> = self.heads.iter().map(|(origin, head)| (head.last.at, *origin)).collect();
+        by_age.sort_unstable();
+        for (at, origin) in by_age.into_iter().take(excess) {
+            if self.heads[&origin].deadline.is_none() {
+                self.heads.remove(&origin);
+                self.waive_until(at);
+            }
+        }
+    }
+
+    pub(crate) fn bucket_hashes(&self) -> [u32; BUCKETS] {
+        let mut hashes = [0; BUCKETS];
+        for head in self.heads.values() {
+            hashes[bucket(head)] ^= hash(head);
+        }
+        hashes
+    }
+
+    pub(crate) fn fingerprint(&self) -> u32 {
+        self.heads.values().fold(0, |sum, head| sum ^ hash(head))
+    }
+
+    /// The heads of the buckets whose bits are set.
+    pub(super) fn in_buckets(&self, now: Instant, buckets: u32) -> impl Iterator<Item = WireHead> {
+        let age = move |message: Published| u64::try_from(clock(now).saturating_sub(message.at)).unwrap_or(0);
+        self.heads.iter().filter(move |(_, head)| buckets >> bucket(head) & 1 == 1).map(move |(origin, head)| {
+            WireHead {
+                origin: *origin,
+                first: head.first.number,
+                last: head.last.number,
+                quiet_through: head.quiet_through,
+                first_age: age(head.first),
+                last_age: age(head.last),
+            }
+        })
+    }
+}
+
+fn bucket(head: &Head) -> usize {
+    head.short_name as usize % BUCKETS
+}
+
+fn hash(head: &Head) -> u32 {
+    let numbers = [head.first.number, head.last.number, head.quiet_through];
+    numbers.into_iter().fold(head.short_name, |hash, number| ShortId::of(hash, number).0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn head(generation: u64, age: u64) -> WireHead {
+        let origin = Identity::new(NodeId::from_name("job"), generation);
+        WireHead { origin, first: 1, last: 1, quiet_through: 1, first_age: age, last_age: age }
+    }
+
+    #[test]
+    fn endless_origins_fill_no_table_and_each_loss_is_reported_once() {
+        let mut heads = Heads::new();
+        heads.keep_at_most(8);
+        heads.note_join(Instant::ZERO);
+        let mut reported = Vec::new();
+        for minute in 1..=100 {
+            let now = Instant::ZERO + Duration::from_secs(60 * minute);
+            heads.merge(now, &head(minute, 0), 0, None);
+            // Another member still has a head that is forgotten here.
+            heads.merge(now, &head(1, 60_000 * (minute - 1)), 0, None);
+            let report = |origin: Identity, _| reported.push(origin.generation);
+            heads.review(now, NodeId::from_name("me"), Duration::ZERO, &mut BTreeMap::new(), report);
+            assert!(heads.heads.len() <= 8);
+        }
+        assert_eq!(reported, (1..100).collect::<Vec<_>>());
+    }
+}

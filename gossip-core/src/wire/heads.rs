@@ -1,0 +1,85 @@
+//! Sections with which members compare which messages exist, long after those have left the histories.
+
+use super::Writer;
+use super::codec::{DecodeError, Item, List, NoSpace, Reader};
+use crate::identity::Identity;
+
+/// Number of buckets into which heads are sorted by the short names of their origins.
+pub(crate) const BUCKETS: usize = 32;
+
+/// The range of messages that one generation of an origin has published for applications. See
+/// [`tag::HEADS`](super::tag::HEADS).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Head {
+    /// The origin.
+    pub origin: Identity,
+    /// The lowest known number of such a message.
+    pub first: u64,
+    /// The highest one.
+    pub last: u64,
+    /// The numbers after `last` up to this one are not for applications.
+    pub quiet_through: u64,
+    /// The age of the first message in milliseconds.
+    pub first_age: u64,
+    /// The age of the last message in milliseconds.
+    pub last_age: u64,
+}
+
+impl Head {
+    /// Reads the body of a section.
+    ///
+    /// # Errors
+    /// See [`DecodeError`].
+    pub fn read_all(body: &[u8]) -> Result<List<'_, Self>, DecodeError> {
+        List::read(&mut Reader::plain(body))
+    }
+}
+
+impl Item<'_> for Head {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let head = Self {
+            origin: Identity::new(reader.raw_id()?, reader.varint()?),
+            first: reader.varint()?,
+            last: reader.varint()?,
+            quiet_through: reader.varint()?,
+            first_age: reader.varint()?,
+            last_age: reader.varint()?,
+        };
+        [1, head.first, head.last, head.quiet_through].is_sorted().then_some(head).ok_or(DecodeError::OutOfRange)
+    }
+
+    fn write(&self, writer: &mut Writer<'_>) -> Result<(), NoSpace> {
+        writer.bytes(self.origin.id.as_bytes())?;
+        let fields = [self.origin.generation, self.first, self.last, self.quiet_through, self.first_age, self.last_age];
+        fields.into_iter().try_for_each(|field| writer.varint(field))
+    }
+}
+
+/// See [`tag::HEAD_DIGEST`](super::tag::HEAD_DIGEST).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Digest {
+    /// The hash of all heads.
+    Fingerprint(u32),
+    /// The hash of each bucket. It requests the heads of those that differ.
+    Buckets([u32; BUCKETS]),
+}
+
+impl Digest {
+    /// Reads the body of a section.
+    ///
+    /// # Errors
+    /// See [`DecodeError`].
+    pub fn read(body: &[u8]) -> Result<Self, DecodeError> {
+        if let Ok(hash) = body.try_into() {
+            return Ok(Self::Fingerprint(u32::from_be_bytes(hash)));
+        }
+        let reader = &mut Reader::plain(body);
+        let mut hashes = [0; BUCKETS];
+        for hash in &mut hashes {
+            *hash = reader.u32()?;
+        }
+        reader.is_empty().then_some(Self::Buckets(hashes)).ok_or(DecodeError::OutOfRange)
+    }
+}
