@@ -26,6 +26,7 @@ mod task;
 mod tasks;
 mod trouble;
 mod trust;
+mod usage;
 mod wire;
 mod worker;
 
@@ -47,3 +48,4 @@ pub use task::{InvalidSkill, Outcome, Record, Skill, State, Task, TaskId};
 pub use tasks::Tasks;
 pub use trouble::Trouble;
 pub use trust::{Experience, Opinion, RateError, Score, Trust, Verdict};
+pub use usage::Usage;

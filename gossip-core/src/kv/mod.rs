@@ -130,7 +130,7 @@ pub(crate) struct KvState<P> {
     /// The packets that wait to be sent.
     intents: Intents<P, Intent>,
     /// The keys with their values, and the tombstones of deleted keys.
-    store: Store,
+    pub(crate) store: Store,
     /// The set of all writes that this node has seen.
     context: Context,
     /// The keys whose remaining lifetime was shortened by the time that this node was off, measured by its wall clock.

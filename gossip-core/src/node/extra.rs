@@ -70,6 +70,13 @@ impl<P: Peer> Node<P> {
         self.has_refused_keys() && !self.kv.has_room_for_remote(&self.shared.budget, longest)
     }
 
+    /// The bytes of the key-value store, and its share of the memory budget. `None` without a budget.
+    #[cfg(feature = "kv")]
+    #[doc(hidden)]
+    pub fn memory_of_keys(&self) -> Option<(usize, usize)> {
+        self.shared.budget.is_set().then(|| (self.kv.store.bytes(), self.shared.budget.keys))
+    }
+
     /// The limits of the event queue, for the queues of a driver.
     #[doc(hidden)]
     pub fn event_limits(&self) -> Limits {

@@ -56,6 +56,16 @@ impl Keys {
         keys.map(|(key, agreed)| (key.as_str(), agreed))
     }
 
+    /// The number of keys, and its limit.
+    pub fn usage(&self) -> (usize, usize) {
+        (self.keys.len(), MAX_KEYS)
+    }
+
+    /// The length of all keys and values, and its limit. The limit is lower while a member of version 0.1.1 takes part.
+    pub fn byte_usage(&self) -> (usize, usize) {
+        (self.bytes, MAX_BYTES.1)
+    }
+
     /// Collects saved keys. `None` if they exceed a limit.
     pub(super) fn collect(keys: impl IntoIterator<Item = (String, Agreed)>) -> Option<Self> {
         let keys: BTreeMap<String, Agreed> = keys.into_iter().collect();

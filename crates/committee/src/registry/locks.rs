@@ -134,6 +134,11 @@ impl Name {
 }
 
 impl Locks {
+    /// The number of claims that hold or wait, and its limit.
+    pub fn usage(&self) -> (usize, usize) {
+        (self.sessions.values().map(|session| session.claim_count).sum(), MAX_TOTAL_CLAIMS)
+    }
+
     /// All locks and roles that are held, ordered by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Name, &Lock)> {
         self.locks.iter()

@@ -87,6 +87,11 @@ impl Poll {
 }
 
 impl Polls {
+    /// The number of proposals without an outcome, and its limit.
+    pub fn usage(&self) -> (usize, usize) {
+        (self.polls.values().filter(|poll| poll.outcome == Outcome::Open).count(), MAX_OPEN)
+    }
+
     /// The proposals, by their numbers.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (u64, &Poll)> {
         self.polls.iter().map(|(id, poll)| (*id, poll))

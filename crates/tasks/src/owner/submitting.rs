@@ -81,8 +81,13 @@ impl Tasks {
         self.owner.max_delayed = Some(max);
     }
 
+    pub(crate) fn max_delayed(&self) -> usize {
+        self.owner.max_delayed.unwrap_or(MAX_DELAYED.max(self.config.max_tasks))
+    }
+
     fn check_budgets(&mut self, now: Instant, extras: &Extras) -> Result<(), SubmitError> {
         let TasksConfig { max_tasks, max_bytes, .. } = self.config;
+        self.store.prune_delays(self.me.id, now);
         let delayed = self.store.delayed_count(self.me.id, now);
         let unfinished = self.store.unfinished_count(self.me.id);
         let too_many = SubmitError::TooMany { max: max_tasks };
@@ -90,7 +95,7 @@ impl Tasks {
             return if unfinished - delayed < max_tasks { Ok(()) } else { Err(too_many) };
         }
 
-        let max = self.owner.max_delayed.unwrap_or(MAX_DELAYED.max(max_tasks));
+        let max = self.max_delayed();
         if delayed >= max {
             return Err(SubmitError::TooManyDelayed { max });
         }

@@ -28,7 +28,11 @@ impl Tasks {
     /// Forgets old results, so that a new task with an input of this length fits. Returns false if that has to wait:
     /// large inputs are accepted only up to half of the memory.
     pub fn make_room_for_input(&mut self, len: usize) -> bool {
-        self.keeps_up(len) && self.make_room(len, self.config.max_bytes / 2)
+        self.keeps_up(len) && self.make_room(len, self.share_of_inputs())
+    }
+
+    pub(crate) fn share_of_inputs(&self) -> usize {
+        self.config.max_bytes / 2
     }
 
     pub(crate) fn make_room_for_copy(&mut self, len: usize) -> bool {

@@ -201,15 +201,18 @@ impl Store {
     }
 
     /// Number of those that still wait for their delay.
-    pub(crate) fn delayed_count(&mut self, origin: NodeId, now: Instant) -> usize {
-        let mut count = 0;
+    pub(crate) fn delayed_count(&self, origin: NodeId, now: Instant) -> usize {
+        let logs = self.logs.range(Identity::new(origin, 0)..=Identity::new(origin, u64::MAX));
+        logs.map(|(_, log)| log.delayed.len() - log.delayed.range(..=(now, u64::MAX)).count()).sum()
+    }
+
+    /// Drops the delays that are over, so that [`Self::delayed_count`] need not walk through them.
+    pub(crate) fn prune_delays(&mut self, origin: NodeId, now: Instant) {
         for (_, log) in self.logs.range_mut(Identity::new(origin, 0)..=Identity::new(origin, u64::MAX)) {
             while log.delayed.first().is_some_and(|(due, _)| *due <= now) {
                 log.delayed.pop_first();
             }
-            count += log.delayed.len();
         }
-        count
     }
 
     /// Adds a record to an existing log, and evicts the oldest ended tasks if memory is short. Returns false if the
