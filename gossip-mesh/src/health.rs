@@ -2,9 +2,11 @@
 
 pub use gossip_handle::Metrics;
 use gossip_member::query::Dropped;
-pub use gossip_member::{DiskStats, Kind, Problem};
+pub use gossip_member::{DiskStats, Kind, Limit, Problem};
 
-use crate::mesh::Mesh;
+#[doc(hidden)]
+pub use crate::gauges::Gauge;
+use crate::mesh::{Mesh, Shared};
 use crate::transport::Address;
 
 /// The state of the data directory.
@@ -45,7 +47,37 @@ impl<P: Address> Mesh<P> {
     /// # Ok(()) });
     /// ```
     pub fn problems(&self) -> Vec<Problem> {
-        self.shared.with_disk_space_checked(|services, node, now| services.problems(node, now))
+        let mut problems = self.shared.all_problems();
+        problems.retain(|problem| !problem.is_implied);
+        problems
+    }
+
+    /// The limits that ordinary use can reach, with their use. Each is among the [problems](Self::problems) from 80 % on.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// for limit in mesh.limits() {
+    ///     println!("{} of {} {}", limit.used, limit.max, limit.unit);
+    /// }
+    /// # Ok(()) });
+    /// ```
+    pub fn limits(&self) -> Vec<Limit> {
+        let mut limits = self.with(|services, node, now| services.limits(node, now));
+        limits.extend(self.shared.outer_limits());
+        limits
+    }
+
+    /// Adds a limit of the program to [`Self::limits`], for as long as the gauge lives.
+    #[doc(hidden)]
+    pub fn add_limit(&self, limit: Limit) -> Gauge {
+        self.shared.gauges.add(limit)
+    }
+
+    /// Tells the outcome of reading the configuration again. A refusal is a problem until a reload succeeds.
+    #[doc(hidden)]
+    pub fn report_reload(&self, has_succeeded: bool) {
+        self.with(|services, _, now| services.handle_reload(now, has_succeeded));
     }
 
     /// The state of the data directory, if there is one.
@@ -91,13 +123,53 @@ impl<P: Address> Mesh<P> {
         skills(&mut page, &self.tasks_by_skill());
         #[cfg(feature = "committee")]
         self.committee().with(|layer, node, _| committee(&mut page, layer, layer.spare(node)));
-        let problems = self.problems();
-        page.family("problems", "gauge", "Problems that `gossip status` shows, by reason.");
+        limits(&mut page, &self.limits());
+        let problems = self.shared.all_problems();
+        page.family("problems", "gauge", "Problems that `gossip status` shows or implies, by reason.");
         for kind in Kind::ALL {
             page.sample("problems", &[("reason", kind.name())], problems.iter().filter(|it| it.kind == *kind).count());
         }
         self.disk().inspect(|state| disk(&mut page, state));
         page
+    }
+}
+
+impl<P: Address> Shared<P> {
+    /// The problems, with those that others imply.
+    pub(crate) fn all_problems(&self) -> Vec<Problem> {
+        let mut problems = self.with_disk_space_checked(|services, node, now| services.all_problems(node, now));
+        for limit in self.outer_limits() {
+            problems.extend(limit.problem(&problems));
+        }
+        problems
+    }
+
+    /// The limits that the member's state machine cannot see.
+    fn outer_limits(&self) -> impl Iterator<Item = Limit> {
+        self.disk_limit().into_iter().chain(self.gauges.limits())
+    }
+
+    /// A file is replaced by a whole new one, so the data directory needs up to twice its size.
+    fn disk_limit(&self) -> Option<Limit> {
+        let (used, free) = self.disk.files()?.used_and_free_bytes()?;
+        let usage = (used.saturating_mul(2), used.saturating_add(free));
+        let limit = Limit::new("disk_bytes", "bytes for the data directory and its next rewrite", usage)
+            .with_effect("snapshots may fail, and the journals then fill the disk")
+            .with_way_back("free space on the disk of the data directory, or enlarge it")
+            .with_failure(Kind::Disk);
+        Some(limit)
+    }
+}
+
+/// The label is `reason`, as in the metrics of refusals.
+fn limits(page: &mut Metrics, limits: &[Limit]) {
+    page.family("limit_used", "gauge", "Amount in use of each limit that ordinary use can reach.");
+    for limit in limits {
+        page.sample("limit_used", &[("reason", limit.name)], limit.used);
+    }
+    page.family("limit_max", "gauge", "Amount at which each of these limits is reached.");
+    for limit in limits {
+        page.sample("limit_max", &[("reason", limit.name)], limit.max);
     }
 }
 

@@ -13,7 +13,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::{Address, Contact};
 
-const PREFIX: &str = "gossip1:";
+const PREFIX: &str = crate::secrets::INVITE_PREFIX;
 /// A line of the keyring: a key, or no bytes for `unsealed`.
 const KEY: u8 = 1;
 const CLUSTER: u8 = 2;

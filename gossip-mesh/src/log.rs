@@ -1,6 +1,7 @@
 //! Logs what happens to the member.
 
 use std::collections::{BTreeMap, HashSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,18 +20,19 @@ const PROBLEM_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) async fn problems<P: Address>(shared: Arc<Shared<P>>) {
     let mut open = BTreeMap::new();
     while shared.runtime.timeout(PROBLEM_INTERVAL, shared.reached(Phase::Leaving)).await.is_none() {
-        let problems = shared.with_disk_space_checked(|services, node, now| services.problems(node, now));
+        let problems = shared.all_problems();
         let now = shared.now();
 
-        open.retain(|kind: &Kind, began| {
-            let lasts = problems.iter().any(|problem| problem.kind == *kind);
+        open.retain(|(kind, limit): &(Kind, Option<&str>), began| {
+            let lasts = problems.iter().any(|problem| problem.kind == *kind && problem.limit == *limit);
             if !lasts {
-                tracing::info!("problem {} has ended after {} s", kind.name(), now.since(*began).as_secs());
+                let detail = limit.map(|name| format!(": {name}")).unwrap_or_default();
+                tracing::info!("problem {} has ended after {} s{detail}", kind.name(), now.since(*began).as_secs());
             }
             lasts
         });
-        for Problem { kind, message, next, since, .. } in problems {
-            open.entry(kind).or_insert_with(|| {
+        for Problem { kind, limit, message, next, since, .. } in problems {
+            open.entry((kind, limit)).or_insert_with(|| {
                 tracing::warn!("problem {} has begun: {message}; next: {next}", kind.name());
                 since.unwrap_or(now)
             });
@@ -49,13 +51,15 @@ pub(crate) fn not_handed_over(owed: &Owed) {
 
 pub(crate) struct Log<'a, P: Address> {
     shared: &'a Shared<P>,
+    /// The address that the member listens on.
+    bound: SocketAddr,
     /// Live members that were logged by name. The name arrives some time after the first event of a member.
     announced: HashSet<NodeId>,
 }
 
 impl<'a, P: Address> Log<'a, P> {
-    pub(crate) fn new(shared: &'a Shared<P>) -> Self {
-        Self { shared, announced: HashSet::new() }
+    pub(crate) fn new(shared: &'a Shared<P>, bound: SocketAddr) -> Self {
+        Self { shared, bound, announced: HashSet::new() }
     }
 
     pub(crate) fn event(&mut self, event: &Event<P>) {
@@ -68,10 +72,12 @@ impl<'a, P: Address> Log<'a, P> {
                 tracing::info!("{contact} did not answer; others did");
             }
             Event::Join { contact, result: Err(JoinError::NoAnswer) } => {
-                tracing::warn!(
-                    "no answer from the contact {contact}, trying again: check that a member with the same --cluster \
-                     label and --keyring runs there, and that no firewall blocks UDP"
+                let obstacle = crate::loopback::obstacle(self.bound, std::slice::from_ref(contact));
+                let hint = obstacle.as_deref().unwrap_or(
+                    "check that a member with the same --cluster label and --keyring runs there, and that no firewall \
+                     blocks UDP",
                 );
+                tracing::warn!("no answer from the contact {contact}, trying again: {hint}");
             }
             Event::Partition { reachable, roster } => {
                 tracing::warn!("partition: {reachable} of {roster} members are reachable from here");

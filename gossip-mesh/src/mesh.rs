@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use crate::disk::{Disk, Files};
 use crate::error::{Error, Result};
 use crate::executor::Executor;
+use crate::gauges::Gauges;
 use crate::keys::ChangeLog;
 use crate::messages::{Past, Topics};
 use crate::queries;
@@ -46,6 +47,7 @@ pub(crate) struct Shared<P: Address> {
     pub(crate) owed: Mutex<Vec<Owed>>,
     pub(crate) seen_at: Mutex<Option<P>>,
     pub(crate) disk: Disk,
+    pub(crate) gauges: Gauges,
     pub(crate) changes: OnceLock<Arc<ChangeLog<P>>>,
     pub(crate) past: Mutex<Past>,
     pub(crate) topics: Arc<Topics>,
@@ -97,6 +99,7 @@ impl<P: Address> Shared<P> {
         handle.watch_arrears(move |now| watched.take_arrears(now));
         Self {
             past: Mutex::new(Past::new(files.as_mut().and_then(Files::take_seen), history, share)),
+            gauges: Gauges::default(),
             name,
             id,
             handle,

@@ -13,6 +13,7 @@
 //! *committee* is the group of members that vote on locks and other agreed state.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -98,7 +99,7 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
     let runtime = &shared.runtime;
 
     let (events_done_tx, events_done_rx) = oneshot::channel();
-    runtime.spawn(Box::pin(forward_events(Arc::clone(shared), events, events_done_tx)));
+    runtime.spawn(Box::pin(forward_events(Arc::clone(shared), mesh.local_addr(), events, events_done_tx)));
 
     let (result_tx, result_rx) = mpsc::unbounded_channel();
     let pump = Pump {
@@ -135,8 +136,13 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
 
 /// Passes each event of the node to its subscribers and to the log, until the node stops. Dropping `_done_tx` then
 /// signals that the last event has been delivered.
-async fn forward_events<P: Address>(shared: Arc<Shared<P>>, mut events: Events<P>, _done_tx: oneshot::Sender<()>) {
-    let mut log = Log::new(&shared);
+async fn forward_events<P: Address>(
+    shared: Arc<Shared<P>>,
+    bound: SocketAddr,
+    mut events: Events<P>,
+    _done_tx: oneshot::Sender<()>,
+) {
+    let mut log = Log::new(&shared, bound);
     let mut event_count = 0_u32;
     while let Some(event) = events.recv().await {
         if matches!(event, Event::Lagged(_)) {
@@ -329,7 +335,12 @@ impl<P: Address> Pump<P> {
             JobResult::Resolved(name, result) => {
                 let result = result.map_err(|error| error.message);
                 self.log_lookup(&name, result.as_ref().err());
-                self.shared.services.with(|services, node, now| services.handle_resolved(node, now, &name, result));
+                let bound = self.transport.upgrade().map(|transport| transport.local_addr());
+                let obstacle = bound.and_then(|bound| crate::loopback::obstacle(bound, result.as_ref().ok()?));
+                self.shared.services.with(|services, node, now| {
+                    services.handle_obstacle(&name, obstacle);
+                    services.handle_resolved(node, now, &name, result);
+                });
             }
         }
     }

@@ -16,6 +16,9 @@ use crate::transport::Address;
 
 /// Maximum length of a file with a secret, in bytes.
 const LONGEST: usize = 16 << 10;
+/// The beginning of each invite.
+pub(crate) const INVITE_PREFIX: &str = "gossip1:";
+const INVITE_HINT: &str = "this is an invite: pass it by --invite-file FILE, or in the variable GOSSIP_INVITE";
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// The keys of a builder.
@@ -42,8 +45,10 @@ impl Secrets {
 /// # Errors
 /// If the file is missing or invalid, or every user of the machine may read it.
 pub fn read_keyring(path: &Path) -> Result<Keyring> {
-    let text = read_secret(path, "keyring", "`gossip keygen FILE` creates a keyring")?;
-    let keyring = Keyring::parse(&text).map_err(|error| invalid("keyring", path, error))?;
+    let hint =
+        if path.to_str().is_some_and(is_invite) { INVITE_HINT } else { "`gossip keygen FILE` creates a keyring" };
+    let text = read_secret(path, "keyring", hint)?;
+    let keyring = Keyring::parse(&text).map_err(|error| invalid("keyring", path, &text, error))?;
     if keyring.takes_unsealed() {
         tracing::warn!("the keyring has the line `unsealed`, so packets that are not sealed are accepted");
     }
@@ -61,7 +66,7 @@ pub fn read_key_pair(path: &Path) -> Result<KeyPair> {
         Some(KEY_PAIR_HINT) => error.caused_by(Cause::KeyPairFile),
         _ => error,
     })?;
-    KeyPair::parse(&text).map_err(|error| invalid("identity", path, error))
+    KeyPair::parse(&text).map_err(|error| invalid("identity", path, &text, error))
 }
 
 /// The ids of a keyring's keys, the preferred one first, and `unsealed` for that line. They are no secret.
@@ -71,8 +76,13 @@ pub fn key_names(keyring: &Keyring) -> String {
     keyring.ids().map(name).collect::<Vec<String>>().join(", ")
 }
 
-fn invalid(name: &str, path: &Path, error: impl std::fmt::Display) -> Error {
-    Error::invalid(format!("the {name} {} is invalid: {error}", path.display()))
+fn invalid(name: &str, path: &Path, text: &str, error: impl std::fmt::Display) -> Error {
+    let error = Error::invalid(format!("the {name} {} is invalid: {error}", path.display()));
+    if is_invite(text) { error.hint(INVITE_HINT) } else { error }
+}
+
+fn is_invite(text: &str) -> bool {
+    text.trim_start().starts_with(INVITE_PREFIX)
 }
 
 /// Tells a file name from a secret that was given in its place, such as a password or a key in Base64.

@@ -10,7 +10,7 @@ use gossip_core::reserved::port::MESSAGES;
 use gossip_core::{Event, Node, NodeId, Peer};
 
 /// Maximum number of messages that wait for a reader.
-const CAPACITY: usize = 1024;
+pub(crate) const CAPACITY: usize = 1024;
 
 /// A direct message in the [`Inbox`].
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,6 +8,12 @@ pub fn is_internal_key(scope: Scope, name: &[u8]) -> bool {
     key::is_internal(scope == Scope::Shared, name)
 }
 
+/// Whether a member replaces each value of this key at once: it is the own key with the skills of its workers. Lists show
+/// the key, but a write to it would be lost.
+pub fn is_overwritten_key(scope: Scope, name: &[u8]) -> bool {
+    cfg!(feature = "tasks") && scope != Scope::Shared && name == key::WORK
+}
+
 /// Whether an agreed key is internal: the wanted seats, or about the permit to start a task.
 pub fn is_internal_agreed(name: &str) -> bool {
     name == agreed::GROWTH || is_permit(name)

@@ -17,6 +17,36 @@ pub fn write_with(folder: &Path, name: &str, content: impl FnOnce(&mut File) -> 
     replace(folder, name)
 }
 
+/// As [`write()`], for a folder that has files of others. `write` uses `NAME.new`, and this touches no file but `path`.
+/// A crash may leave a hidden temporary file behind.
+pub fn write_among_others(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let (temporary, mut file) = create_beside(path)?;
+    let written = file.write_all(bytes).and_then(|()| file.sync_all());
+    drop(file);
+    written.and_then(|()| fs::rename(&temporary, path)).inspect_err(|_| _ = fs::remove_file(&temporary))?;
+    sync_name(path)
+}
+
+/// Creates a file with an unused name in the folder of `path`.
+fn create_beside(path: &Path) -> io::Result<(PathBuf, File)> {
+    for number in 0..u16::MAX {
+        let temporary = path.with_file_name(format!(".gossip-{}-{number}.tmp", std::process::id()));
+        match for_owner().create_new(true).open(&temporary) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            opened => return Ok((temporary, opened?)),
+        }
+    }
+    Err(ErrorKind::AlreadyExists.into())
+}
+
+fn for_owner() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.read(true).write(true);
+    options
+}
+
 /// Writes and syncs the file that is to replace `folder/name`.
 pub(crate) fn prepare(
     folder: &Path,
@@ -24,10 +54,7 @@ pub(crate) fn prepare(
     content: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<File> {
     let temporary = temporary(folder, name);
-    let mut options = OpenOptions::new();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.read(true).write(true).create(true).truncate(true).open(&temporary)?;
+    let mut file = for_owner().create(true).truncate(true).open(&temporary)?;
     if let Err(error) = content(&mut file).and_then(|()| file.sync_all()) {
         drop(file);
         // On a full disk, half a file must not take up the room that others need.

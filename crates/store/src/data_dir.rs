@@ -15,6 +15,7 @@ use crate::error::{Error, ErrorKind};
 use crate::identity::Record;
 use crate::journal::{self, Journal};
 use crate::mark::{self, Mark};
+use crate::presence::Presence;
 
 const LOCK: &str = "lock";
 const IDENTITY: &str = "identity.json";
@@ -38,6 +39,7 @@ pub struct DataDir {
     generation: AtomicU64,
     /// The cluster's identity in its file, or 0 if there is no such file.
     cluster: AtomicU64,
+    presence: Presence,
     _lock: Lock,
 }
 
@@ -70,6 +72,7 @@ impl DataDir {
         close_to_others(folder)?;
         let dir = Self {
             _lock: lock(folder)?,
+            presence: Presence::of(folder)?,
             folder: folder.to_path_buf(),
             generation: AtomicU64::new(0),
             cluster: AtomicU64::new(0),
@@ -138,14 +141,22 @@ impl DataDir {
             .map_err(|error| Error::cannot("write", &self.folder.join(STATE), &error))
     }
 
+    /// Checks that the folder, its identity and its journal are still in their place. Writes to removed files succeed,
+    /// and are lost at the next start.
+    pub fn check_present(&self) -> Result<(), Error> {
+        self.presence.check(&[IDENTITY, journal::JOURNAL_FILE])
+    }
+
+    /// The free bytes of the disk, if the file system reports its size.
+    pub fn free_bytes(&self) -> Option<u64> {
+        let disk = statvfs(&self.folder).ok().filter(|disk| disk.f_blocks > 0)?;
+        Some(disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
     /// Checks that the disk has room for writes.
     pub fn check_room(&self) -> Result<(), Error> {
         // If the file system does not report its size, a full disk shows at the write itself.
-        let Ok(disk) = statvfs(&self.folder) else { return Ok(()) };
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-        if disk.f_blocks == 0 || free >= RESERVE {
-            return Ok(());
-        }
+        let Some(free) = self.free_bytes().filter(|free| *free < RESERVE) else { return Ok(()) };
         let (folder, free) = (self.folder.display(), free / 1024);
         let message =
             format!("the disk of {folder} is full: {free} KiB are free, but {} must stay free", RESERVE / 1024);
@@ -155,6 +166,13 @@ impl DataDir {
     /// Total size of the files in the folder, in bytes.
     pub fn bytes(&self) -> u64 {
         size(&self.folder)
+    }
+
+    /// Size of the keys, of the committee's log and of one [`Part`](crate::Part). Unlike [`Self::bytes`] it stays cheap
+    /// in a folder with many foreign files.
+    pub fn data_bytes(&self, part: &str) -> u64 {
+        let files = [STATE, journal::JOURNAL_FILE, crate::log::FILE].map(|name| fs::metadata(self.folder.join(name)));
+        files.iter().flatten().map(fs::Metadata::len).sum::<u64>() + size(&self.folder.join(part))
     }
 
     /// The error for a journal that the node refuses.

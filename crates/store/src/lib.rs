@@ -15,6 +15,8 @@ mod mark;
 #[cfg(all(unix, feature = "data-dir"))]
 mod part;
 #[cfg(all(unix, feature = "data-dir"))]
+mod presence;
+#[cfg(all(unix, feature = "data-dir"))]
 pub mod report;
 #[cfg(all(unix, feature = "data-dir"))]
 mod seen;

@@ -12,7 +12,7 @@ use crate::atomic;
 use crate::error::Error;
 use crate::mark::{self, Mark};
 
-const FILE: &str = "committee.log";
+pub(crate) const FILE: &str = "committee.log";
 const MARK: &str = "committee.mark";
 
 /// The first bytes of a log, filled up with zeros.

@@ -19,6 +19,8 @@ use crate::lock;
 
 /// Size of the pieces of the snapshot that are read under one lock of the node, in bytes.
 const PIECE: usize = 64 << 10;
+/// The folder of the tasks within the data directory.
+const TASKS: &str = "tasks";
 
 /// The open files of a member. Each has a lock of its own, so that a slow one delays no other.
 #[derive(Debug)]
@@ -40,7 +42,7 @@ impl Files {
         if start.state_missing {
             tracing::warn!("the data directory has no snapshot of the last run: starting without its older keys");
         }
-        let (tasks, saved) = Part::open(folder, "tasks").map_err(failure)?;
+        let (tasks, saved) = Part::open(folder, TASKS).map_err(failure)?;
         let (committee, logged) = Log::open(folder).map_err(failure)?;
         let before = Seen::read(folder).map_err(|error| {
             Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", folder.display())).with_source(error)
@@ -79,6 +81,7 @@ impl Files {
 
     /// Replaces the unread messages. They are on disk when this returns.
     pub(crate) fn write_inbox(&self, unread: &[Letter]) -> Result<(), String> {
+        self.check_present()?;
         let unread = unread.iter().map(|letter| (letter.from, &*letter.data));
         gossip_store::inbox::write(&self.folder, unread).map_err(|error| error.message)
     }
@@ -88,7 +91,16 @@ impl Files {
     }
 
     pub(crate) fn check_room(&self) -> Result<(), String> {
+        self.check_present()?;
         self.dir.check_room().map_err(|error| error.message)
+    }
+
+    fn check_present(&self) -> Result<(), String> {
+        self.dir.check_present().map_err(|error| error.message)
+    }
+
+    pub(crate) fn used_and_free_bytes(&self) -> Option<(u64, u64)> {
+        Some((self.dir.data_bytes(TASKS), self.dir.free_bytes()?))
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -108,6 +120,7 @@ impl Files {
 
     /// Makes a write. It is on disk when this returns.
     pub(crate) fn write<P: Peer>(&self, write: Write, node: &Handle<P>) -> Result<u64, String> {
+        self.check_present()?;
         match write {
             Write::Keys { batches, covered } => lock(&self.keys).append(&entries(batches), covered),
             Write::Node { generation, cluster } => {

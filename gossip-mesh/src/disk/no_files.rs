@@ -45,6 +45,10 @@ impl Files {
         match *self {}
     }
 
+    pub(crate) fn used_and_free_bytes(&self) -> Option<(u64, u64)> {
+        match *self {}
+    }
+
     pub(crate) fn bytes(&self) -> u64 {
         match *self {}
     }

@@ -57,6 +57,20 @@ pub fn is_hidden(scope: Scope, key: &[u8]) -> bool {
     gossip_member::is_internal_key(scope, key)
 }
 
+/// Checks that a value of this key would stay.
+///
+/// # Errors
+/// If the member would replace it at once.
+#[doc(hidden)]
+pub fn check_not_overwritten(scope: Scope, key: &[u8]) -> Result<()> {
+    if !gossip_member::is_overwritten_key(scope, key) {
+        return Ok(());
+    }
+    let key = String::from_utf8_lossy(key);
+    Err(Error::invalid(format!("the own key {key:?} is internal: each member lists the skills of its workers there"))
+        .hint("choose another name"))
+}
+
 impl<P: Address> Mesh<P> {
     /// The shared keys with a prefix, whose values are bytes.
     ///
@@ -248,6 +262,7 @@ impl<T: 'static, P: Address> Map<T, P> {
     /// Returns the whole key, and the bytes of its value.
     fn encoded(&self, key: &str, value: &T) -> Result<(String, Bytes)> {
         let key = self.view.whole(key);
+        check_not_overwritten(self.view.scope, key.as_bytes())?;
         let value = self.view.codec.encode(value, || format!("the key {key:?}"))?;
         Ok((key, value))
     }

@@ -81,6 +81,11 @@ impl<P: Address> Mesh<P> {
     /// If the contact is invalid or this member itself, or does not answer. The node then keeps trying it while it is alone.
     pub async fn join(&self, contact: &str) -> Result<(P, usize)> {
         let addresses = self.link.resolve(contact).await?;
+        let obstacle = crate::loopback::obstacle(self.local_addr(), &addresses);
+        let hint = obstacle.as_deref().unwrap_or(
+            "check that a member with the same cluster label and keyring runs there, and that no firewall blocks UDP; \
+             this one keeps trying in the background",
+        );
         let mut refusal = Error::invalid(format!("{contact} is this member itself"))
             .hint("name another member")
             .caused_by(crate::Cause::OwnAddress);
@@ -95,10 +100,9 @@ impl<P: Address> Mesh<P> {
         while let Some((outcome, address)) = outcomes.recv().await {
             refusal = match outcome {
                 Ok(live) => return Ok((address, live)),
-                Err(JoinFailure::NoAnswer) => Error::new(ErrorKind::Network, format!("no answer from {contact}")).hint(
-                    "check that a member with the same cluster label and keyring runs there, and that no firewall blocks \
-                     UDP; this one keeps trying in the background",
-                ),
+                Err(JoinFailure::NoAnswer) => {
+                    Error::new(ErrorKind::Network, format!("no answer from {contact}")).hint(hint)
+                }
                 Err(other) => Error::new(ErrorKind::Network, format!("cannot join through {contact}: {other}")),
             };
         }

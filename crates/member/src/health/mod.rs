@@ -3,6 +3,8 @@
 #[cfg(feature = "committee")]
 pub(crate) mod committee;
 mod flow;
+pub(crate) mod limit;
+pub(crate) mod limits;
 pub(crate) mod node;
 mod partition;
 mod routes;
@@ -36,6 +38,11 @@ pub struct Problem {
     /// The size, such as the number of members that are down. The larger of two problems of one kind is worse. It is 0
     /// for kinds without a size.
     pub extent: u64,
+    /// With [`Kind::Limit`], the name of the limit.
+    pub limit: Option<&'static str>,
+    /// Whether another problem tells people the same. Only [`Services::all_problems`](crate::Services::all_problems)
+    /// returns such problems.
+    pub is_implied: bool,
 }
 
 macro_rules! kinds {
@@ -97,11 +104,22 @@ kinds! {
     LeftBehind = "left_behind": "Other members or their readers have missed messages, because the wait for them has ended.",
     StuckReader = "stuck_reader": "A reader on this member has missed messages.",
     TasksHeld = "tasks_held": "Tasks wait, because a missing member may have started or ended them.",
+    Limit = "limit": "A limit is used to 80 % or more.",
+    Reload = "reload": "The last reload of the configuration was refused.",
 }
 
 impl Problem {
     fn warning(kind: Kind, since: Option<Instant>, message: impl Into<String>, next: impl Into<String>) -> Self {
-        Self { kind, is_failure: false, message: message.into(), next: next.into(), since, extent: 0 }
+        Self {
+            kind,
+            is_failure: false,
+            message: message.into(),
+            next: next.into(),
+            since,
+            extent: 0,
+            limit: None,
+            is_implied: false,
+        }
     }
 
     fn failure(kind: Kind, since: Option<Instant>, message: impl Into<String>, next: impl Into<String>) -> Self {
@@ -118,6 +136,12 @@ pub(crate) fn joining(awaited: Awaited, since: Instant) -> Problem {
     Problem::warning(Kind::Joining, Some(since), message, "`gossip status --ready` waits for that")
 }
 
+/// The reason is left out: it may quote the configuration, and the read-only port shows problems to everybody.
+fn refused_reload(since: Instant) -> Problem {
+    let message = "the last reload was refused: this agent runs with its former settings, and may not start again";
+    Problem::warning(Kind::Reload, Some(since), message, "`gossip reload` repeats the error: correct it, and reload")
+}
+
 pub(crate) fn draining() -> Problem {
     Problem::warning(Kind::Draining, None, "this agent hands its work over, and then stops", "use another member")
 }
@@ -126,8 +150,9 @@ pub(crate) fn stopped() -> Problem {
     Problem::failure(Kind::Stopped, None, "this member has stopped", "start it again")
 }
 
-/// `is_failure` says that the member has had its time to join, and has met nobody.
-pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool) -> Problem {
+/// `is_failure` says that the member has had its time to join, and has met nobody. `obstacle` is the driver's reason
+/// why packets cannot reach the contact.
+pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool, obstacle: Option<&str>) -> Problem {
     let ContactTrouble { name, since, reason, alone, .. } = trouble;
     let is_keyring = matches!(reason, ContactFault::ForeignKey | ContactFault::Unreadable);
     let kind = if is_keyring { Kind::Keyring } else { Kind::Contact };
@@ -137,10 +162,14 @@ pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool) -> Problem {
         _ => "this agent has joined through others",
     };
     let message = format!("the contact {name}: {reason}; {effect}");
-    let mut next = reason.hint().to_owned();
-    if *alone && matches!(reason, ContactFault::Silent | ContactFault::SilentSealed) {
-        next += "; if it is this machine's outer address, name that with --advertise";
-    }
+    let is_silent = matches!(reason, ContactFault::Silent | ContactFault::SilentSealed);
+    let next = match obstacle {
+        Some(obstacle) if is_silent => obstacle.to_owned(),
+        None if is_silent && *alone => {
+            format!("{}; if it is this machine's outer address, name that with --advertise", reason.hint())
+        }
+        _ => reason.hint().to_owned(),
+    };
     Problem { is_failure, ..Problem::warning(kind, Some(*since), message, next) }
 }
 
@@ -161,6 +190,8 @@ fn disk_advice(reason: &str) -> &'static str {
     // These are the numbers of EMFILE and ENFILE on Linux, macOS and the BSDs.
     if reason.contains("(os error 24)") || reason.contains("(os error 23)") {
         "raise the limit of open files (`ulimit -n`, LimitNOFILE), or close clients of this agent"
+    } else if reason.contains("was removed or replaced") {
+        "move it back; if it is lost, run `gossip snapshot save FILE` while this agent has the keys, and restart the agent"
     } else {
         "free space on the disk of the data directory, or repair it; `gossip info` shows its path"
     }

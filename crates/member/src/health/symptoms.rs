@@ -1,5 +1,6 @@
 //! Problems that only an event shows. Most are reported until their events have stopped for some time.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_core::{Event, Instant, Node, Peer};
@@ -34,11 +35,15 @@ pub(crate) struct Symptoms<P> {
     /// The address of a member that seals by an unknown key.
     foreign_key: Option<Symptom<P>>,
     partition: Option<Partition>,
+    /// The time of the first refused reload since the last one that succeeded.
+    pub(crate) reload_refused_at: Option<Instant>,
+    /// The reasons why packets cannot reach contacts, by the contact's name.
+    pub(crate) obstacles: BTreeMap<String, String>,
 }
 
 impl<P> Default for Symptoms<P> {
     fn default() -> Self {
-        Self { gaps: None, foreign_key: None, partition: None }
+        Self { gaps: None, foreign_key: None, partition: None, reload_refused_at: None, obstacles: BTreeMap::new() }
     }
 }
 
@@ -82,6 +87,6 @@ impl<P: Peer> Symptoms<P> {
             )
         });
         let partition = self.partition.as_ref().and_then(|partition| partition.problem(node));
-        [partition, gaps, foreign_key].into_iter().flatten()
+        [partition, gaps, foreign_key, self.reload_refused_at.map(super::refused_reload)].into_iter().flatten()
     }
 }

@@ -49,7 +49,8 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
         problems.extend(self.symptoms.problems(node, now));
         for mut trouble in self.contacts.troubles(node, now) {
             trouble.alone |= self.readiness.is_stranded();
-            problems.push(health::contact(&trouble, has_failed));
+            let obstacle = self.symptoms.obstacles.get(&trouble.name).map(String::as_str);
+            problems.push(health::contact(&trouble, has_failed, obstacle));
         }
         problems.extend(self.disk.into_iter().flat_map(health::disk));
         problems

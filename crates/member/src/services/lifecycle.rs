@@ -7,7 +7,6 @@ use gossip_core::reserved::port;
 use gossip_core::{Instant, Node, Peer, Unconfirmed};
 
 use super::Services;
-use crate::health::{self, Kind, Problem};
 use crate::lifecycle::{Awaited, InboxPart, NodePart, Owed, Part, Phase};
 use crate::output::Output;
 use crate::profile::{Metadata, Profile, ProfileError};
@@ -69,26 +68,6 @@ impl<P: Peer> Services<P> {
     /// The work that the member has not handed over. Ask after [`Output::HandedOver`], or after the node has left.
     pub fn owed(&self, node: &Node<P>) -> Vec<Owed> {
         self.ask_parts(|part| part.owed(node))
-    }
-
-    /// Everything that is wrong with this member or its cluster. The list is empty if it is ready and all parts work.
-    pub fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
-        if self.step == Step::Stopped {
-            return vec![health::stopped()];
-        }
-        let mut problems = self.ask_parts(|part| part.problems(node, now));
-        let blames_contact = problems.iter().any(|problem| matches!(problem.kind, Kind::Contact | Kind::Keyring));
-        match self.awaited(node).first() {
-            Some(Awaited::Contact) if blames_contact && !self.readiness.is_stranded() => {}
-            // A member without contacts only waits to be found.
-            Some(Awaited::Contact) if self.contacts.names().next().is_none() => {}
-            // The last contact was removed a moment ago.
-            Some(Awaited::Contact) if self.readiness.has_failed(node, now) && !self.contacts.has_missing() => {}
-            Some(awaited) => problems.push(health::joining(*awaited, self.started)),
-            None if self.phase() == Phase::Draining => problems.push(health::draining()),
-            None => {}
-        }
-        problems
     }
 
     /// Sets the time that running tasks get to end after [`Self::leave`]. Default 5 s.
@@ -221,7 +200,7 @@ impl<P: Peer> Services<P> {
         self.check_at = Some(now + (now.since(since) / CHECK_SHARE).clamp(MIN_CHECK_PAUSE, MAX_CHECK_PAUSE));
     }
 
-    fn ask_parts<A: IntoIterator>(&self, question: impl Fn(&dyn Part<P>) -> A) -> Vec<A::Item> {
+    pub(super) fn ask_parts<A: IntoIterator>(&self, question: impl Fn(&dyn Part<P>) -> A) -> Vec<A::Item> {
         let disk = self.disk.as_ref();
         let parts: &[&dyn Part<P>] = &[
             &NodePart {

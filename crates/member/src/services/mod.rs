@@ -2,6 +2,7 @@
 
 #[cfg(feature = "committee")]
 mod committee;
+mod health;
 mod inbox;
 mod lifecycle;
 #[cfg(feature = "committee")]

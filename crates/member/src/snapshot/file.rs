@@ -70,6 +70,11 @@ impl Snapshot {
         out
     }
 
+    /// Whether the first bytes of a file show that [`Self::from_bytes`] refuses it, so that the rest need not be read.
+    pub fn has_wrong_header(beginning: &[u8]) -> bool {
+        MAGIC.iter().chain([&FORMAT]).zip(beginning).any(|(expected, found)| expected != found)
+    }
+
     /// Reads and checks the content of a snapshot file.
     ///
     /// # Errors

@@ -24,7 +24,7 @@ use crate::error::{Error, ErrorKind};
 use crate::mark::{self, Mark};
 use record::{PlaceInAppend, Position, Reader};
 
-const JOURNAL_FILE: &str = "journal.log";
+pub(crate) const JOURNAL_FILE: &str = "journal.log";
 /// The file with the number of the last batch that is known to be synced.
 const MARK_FILE: &str = "journal.mark";
 /// The journal of versions 0.1.0 and 0.1.1, a redb database. Its batches are migrated to [`JOURNAL_FILE`].

@@ -25,7 +25,9 @@ impl Contact {
     /// # Errors
     /// If the text has another form. The message begins with the text.
     pub fn parse(text: &str) -> Result<Self> {
-        contact::Contact::parse(text).map(Self).map_err(invalid)
+        let parsed = contact::Contact::parse(text).map(Self).map_err(invalid);
+        let hint = "write each HOST or HOST:PORT as an item of its own, such as [\"a\", \"b:7946\"]";
+        parsed.map_err(|error| if text.contains(',') { error.hint(hint) } else { error })
     }
 
     /// Whether the contact is an address, which needs no look-up.

@@ -297,7 +297,7 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
         let lacks_seats = cx.lacks_members_for_seats();
         let has_missed_goodbyes = has_missed_goodbyes(cx, node);
         let is_current = |problem: &gossip_member::Problem| match problem.kind {
-            Problem::SlowPaths => false,
+            Problem::SlowPaths | Problem::Limit => false,
             Problem::MembersDown | Problem::Partition => !has_missed_goodbyes,
             Problem::Coverage => is_quiet,
             // A damaged consent stays on the disk until there is a committee.

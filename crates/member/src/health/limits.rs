@@ -1,0 +1,76 @@
+//! The table of the limits that ordinary use can reach. Each row gives two gauges, an entry in `status`, and a warning.
+//! `docs/production.md` has to list it.
+
+use gossip_core::{Node, Peer};
+
+use super::Kind;
+use super::limit::Limit;
+use crate::inbox::{self, Inbox};
+
+pub(crate) fn of_node<P: Peer>(node: &Node<P>) -> Vec<Limit> {
+    let config = node.config();
+    let keys = node.kv().len() + node.kv().tombstones();
+    vec![
+        Limit::new("members", "live members", (node.members().live(), config.membership.max_members))
+            .with_effect("further members are ignored")
+            .with_way_back("raise membership.max_members on every member, and extra.memory where it is set"),
+        Limit::new("keys", "keys, deleted ones included", (keys, config.kv.max_entries))
+            .with_effect("new keys are refused")
+            .with_way_back("raise kv.max_entries on every member, or delete keys and wait for kv.tombstone_ttl")
+            .with_failure(Kind::KeysFull),
+    ]
+}
+
+/// Only a memory budget limits the bytes of keys. Keys of other members get three quarters of the store's share.
+pub(crate) fn of_budget<P: Peer>(node: &Node<P>) -> Option<Limit> {
+    node.memory_of_keys().map(|(used, share)| {
+        Limit::new("key_bytes", "bytes of the key-value store", (used, share / 4 * 3))
+            .with_effect("keys of other members are refused, and own writes soon after")
+            .with_way_back("raise extra.memory on this member, or delete keys with long values")
+            .with_failure(Kind::KeysFull)
+    })
+}
+
+pub(crate) fn of_inbox(inbox: &Inbox) -> Limit {
+    Limit::new("inbox", "unread direct messages", (inbox.waiting(), inbox::CAPACITY))
+        .with_effect("direct messages to this member are refused")
+        .with_way_back("read them with `gossip inbox`")
+}
+
+#[cfg(feature = "tasks")]
+pub(crate) fn of_tasks(usage: gossip_tasks::Usage) -> Vec<Limit> {
+    let free_memory = "raise tasks.max_bytes on every member, or run or cancel tasks; `gossip tasks` lists copies, too";
+    vec![
+        Limit::new("open_tasks", "unfinished tasks", usage.open)
+            .with_effect("new tasks are refused, and batches wait")
+            .with_way_back("start more workers, cancel tasks, or raise tasks.max_tasks"),
+        Limit::new("delayed_tasks", "delayed tasks", usage.delayed)
+            .with_effect("tasks with a delay are refused")
+            .with_way_back("raise tasks.max_delayed, cancel some, or submit at other members"),
+        Limit::new("large_task_bytes", "bytes of tasks and copies", usage.large_input_bytes)
+            .with_effect("inputs above 60000 bytes are refused, and delayed tasks beyond tasks.max_tasks")
+            .with_way_back(free_memory),
+        Limit::new("task_bytes", "bytes of tasks and copies", usage.bytes)
+            .with_effect("all new tasks and copies are refused")
+            .with_way_back(free_memory),
+    ]
+}
+
+#[cfg(feature = "committee")]
+pub(crate) fn of_registry(registry: &gossip_committee::registry::Registry) -> Vec<Limit> {
+    let delete = "`gossip list --agreed` shows the keys, and `gossip delete --agreed KEY` makes room at once";
+    vec![
+        Limit::new("agreed_keys", "agreed keys", registry.keys.usage())
+            .with_effect("new agreed keys are refused, and tasks with --once do not start")
+            .with_way_back(delete),
+        Limit::new("agreed_bytes", "bytes of agreed keys", registry.keys.byte_usage())
+            .with_effect("agreed keys cannot grow, and tasks with --once do not start")
+            .with_way_back(delete),
+        Limit::new("locks", "holders and waiters of locks and roles", registry.locks.usage())
+            .with_effect("further claims are refused")
+            .with_way_back("`gossip locks` shows them: stop some holders or waiters"),
+        Limit::new("proposals", "open proposals", registry.polls.usage())
+            .with_effect("new proposals are refused")
+            .with_way_back("vote on them, or wait until they expire"),
+    ]
+}

@@ -1,0 +1,73 @@
+//! Collects the problems and the limits of all parts.
+
+use gossip_core::{Instant, Node, Peer};
+
+use super::Services;
+use crate::health::limit::Limit;
+use crate::health::{self, Kind, Problem, limits};
+use crate::lifecycle::{Awaited, Phase};
+
+impl<P: Peer> Services<P> {
+    /// Everything that is wrong with this member or its cluster. The list is empty if it is ready and all parts work.
+    pub fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
+        let mut problems = self.all_problems(node, now);
+        problems.retain(|problem| !problem.is_implied);
+        problems
+    }
+
+    /// The same with the problems that others imply. Metrics and logs need them, or a problem would seem to end when it
+    /// gets worse.
+    pub fn all_problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
+        if self.phase() == Phase::Stopped {
+            return vec![health::stopped()];
+        }
+        let mut problems = self.ask_parts(|part| part.problems(node, now));
+        let blames_contact = problems.iter().any(|problem| matches!(problem.kind, Kind::Contact | Kind::Keyring));
+        match self.awaited(node).first() {
+            Some(Awaited::Contact) if blames_contact && !self.readiness.is_stranded() => {
+                problems.push(Problem { is_implied: true, ..health::joining(Awaited::Contact, self.started) });
+            }
+            // A member without contacts only waits to be found.
+            Some(Awaited::Contact) if self.contacts.names().next().is_none() => {}
+            // The last contact was removed a moment ago.
+            Some(Awaited::Contact) if self.readiness.has_failed(node, now) && !self.contacts.has_missing() => {}
+            Some(awaited) => problems.push(health::joining(*awaited, self.started)),
+            None if self.phase() == Phase::Draining => problems.push(health::draining()),
+            None => {}
+        }
+        for limit in self.limits(node, now) {
+            problems.extend(limit.problem(&problems));
+        }
+        problems
+    }
+
+    /// The limits that ordinary use can reach, with their use. Each is a problem from 80 % on. Only seats report the
+    /// limits of the committee, because other members may have an old state.
+    #[cfg_attr(not(feature = "tasks"), allow(unused_variables))]
+    pub fn limits(&self, node: &Node<P>, now: Instant) -> Vec<Limit> {
+        let mut all = limits::of_node(node);
+        all.extend(limits::of_budget(node));
+        all.extend(self.inbox.as_ref().map(limits::of_inbox));
+        #[cfg(feature = "tasks")]
+        all.extend(limits::of_tasks(self.tasks.usage(now)));
+        #[cfg(feature = "committee")]
+        if self.committee.committee().seats().contains(&node.identity().id) {
+            all.extend(self.committee.committee().machine().into_iter().flat_map(limits::of_registry));
+        }
+        all
+    }
+
+    /// Handles the outcome of reading the configuration again. A refusal is a problem until a reload succeeds.
+    pub fn handle_reload(&mut self, now: Instant, has_succeeded: bool) {
+        let since = self.symptoms.reload_refused_at.unwrap_or(now);
+        self.symptoms.reload_refused_at = (!has_succeeded).then_some(since);
+    }
+
+    /// Tells why packets cannot reach a contact, if the driver knows a reason. It becomes the next step of that
+    /// contact's problem.
+    pub fn handle_obstacle(&mut self, contact: &str, obstacle: Option<String>) {
+        let obstacles = &mut self.symptoms.obstacles;
+        obstacles.retain(|name, _| name != contact && self.contacts.names().any(|known| known == name));
+        obstacles.extend(obstacle.map(|obstacle| (contact.to_owned(), obstacle)));
+    }
+}

@@ -1,0 +1,36 @@
+//! The limits of the program around a member, such as the connections of an agent.
+
+use std::sync::{Arc, Mutex, Weak};
+
+use gossip_member::Limit;
+
+use crate::lock;
+
+/// A row that a program has added to the limits of its member. Dropping the gauge removes the row.
+#[derive(Debug)]
+pub struct Gauge(Arc<Mutex<Limit>>);
+
+impl Gauge {
+    /// Sets the amount in use.
+    pub fn set(&self, used: usize) {
+        lock(&self.0).used = used as u64;
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Gauges(Mutex<Vec<Weak<Mutex<Limit>>>>);
+
+impl Gauges {
+    /// Adds a row, in place of any earlier one with its name.
+    pub(crate) fn add(&self, limit: Limit) -> Gauge {
+        let mut rows = lock(&self.0);
+        rows.retain(|row| row.upgrade().is_some_and(|row| lock(&row).name != limit.name));
+        let row = Arc::new(Mutex::new(limit));
+        rows.push(Arc::downgrade(&row));
+        Gauge(row)
+    }
+
+    pub(crate) fn limits(&self) -> Vec<Limit> {
+        lock(&self.0).iter().filter_map(Weak::upgrade).map(|row| lock(&row).clone()).collect()
+    }
+}
