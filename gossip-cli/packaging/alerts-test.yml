@@ -103,16 +103,28 @@ tests:
       - { eval_time: 20m, expr: 'count(ALERTS{alertname="GossipTasksDoNotRun", alertstate="firing"}) or vector(0)', exp_samples: [{ value: 1 }] }
       - { eval_time: 32m, expr: 'count(ALERTS{alertname="GossipTasksDoNotRun", alertstate="firing"}) or vector(0)', exp_samples: [{ value: 0 }] }
 
+  - name: GossipLimitIsNear
+    interval: 1m
+    input_series:
+      - { series: 'gossip_limit_used{reason="keys", instance="a"}', values: '0x4 80x25 0x30' }
+      - { series: 'gossip_limit_used{reason="keys", instance="b"}', values: '79x60' }
+      - { series: 'gossip_limit_max{reason="keys", instance="a"}', values: '100x60' }
+      - { series: 'gossip_limit_max{reason="keys", instance="b"}', values: '100x60' }
+    promql_expr_test:
+      - { eval_time: 9m, expr: 'count(ALERTS{alertname="GossipLimitIsNear", alertstate="firing"}) or vector(0)', exp_samples: [{ value: 0 }] }
+      - { eval_time: 10m, expr: 'count(ALERTS{alertname="GossipLimitIsNear", alertstate="firing"}) or vector(0)', exp_samples: [{ value: 1 }] }
+      - { eval_time: 32m, expr: 'count(ALERTS{alertname="GossipLimitIsNear", alertstate="firing"}) or vector(0)', exp_samples: [{ value: 0 }] }
+
   - name: GossipReloadFailed
     interval: 1m
     input_series:
-      - { series: 'gossip_config_reloads_total{result="failed", instance="a"}', values: '0x4 1x55' }
-      - { series: 'gossip_config_reloads_total{result="succeeded", instance="a"}', values: '0x9 1x50' }
-      - { series: 'gossip_config_reloads_total{result="failed", instance="b"}', values: '0x60' }
+      - { series: 'gossip_problems{reason="reload", instance="a"}', values: '0x4 1x25 0x30' }
+      - { series: 'gossip_problems{reason="reload", instance="b"}', values: '0x60' }
     promql_expr_test:
       - { eval_time: 4m, expr: 'count(ALERTS{alertname="GossipReloadFailed", alertstate="firing"}) or vector(0)', exp_samples: [{ value: 0 }] }
       - { eval_time: 6m, expr: 'count(ALERTS{alertname="GossipReloadFailed", alertstate="firing"}) or vector(0)', exp_samples: [{ value: 1 }] }
-      - { eval_time: 11m, expr: 'count(ALERTS{alertname="GossipReloadFailed", alertstate="firing"}) or vector(0)', exp_samples: [{ value: 0 }] }
+      - { eval_time: 29m, expr: 'count(ALERTS{alertname="GossipReloadFailed", alertstate="firing"}) or vector(0)', exp_samples: [{ value: 1 }] }
+      - { eval_time: 32m, expr: 'count(ALERTS{alertname="GossipReloadFailed", alertstate="firing"}) or vector(0)', exp_samples: [{ value: 0 }] }
 
   - name: GossipAgentRestartsOften
     interval: 1m

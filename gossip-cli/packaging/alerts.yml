@@ -27,7 +27,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The disk of this agent is full, damaged or hung: {{ $labels.reason }}"
+          summary: "The disk of this agent is full, damaged, missing or hung: {{ $labels.reason }}"
           runbook: docs/alerts.md#gossipdiskrefuses
 
       - alert: GossipCommitteeCannotDecide
@@ -84,10 +84,17 @@ groups:
           summary: "Tasks wait, and there is no worker"
           runbook: docs/alerts.md#gossiptasksdonotrun
 
+      - alert: GossipLimitIsNear
+        expr: gossip_limit_used / gossip_limit_max >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The limit {{ $labels.reason }} is {{ $value | humanizePercentage }} used"
+          runbook: docs/alerts.md#gossiplimitisnear
+
       - alert: GossipReloadFailed
-        expr: >-
-          increase(gossip_config_reloads_total{result="failed"}[15m]) > 0
-          unless ignoring (result) increase(gossip_config_reloads_total{result="succeeded"}[15m]) > 0
+        expr: gossip_problems{reason="reload"} > 0
         labels:
           severity: warning
         annotations:
@@ -104,7 +111,7 @@ groups:
 
       - alert: GossipProblemLasts
         expr: >-
-          gossip_problems{reason!~"isolated|joining|stopped|disk|snapshot|committee_log|committee_read_only|committee_stalled|second_committee|committee_history|liar|members_down|partition"} > 0
+          gossip_problems{reason!~"isolated|joining|stopped|disk|snapshot|committee_log|committee_read_only|committee_stalled|second_committee|committee_history|liar|members_down|partition|limit|reload"} > 0
         for: 15m
         labels:
           severity: warning

@@ -60,7 +60,8 @@ spec:
             - agent
             - --name=$(POD_NAME)
             - --bind=$(POD_IP)
-            - --http-read-only=$(POD_IP)
+            # Probes come to the address of the pod, and `kubectl port-forward` to its loopback address.
+            - "--http-read-only=[::]"
             - --invite-file=/etc/gossip/invite
             - --data-dir=/var/lib/gossip
             - --committee=gossip-0,gossip-1,gossip-2

@@ -36,6 +36,7 @@ use gossip_cli_sim::{maelstrom, sim, tune};
 
 use args::{Cli, Command, ConfigCommand};
 use exit::{Code, Failure};
+use supervisor::records;
 use task::block_on;
 
 #[doc(hidden)]
@@ -62,10 +63,28 @@ pub fn main() -> ExitCode {
     supervisor::STDOUT.flush();
     match (outcome, supervisor::STDERR.flush()) {
         (Ok(()), _) => ExitCode::SUCCESS,
-        (Err(failure), true) => failure.report(json),
+        (Err(failure), true) => report(&failure, json),
         // The log's reader has stalled, so the report would block for ever.
         (Err(failure), false) => failure.code.number().into(),
     }
+}
+
+/// Prints the error that ends a command. In a JSON log it is a record, which also has the fields of `--json`.
+fn report(failure: &Failure, json: bool) -> ExitCode {
+    if !records::is_json() || failure.code == Code::Done {
+        return failure.report(json);
+    }
+    supervisor::STDERR.write(records::record("error", &failure.message, failure.to_json()).as_bytes());
+    supervisor::STDERR.flush();
+    failure.code.number().into()
+}
+
+/// Whether a command line that cannot be parsed is that of an agent with a JSON log.
+fn wants_json_log() -> bool {
+    let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
+    let mut parts = words.iter().flat_map(|word| word.splitn(2, '=')).skip_while(|part| *part != "--log-format");
+    let format = parts.nth(1).map(String::from).or_else(|| std::env::var("GOSSIP_LOG_FORMAT").ok());
+    words.iter().any(|word| word == "agent") && format.as_deref() == Some("json")
 }
 
 fn run(cli: Cli) -> Result<(), Failure> {
@@ -104,9 +123,12 @@ fn without_keys(Failure { code, message, hint, kind }: Failure) -> Failure {
 /// Prints help, the version or a usage error. With `--json` a usage error is printed as JSON.
 fn refuse(error: &clap::Error) -> ExitCode {
     let (text, json) = (error.to_string(), std::env::args_os().any(|argument| argument == "--json"));
+    if wants_json_log() {
+        records::use_json();
+    }
     // The parser quotes arguments, and a failure hides the secrets among them.
-    if error.use_stderr() && (json || redact::keys(&text) != text) {
-        return in_words(&text).report(json);
+    if error.use_stderr() && (json || records::is_json() || redact::keys(&text) != text) {
+        return report(&in_words(&text), json);
     }
     // If the pipe is closed, nobody is left to read the message.
     let _ = error.print();

@@ -77,5 +77,6 @@ fn an_agent_does_not_start_with_the_blank_copy_of_a_missing_credential() {
     gossip(&["keygen", &keyring]).ok();
     site.agent_that_fails("a", &["--keyring", &blank]).refused(2, &[&blank]);
     site.agent_that_fails("a", &["--keyring", &keyring, "--identity", &blank]).refused(2, &[&blank]);
+    site.agent_that_fails("a", &["--invite-file", &blank]).refused(2, &[&blank]);
     site.agent_that_fails("a", &["--http-token-file", &blank]).refused(2, &[&blank]);
 }

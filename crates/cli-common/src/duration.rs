@@ -1,28 +1,24 @@
-//! Durations on the command line: `500ms`, `5s`, `1m`.
+//! Durations on the command line, written as in configuration files: `500ms`, `1h30m`, `7d`.
 
 use std::time::Duration;
 
-const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
+use gossip_core::config::parse_micros;
 
-/// Parses a whole number above 0 followed by its unit.
+const FORMS: &str = "ms, s, m or h, such as 500ms or 5s; 1h30m and 7d work, too";
+
+/// Parses a duration above 0.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let parsed = || {
-        let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
-        let (_, millis) = UNITS.iter().find(|(name, _)| *name == unit)?;
-        number.parse::<u64>().ok()?.checked_mul(*millis)
-    };
-    match parsed() {
-        Some(millis) if millis > 0 => Ok(Duration::from_millis(millis)),
-        _ => Err("write a whole number above 0 and ms, s, m or h, such as 500ms or 5s".into()),
-    }
+    in_millis(text).filter(|time| !time.is_zero()).ok_or_else(|| format!("write a whole number above 0 and {FORMS}"))
 }
 
 /// As [`parse`], but also accepts zero, with or without a unit.
 pub fn parse_or_zero(text: &str) -> Result<Duration, String> {
-    match text.strip_prefix('0') {
-        Some(unit) if unit.is_empty() || UNITS.iter().any(|(name, _)| *name == unit) => Ok(Duration::ZERO),
-        _ => parse(text).map_err(|_| "write 0, or a whole number and ms, s, m or h, such as 500ms or 5s".into()),
-    }
+    in_millis(text).ok_or_else(|| format!("write 0, or a whole number and {FORMS}"))
+}
+
+/// Rounds up, because requests count milliseconds.
+fn in_millis(text: &str) -> Option<Duration> {
+    parse_micros(text)?.div_ceil(1000).try_into().ok().map(Duration::from_millis)
 }
 
 #[cfg(test)]
@@ -30,11 +26,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_is_a_whole_number_and_a_unit() {
-        assert_eq!(parse("500ms"), Ok(Duration::from_millis(500)));
-        assert_eq!(parse("1m"), Ok(Duration::from_secs(60)));
-        for text in ["", "5", "s", "0s", "-1s", "1.5s", "5 s", "99999999999999999999s", "18446744073709551615h"] {
+    fn a_duration_is_whole_numbers_with_falling_units() {
+        for (text, millis) in [("500ms", 500), ("1m", 60_000), ("1h30m", 5_400_000), ("2d", 172_800_000), ("1us", 1)] {
+            assert_eq!(parse(text), Ok(Duration::from_millis(millis)), "{text}");
+        }
+        for text in
+            ["", "5", "s", "0s", "-1s", "1.5s", "1h30", "1m1h", "99999999999999999999s", "18446744073709551615h"]
+        {
             assert!(parse(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn each_number_of_milliseconds_is_a_duration() {
+        assert_eq!(parse("18446744073709551615ms"), Ok(Duration::from_millis(u64::MAX)));
     }
 }

@@ -7,6 +7,9 @@ use std::path::Path;
 
 use crate::exit::Failure;
 
+/// Number of bytes by which a file of the wrong kind is recognised.
+const BEGINNING: u64 = 4096;
+
 /// An open file or pipe, and its name in messages.
 #[derive(Debug)]
 pub struct Input {
@@ -43,10 +46,17 @@ impl Input {
     }
 
     /// Reads the whole input. `what` names its kind in the error for more than `max` bytes.
-    pub fn read(&mut self, max: u64, what: &str) -> Result<Vec<u8>, Failure> {
+    ///
+    /// `is_wrong` sees the beginning first. If it returns true, only that beginning is read, for the parser to refuse.
+    pub fn read(&mut self, max: u64, what: &str, is_wrong: fn(&[u8]) -> bool) -> Result<Vec<u8>, Failure> {
+        if self.remaining().is_some_and(|len| len > max) {
+            return Err(too_large(&self.name, what, max));
+        }
         let mut bytes = Vec::new();
-        let fits = self.remaining().is_none_or(|len| len <= max) && self.read_up_to(max, &mut bytes)?;
-        if fits { Ok(bytes) } else { Err(too_large(&self.name, what, max)) }
+        if self.read_up_to(BEGINNING.min(max), &mut bytes)? || is_wrong(&bytes) {
+            return Ok(bytes);
+        }
+        if self.read_up_to(max, &mut bytes)? { Ok(bytes) } else { Err(too_large(&self.name, what, max)) }
     }
 
     /// Returns the number of unread bytes of a regular file, and `None` for pipes and devices.

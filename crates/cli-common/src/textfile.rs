@@ -7,8 +7,28 @@ use crate::input::Input;
 
 /// Reads and decodes a text file. `what` names its kind in the error for more than `max` bytes.
 pub fn read(file: &Path, max: u64, what: &str) -> Result<String, Failure> {
-    let mut input = Input::file(file)?;
-    decode(input.read(max, what)?, &input.name)
+    read_from(Input::file(file)?, max, what)
+}
+
+/// The same for an open file or pipe.
+pub fn read_from(mut input: Input, max: u64, what: &str) -> Result<String, Failure> {
+    decode(input.read(max, what, is_binary)?, &input.name)
+}
+
+/// Whether [`decode`] refuses these bytes, whatever follows them.
+fn is_binary(beginning: &[u8]) -> bool {
+    let may_be_wide = matches!(beginning, [0 | 0xfe | 0xff, ..] | [_, 0, ..]);
+    !may_be_wide && str::from_utf8(beginning).is_err_and(|error| error.error_len().is_some())
+}
+
+fn hint_for_binary(bytes: &[u8]) -> &'static str {
+    if bytes.starts_with(b"gossip-backup") {
+        "this is a snapshot: `gossip snapshot restore FILE` reads it"
+    } else if bytes.starts_with(&[0x1f, 0x8b]) {
+        "the file is compressed: unpack it with gunzip first"
+    } else {
+        "save the file as UTF-8; from Windows-1252, for example: iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW"
+    }
 }
 
 /// Decodes text and removes its byte-order mark. Error messages begin with `name`.
@@ -41,7 +61,7 @@ fn utf8(mut bytes: Vec<u8>, name: &str) -> Result<String, Failure> {
         let column = before.iter().rev().take_while(|byte| **byte != b'\n').count() + 1;
         let byte = rest.first().copied().unwrap_or_default();
         Failure::input(format!("{name}: line {line}, column {column}: the byte 0x{byte:02x} is not UTF-8 text"))
-            .hint("save the file as UTF-8; from Windows-1252, for example: iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW")
+            .hint(hint_for_binary(error.as_bytes()))
     })
 }
 

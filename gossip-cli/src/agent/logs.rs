@@ -11,10 +11,22 @@ use tracing_subscriber::{Registry, fmt, reload};
 use super::json_log::JsonLines;
 use super::repeats::{Repeats, Writer};
 use crate::args::{LogFormat, LogLevel};
+use crate::supervisor::{STDERR, records};
 use crate::task;
 
 /// Changes the log level.
 pub(super) struct Control(reload::Handle<LevelFilter, Registry>);
+
+/// Sets the format of everything on standard error but the events, as soon as it is known.
+pub(super) fn set_format(format: LogFormat) {
+    if format == LogFormat::Json {
+        records::use_json();
+        std::panic::set_hook(Box::new(|panic| {
+            let fields = serde_json::json!({ "backtrace": std::backtrace::Backtrace::capture().to_string() });
+            STDERR.write(records::record("error", &panic.to_string(), fields).as_bytes());
+        }));
+    }
+}
 
 /// Starts the log. Call it within a runtime: a task reports the lines that were left out.
 pub(super) fn init(level: LogLevel, format: LogFormat) -> Control {

@@ -1,5 +1,6 @@
 //! `gossip agent`: one cluster member in a process of its own.
 
+mod address;
 mod api;
 mod committee;
 mod content;
@@ -46,11 +47,16 @@ const ORPHANED: Duration = Duration::from_secs(1);
 /// Runs a member until a signal, `gossip leave` or a failure ends it.
 pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
     let mut parent = pin!(parent::ended(args.end_with_parent));
-    let settings = Settings::read(&args)?;
+    let file = Settings::read_file(&args);
+    if let Some(format) = args.log_format.or_else(|| Some(file.as_ref().ok()?.agent.log_format)) {
+        logs::set_format(format);
+    }
+    let settings = Settings::merge(file?, &args)?;
     let log = logs::init(settings.file.agent.log, settings.file.agent.log_format);
     if settings.invite.is_none() && !args.ignores_invite {
         gossip_mesh::Invite::warn_if_variable_is_empty();
     }
+    setup::warn_of_likely_mistakes(&args, &settings);
     setup::raise_limit_of_open_files();
     let socket = socket::path(socket);
     let builder = setup::builder(&args, &settings)?;

@@ -56,6 +56,7 @@ impl Reloader {
     pub(super) async fn reload(&mut self, trigger: &str) -> Result<Reloaded, Failure> {
         let outcome = self.try_reload().await.map(|(changed, left)| report(trigger, &changed, &left));
         self.state.reloads.count(outcome.is_ok());
+        self.state.mesh.report_reload(outcome.is_ok());
         let event = match outcome.clone() {
             Ok(Reloaded { changed, needs_restart, .. }) => {
                 Event::Reload { changed: Some(changed), needs_restart: Some(needs_restart), error: None }
@@ -86,6 +87,8 @@ impl Reloader {
         new.file.extra = self.current.file.extra.clone();
         new.file.tasks = self.current.file.tasks.clone();
         new.file.agent.committee = self.current.file.agent.committee.clone();
+        new.file.agent.bind.clone_from(&self.current.file.agent.bind);
+        new.file.agent.advertise.clone_from(&self.current.file.agent.advertise);
         new.check_profile(&self.state.name)?;
         let http = new.http.bind(&self.current.http)?;
         self.state.mesh.set_tags(new.file.agent.tags.clone()).map_err(failure)?;

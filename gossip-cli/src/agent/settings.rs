@@ -7,6 +7,7 @@ use gossip_api::current::Configuration;
 use gossip_mesh::Invite;
 use gossip_mesh::transport::Contact;
 
+use super::address;
 use super::api::{HttpSettings, Port, Token};
 use super::hooks::{Hooks, Limits, QueryRule, Rule};
 use crate::args::AgentArgs;
@@ -33,10 +34,14 @@ pub(super) struct Settings {
 impl Settings {
     /// Reads the file named by `--config`, if any, and merges the command line's options into it.
     pub(super) fn read(args: &AgentArgs) -> Result<Self, Failure> {
-        let mut file = match &args.config {
-            Some(path) => config::load(path)?,
-            None => File::default(),
-        };
+        Self::merge(Self::read_file(args)?, args)
+    }
+
+    pub(super) fn read_file(args: &AgentArgs) -> Result<File, Failure> {
+        args.config.as_deref().map_or_else(|| Ok(File::default()), config::load)
+    }
+
+    pub(super) fn merge(mut file: File, args: &AgentArgs) -> Result<Self, Failure> {
         let command_line = overlay(&mut file, args)?;
         let invite = match &args.invite_file {
             _ if args.ignores_invite => None,
@@ -73,6 +78,9 @@ impl Settings {
         let flag = source("agent.join", "--join");
         for text in &file.agent.join {
             Contact::parse(text).map_err(|error| failure(error).prefixed(&format!("{flag} ")))?;
+        }
+        for (key, text) in [("agent.bind", &agent.bind), ("agent.advertise", &agent.advertise)] {
+            address::check(text, key)?;
         }
         Ok(Self { file, command_line, hooks, http, invite: None })
     }
@@ -156,6 +164,16 @@ fn overlay(file: &mut File, args: &AgentArgs) -> Result<Vec<String>, Failure> {
         ("agent.http_token_file", &args.http_token_file, &mut file.agent.http_token_file),
     ] {
         if let Some(value) = option {
+            field.clone_from(value);
+            overridden.push(key.to_string());
+        }
+    }
+    // These count only if the file has them, so that `config check` shows no change for a file without them.
+    for (key, option, field) in [
+        ("agent.bind", &args.bind, &mut file.agent.bind),
+        ("agent.advertise", &args.advertise, &mut file.agent.advertise),
+    ] {
+        if let Some(value) = option.as_ref().filter(|_| !field.is_empty()) {
             field.clone_from(value);
             overridden.push(key.to_string());
         }

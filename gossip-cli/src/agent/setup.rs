@@ -4,18 +4,21 @@ use gossip_core::Keyring;
 use gossip_mesh::transport::DEFAULT_PORT;
 use gossip_mesh::{Builder, Cause, Error, ErrorKind, Mesh, secrets};
 
+use super::address;
 use super::settings::Settings;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::args::AgentArgs;
+use crate::declared::DeclaredCommittee;
 use crate::exit::Failure;
-use crate::mesh_error::{failure, parse_address};
+use crate::mesh_error::failure;
 use crate::{identity, profile};
 
 /// Checks addresses and key files, before anything is opened.
 pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, Failure> {
     let file = &settings.file;
-    let bind = args.bind.as_ref().map(|text| parse_address(text, "--bind", DEFAULT_PORT)).transpose()?;
+    let bind = chosen((args.bind.as_deref(), "--bind"), (&file.agent.bind, "agent.bind"));
+    let bind = bind.map(|(text, flag)| address::resolve(text, flag, DEFAULT_PORT)).transpose()?;
     let mut builder = Mesh::builder(args.name.clone().unwrap_or_else(generated_name))
         .cluster(&file.node.cluster)
         .join(&file.agent.join)
@@ -32,14 +35,14 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
     file.agent.committee.warn_if_fragile();
     builder = file.agent.committee.get().into_iter().fold(builder, Builder::committee);
     builder = file.agent.tags.iter().fold(builder, |builder, (key, value)| builder.tag(key, value));
-    if let Some(text) = &args.advertise {
-        if parse_address(text, "--advertise", 0)?.ip().is_unspecified() {
-            return Err(Failure::input(format!(
-                "--advertise {text}: other members cannot send to an unspecified address"
-            ))
-            .hint("write the address at which other members reach this one"));
+    let advertise = chosen((args.advertise.as_deref(), "--advertise"), (&file.agent.advertise, "agent.advertise"));
+    if let Some((text, flag)) = advertise {
+        let address = address::resolve(text, flag, 0)?;
+        if address.ip().is_unspecified() {
+            return Err(Failure::input(format!("{flag} {text}: other members cannot send to an unspecified address"))
+                .hint("write the address at which other members reach this one"));
         }
-        builder = builder.advertise(text);
+        builder = builder.advertise(address.to_string());
     } else if let Some(bind) = bind.filter(|bind| bind.ip().is_unspecified() && file.agent.join.is_empty()) {
         return Err(Failure::input(format!("--bind {bind}: other members cannot reach an unspecified address"))
             .hint("add --advertise IP[:PORT], or --join CONTACT to use the local address of the route to it"));
@@ -52,6 +55,28 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
     }
     builder = args.data_dir.iter().fold(builder, Builder::data_dir);
     Ok(if args.name.is_none() { builder.prefer_stored_name() } else { builder })
+}
+
+/// The text of an option, or else of the file's field, each with its name.
+fn chosen<'a>(
+    (option, flag): (Option<&'a str>, &'a str),
+    (field, key): (&'a str, &'a str),
+) -> Option<(&'a str, &'a str)> {
+    option.map(|text| (text, flag)).or_else(|| (!field.is_empty()).then_some((field, key)))
+}
+
+/// Warns of settings that are valid, but rarely meant.
+pub(super) fn warn_of_likely_mistakes(args: &AgentArgs, settings: &Settings) {
+    let seats = match &settings.file.agent.committee {
+        DeclaredCommittee::Size(size) => *size,
+        DeclaredCommittee::Names(names) => names.len(),
+    };
+    if seats == 2 {
+        tracing::warn!("a committee of 2 stops when either member fails; 3 seats survive one failure");
+    }
+    for tag in args.tag.iter().filter(|tag| tag.split_once(',').is_some_and(|(_, rest)| rest.contains('='))) {
+        tracing::warn!("--tag {tag:?} is one tag with a comma in its value; repeat --tag for several tags");
+    }
 }
 
 /// The failure of a start.

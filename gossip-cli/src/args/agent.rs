@@ -11,7 +11,7 @@ Examples:
   gossip agent                                          a member on this machine, at 127.0.0.1:7946
   gossip agent --invite-file mesh.invite                a member of an encrypted cluster; see `gossip invite`
   gossip agent --bind 0.0.0.0 --join seed.example.net   a member in a network; the default port is 7946
-  gossip agent --name web-1 --tag role=web --data-dir /var/lib/gossip --join 10.0.0.5:7946
+  gossip agent --name web-1 --tag role=web --data-dir /var/lib/gossip --bind 0.0.0.0 --join 10.0.0.5:7946
   gossip agent --config gossip.toml --cluster staging --json
   gossip agent --on-event member=/etc/gossip/on-member --on-event 'message=logger -t gossip'
   gossip agent --on-query 'load=cat /proc/loadavg' --on-query 'df=df -h'
@@ -29,8 +29,8 @@ a handler is killed after 30 seconds. `gossip info` counts the results and the d
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct AgentArgs {
-    /// Address to listen on, IP or IP:PORT; port 0 picks a free port. Default: 127.0.0.1:7946; with an invite all
-    /// addresses, at the port of its first contact or else a free one
+    /// Address to listen on, IP or IP:PORT; port 0 picks a free port. An interface or a host name can replace the IP.
+    /// Default: 127.0.0.1:7946; with an invite all addresses, at the port of its first contact or else a free one
     #[arg(long, value_name = "ADDR")]
     pub(crate) bind: Option<String>,
     /// File with an invite of `gossip invite`, which gives contacts, label and keyring. Default: the invite in the
@@ -39,12 +39,12 @@ pub(crate) struct AgentArgs {
     pub(crate) invite_file: Option<PathBuf>,
     #[arg(skip)]
     pub(crate) ignores_invite: bool,
-    /// Address at which other members reach this one, IP or IP:PORT. Default: the bound address, or if that is
+    /// Address at which other members reach this one, as for --bind. Default: the bound address, or if that is
     /// unspecified (0.0.0.0, [::]) the local address of the route to the first contact
     #[arg(long, value_name = "ADDR")]
     pub(crate) advertise: Option<String>,
-    /// Member to join through, HOST or HOST:PORT. Repeatable: one that answers is enough
-    #[arg(long, value_name = "CONTACT")]
+    /// Member to join through, HOST or HOST:PORT. Repeatable, or separated by commas: one that answers is enough
+    #[arg(long, value_name = "CONTACT", value_delimiter = ',')]
     pub(crate) join: Vec<String>,
     /// Committee to found, unless the cluster has one: a number of seats, or names with commas between them. Give all
     /// agents the same

@@ -249,7 +249,7 @@ pub(crate) struct MembersArgs {
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) tag: Vec<String>,
     /// Show only members with this status. Repeatable: any may match. Default: alive and suspect
-    #[arg(long, value_parser = one_of(Status::ALL, |it| (it.name(), it.about())))]
+    #[arg(long, value_delimiter = ',', value_parser = one_of(Status::ALL, |it| (it.name(), it.about())))]
     pub(crate) status: Vec<Status>,
     /// Show only members with this skill, as workers or by their card
     #[arg(long)]
@@ -291,7 +291,7 @@ pub(crate) struct RttArgs {
 #[command(after_help = JOIN_EXAMPLES)]
 pub(crate) struct JoinArgs {
     /// Members to join through, HOST or HOST:PORT; one that answers is enough
-    #[arg(required = true, value_name = "CONTACT")]
+    #[arg(required = true, value_name = "CONTACT", value_delimiter = ',')]
     pub(crate) contacts: Vec<String>,
 }
 
@@ -299,7 +299,7 @@ pub(crate) struct JoinArgs {
 #[command(after_help = FORCE_LEAVE_EXAMPLES)]
 pub(crate) struct ForceLeaveArgs {
     /// Members to mark as left, by name or id
-    #[arg(value_name = "NAME|ID", required_unless_present = "all_down")]
+    #[arg(value_name = "NAME|ID", required_unless_present = "all_down", value_delimiter = ',')]
     pub(crate) members: Vec<String>,
     /// Mark all members that this agent shows as down
     #[arg(long, conflicts_with = "members")]

@@ -9,6 +9,7 @@ use super::duration;
 
 const SEND_EXAMPLES: &str = "\
 Examples:
+  gossip send web-1 --text hello
   gossip send web-1 note.txt
   echo hello | gossip send web-1
 
@@ -51,6 +52,9 @@ pub(crate) struct SendArgs {
     /// File with the message; `-` reads standard input
     #[arg(default_value = "-")]
     pub(crate) file: PathBuf,
+    /// Text of the message, instead of a file
+    #[arg(long, value_name = "TEXT", conflicts_with = "file", allow_hyphen_values = true)]
+    pub(crate) text: Option<String>,
 }
 
 #[derive(Args, Debug)]

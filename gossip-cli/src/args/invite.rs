@@ -23,6 +23,6 @@ pub(crate) struct InviteArgs {
     pub(crate) first_key: bool,
     /// Member to join through, HOST or HOST:PORT. Default: the host names among the agent's contacts, the agent and two
     /// other members. A key change keeps the agent's contacts
-    #[arg(value_name = "CONTACT")]
+    #[arg(value_name = "CONTACT", value_delimiter = ',')]
     pub(crate) contacts: Vec<String>,
 }

@@ -8,6 +8,7 @@ pub(super) const STATUS_EXAMPLES: &str = "\
 Examples:
   gossip status
   gossip status --json | jq -r .convergence.holding
+  gossip status --json | jq .limits        the use of each limit
   gossip status --ready                    wait until the agent has started and joined
 
 It shows the members by status, who lacks writes, the traffic, and each problem with the next

@@ -142,7 +142,7 @@ pub(crate) struct SubmitArgs {
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) timeout: Option<Duration>,
     /// Start the task no sooner than after this time. --expires counts from then on
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse_or_zero)]
     pub(crate) delay: Option<Duration>,
     /// Give the task up if it has to wait longer than this
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
@@ -163,8 +163,8 @@ pub(crate) struct WaitOptions {
 #[derive(Args, Debug)]
 #[command(after_help = WORK_EXAMPLES)]
 pub(crate) struct WorkArgs {
-    /// Skill of this worker. Repeatable
-    #[arg(long, value_name = "SKILL", required = true)]
+    /// Skill of this worker. Repeatable, or separated by commas
+    #[arg(long, value_name = "SKILL", required = true, value_delimiter = ',')]
     pub(crate) can: Vec<String>,
     /// Number of tasks to run at a time
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]

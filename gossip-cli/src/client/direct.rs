@@ -11,7 +11,13 @@ use crate::exit::Failure;
 use crate::output::{self, printable};
 
 pub(super) async fn send(client: &Client, args: SendArgs, json: bool) -> Result<(), Failure> {
-    let (data, data_hex) = text_or_hex(file_or_stdin(client, &args.file, Kind::DirectMessage).await?);
+    let (data, data_hex) = text_or_hex(match args.text {
+        Some(text) => text.into_bytes(),
+        None => file_or_stdin(client, &args.file, Kind::DirectMessage).await.map_err(|failure| match failure.hint {
+            Some(_) => failure,
+            None => failure.hint("to send a text instead of a file, use --text TEXT"),
+        })?,
+    });
     let answer = client.call(&SendMessage { to: args.node, data, data_hex }).await?;
     answer.show(json, |delivered| output::line(&format!("delivered to {}", printable(&delivered.to))))
 }

@@ -62,14 +62,12 @@ fn write(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     if has_content && Snapshot::from_bytes(&beginning) == Err(FileError::NoSnapshot) {
         return Err(failure(&"it exists, and is no snapshot").hint("name another file, or remove this one first"));
     }
-    let name = target.file_name().and_then(|name| name.to_str()).ok_or_else(|| failure(&"its name is not text"))?;
-    let folder = target.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    gossip_store::atomic::write(folder, name, bytes).map_err(|error| failure(&error))
+    gossip_store::atomic::write_among_others(&target, bytes).map_err(|error| failure(&error))
 }
 
 fn read(file: &Path) -> Result<(Snapshot, Vec<u8>), Failure> {
     let mut input = Input::file_or_stdin(file)?;
-    let bytes = input.read(MAX_LEN, "a snapshot")?;
+    let bytes = input.read(MAX_LEN, "a snapshot", Snapshot::has_wrong_header)?;
     let snapshot = Snapshot::from_bytes(&bytes).map_err(|error| {
         let hint = match bytes[..] {
             [b'{', ..] => "`gossip import` reads the JSON of `gossip export`",

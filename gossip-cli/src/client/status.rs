@@ -2,7 +2,7 @@
 
 use gossip_api::current::RecentCoverage;
 use gossip_api::current::{
-    BytesByProtocol, Condition, Convergence, GetInfo, GetKeyring, GetStatus, Health, Lag, MemberCounts,
+    BytesByProtocol, Condition, Convergence, GetInfo, GetKeyring, GetStatus, Health, Lag, LimitUsage, MemberCounts,
 };
 use serde_json::Value;
 
@@ -58,12 +58,20 @@ fn lines(health: &Health) -> Vec<String> {
     let shares = shares.filter(|(_, percent)| *percent > 0).map(|(name, percent)| format!("{name} {percent} %"));
     let shares = shares.collect::<Vec<_>>().join(", ");
     lines.extend((!shares.is_empty()).then(|| format!("               {shares}")));
+    lines.extend(fullest(&health.limits).map(|limit| format!("  limits       {limit}")));
     for problem in &health.problems {
         lines.push(format!("{}: {}", if problem.failure { "failure" } else { "warning" }, problem.problem));
         lines.extend(problem.age_ms.map(|ms| format!("  began: {} ago", seconds(ms))));
         lines.push(format!("  next: {}", problem.next));
     }
     lines
+}
+
+/// Describes the limit with the highest share in use.
+fn fullest(limits: &[LimitUsage]) -> Option<String> {
+    let percent = |limit: &LimitUsage| 100.0 * limit.used as f64 / limit.max.max(1) as f64;
+    let limit = limits.iter().max_by(|a, b| percent(a).total_cmp(&percent(b)))?;
+    Some(format!("the nearest is {}: {} of {} ({} %)", limit.name, limit.used, limit.max, percent(limit).floor()))
 }
 
 /// Estimates how many live members have the recent messages. One member may have answered several of the checks.

@@ -48,9 +48,10 @@ fn read(args: &ImportArgs) -> Result<Parsed, Failure> {
         let entries = catalogue::sample()?.into_iter().map(|(key, text)| (key, Stored::Text(text))).collect();
         return Ok(Parsed { entries, quoted: Vec::new() });
     };
-    let mut input = Input::file_or_stdin(file)?;
-    let bytes = input.read(args.max_bytes, "an import without a higher --max-bytes")?;
-    entries::parse(&textfile::decode(bytes, &input.name)?, args.key.as_deref(), &input.name)
+    let input = Input::file_or_stdin(file)?;
+    let name = input.name.clone();
+    let text = textfile::read_from(input, args.max_bytes, "an import without a higher --max-bytes")?;
+    entries::parse(&text, args.key.as_deref(), &name)
 }
 
 /// Removes the quotes of strings that hold JSON, or returns the warning that they stay.

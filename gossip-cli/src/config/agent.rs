@@ -1,11 +1,11 @@
-//! Table `[agent]`: settings of the agent itself. All except `committee` and `on_event_history`
-//! take effect while the agent runs.
+//! Table `[agent]`: settings of the agent itself. Most of them take effect while the agent runs.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 use toml::Value;
 
 use super::table::{self, Refusal, within};
@@ -31,6 +31,10 @@ pub(crate) struct AgentTable {
     pub(crate) log: LogLevel,
     /// `--log-format`.
     pub(crate) log_format: LogFormat,
+    /// `--bind`; empty means its default.
+    pub(crate) bind: String,
+    /// `--advertise`; empty means its default.
+    pub(crate) advertise: String,
     /// `--join`.
     pub(crate) join: Vec<String>,
     /// `--committee`.
@@ -43,11 +47,14 @@ pub(crate) struct AgentTable {
     pub(crate) on_query: Vec<String>,
     pub(crate) on_event_at_once: usize,
     pub(crate) on_event_waiting: usize,
+    #[serde(deserialize_with = "seconds")]
     pub(crate) on_event_seconds: u64,
+    #[serde(deserialize_with = "seconds")]
     pub(crate) on_event_grace_seconds: u64,
     pub(crate) on_event_history: bool,
     pub(crate) watch_history: usize,
     /// `--drain-time`.
+    #[serde(deserialize_with = "seconds")]
     pub(crate) drain_seconds: u64,
     /// Weights for `gossip submit --choose best`.
     pub(crate) task_weights: [u16; 4],
@@ -68,6 +75,8 @@ impl Default for AgentTable {
         Self {
             log: LogLevel::Info,
             log_format: LogFormat::Text,
+            bind: String::new(),
+            advertise: String::new(),
             join: Vec::new(),
             committee: DeclaredCommittee::Names(Vec::new()),
             tags: BTreeMap::new(),
@@ -109,7 +118,21 @@ impl AgentTable {
 
     /// Sets the drain time, rounded up to seconds.
     pub(crate) fn set_drain_time(&mut self, time: Duration) -> Result<(), &'static str> {
-        self.drain_seconds = time.as_secs() + u64::from(time.subsec_nanos() > 0);
+        self.drain_seconds = whole_seconds(time);
         if DRAIN_SECONDS.contains(&self.drain_seconds) { Ok(()) } else { Err("must be 24h at most") }
     }
+}
+
+/// Reads a number of seconds, or a duration such as "2m", which is rounded up to seconds.
+fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    match Value::deserialize(deserializer)? {
+        Value::String(text) => {
+            gossip_cli_common::duration::parse_or_zero(&text).map(whole_seconds).map_err(D::Error::custom)
+        }
+        number => u64::deserialize(number).map_err(|error| D::Error::custom(error.message())),
+    }
+}
+
+fn whole_seconds(time: Duration) -> u64 {
+    time.as_secs() + u64::from(time.subsec_nanos() > 0)
 }

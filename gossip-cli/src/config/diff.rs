@@ -16,11 +16,14 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// Returns true for settings of the agent, which it applies while it runs. Three of them matter only at the
+    /// Returns true for settings of the agent, which it applies while it runs. Some of them matter only at the
     /// start. A node keeps the configuration that it was created with, so changes of all other settings need a restart.
     pub(crate) fn is_reloadable(&self) -> bool {
         self.key.starts_with("agent.")
-            && !matches!(self.key.as_str(), "agent.on_event_history" | "agent.committee" | "agent.log_format")
+            && !matches!(
+                self.key.as_str(),
+                "agent.on_event_history" | "agent.committee" | "agent.log_format" | "agent.bind" | "agent.advertise"
+            )
     }
 }
 

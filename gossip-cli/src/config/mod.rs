@@ -211,7 +211,7 @@ mod tests {
             ("log = \"loud\"", "agent.log"),
             ("tags = [\"role=web\"]", "agent.tags"),
             ("on_event_at_once = 0", "agent.on_event_at_once: must be 1 to 64"),
-            ("on_event_seconds = \"30s\"", "agent.on_event_seconds"),
+            ("on_event_seconds = \"soon\"", "agent.on_event_seconds"),
         ] {
             let (at, message) = refusal(&format!("[agent]\n{line}\n"));
             assert!(at == Some(2) && message.contains(word), "{at:?} {message}");

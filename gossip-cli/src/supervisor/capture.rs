@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 
 use super::log::STDERR;
 use super::process::{Command, Control, Pipes, Process};
+use super::records::{self, CommandLog};
 use crate::task;
 
 /// Number of bytes that are kept of the end of standard error.
@@ -55,7 +56,7 @@ impl Capture {
     /// Starts a command. The future feeds it, and waits for its end.
     pub(crate) fn start(self, command: &Command) -> io::Result<(Control, impl Future<Output = Ended> + use<>)> {
         let stdout = if self.max_output.is_some() { Stdio::piped() } else { Stdio::null() };
-        let stderr = match self.keeps_errors {
+        let stderr = match self.keeps_errors || records::is_json() {
             true => Stdio::piped(),
             // The command would die of SIGPIPE.
             false if is_log_gone() => Stdio::null(),
@@ -87,9 +88,10 @@ impl Capture {
             }
         };
         let mut logged = 0;
+        let mut lines = CommandLog::default();
         let log = async {
             while read_more(&mut stderr, &mut errors).await {
-                let new = errors[logged..].to_vec();
+                let new = lines.push(&errors[logged..]);
                 errors.drain(..errors.len().saturating_sub(TAIL));
                 logged = errors.len();
                 STDERR.relay(&new).await;
@@ -107,7 +109,7 @@ impl Capture {
         let status = tokio::select! { status = process.wait() => status, status = talk => status };
         stdout.iter().for_each(|pipe| read_rest(pipe, &mut output, max));
         stderr.iter().for_each(|pipe| read_rest(pipe, &mut errors, TAIL + PIPE));
-        STDERR.relay(&errors[logged..]).await;
+        STDERR.relay(&[lines.push(&errors[logged..]), lines.end_line()].concat()).await;
         errors.drain(..errors.len().saturating_sub(TAIL));
         task::spawn(drain(stdout, stderr));
         let end = match status {
@@ -145,9 +147,11 @@ async fn drain(mut stdout: Option<ChildStdout>, mut stderr: Option<ChildStderr>)
         }
     };
     let log = async {
+        let mut lines = CommandLog::default();
         while read_more(&mut stderr, &mut errors).await {
-            STDERR.relay(&std::mem::take(&mut errors)).await;
+            STDERR.relay(&lines.push(&std::mem::take(&mut errors))).await;
         }
+        STDERR.relay(&lines.end_line()).await;
     };
     tokio::join!(discard, log);
 }

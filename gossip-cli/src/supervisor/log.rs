@@ -6,6 +6,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::group::POLL;
+use super::records;
 
 /// Maximum number of bytes that wait for the reader. Further ones are dropped and counted.
 const MAX_WAITING: usize = 4 << 20;
@@ -112,8 +113,8 @@ impl Log {
             drop(queue);
             self.changed.notify_all();
             if dropped > 0 {
-                STDERR
-                    .push(format!("warning: the log's reader was too slow: {dropped} bytes were dropped\n").as_bytes());
+                let message = format!("the log's reader was too slow: {dropped} bytes were dropped");
+                STDERR.push(records::warning(&message).as_bytes());
             }
         }
     }

@@ -9,6 +9,7 @@ mod init;
 mod log;
 mod process;
 mod program;
+pub(crate) mod records;
 mod signals;
 mod terminal;
 

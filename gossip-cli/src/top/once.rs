@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use gossip_api::current::Status;
 use serde_json::{Map, Value, json};
 
 use super::cluster::{Cluster, Row};
@@ -13,6 +14,8 @@ use crate::output::{self, short};
 
 /// Time over which the rates are measured.
 const SPAN: Duration = Duration::from_millis(500);
+/// Maximum number of rows for members that have left. JSON has all.
+const MAX_LEFT: usize = 10;
 
 pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {
     let mut rates = Rates::default();
@@ -48,8 +51,14 @@ fn print(cluster: &Cluster, rates: &Rates) -> Result<(), Failure> {
     output::line(&format!(
         "out {sent}B/s {packets_sent} packets/s, in {received}B/s {packets_received} packets/s, {writes} writes/s\n"
     ))?;
-    let rows: Vec<Vec<String>> = cluster.rows.iter().map(|row| row.cells().to_vec()).collect();
+    // The members that have left come last.
+    let hidden = cluster.rows.iter().filter(|row| row.status == Status::Left).skip(MAX_LEFT).count();
+    let shown = &cluster.rows[..cluster.rows.len() - hidden];
+    let rows: Vec<Vec<String>> = shown.iter().map(|row| row.cells().to_vec()).collect();
     output::table(&Row::HEADER, &["RTT"], &rows)?;
+    if hidden > 0 {
+        output::line(&format!("and {hidden} more that have left: `gossip members --status left` lists them"))?;
+    }
     for Table { caption, header, rows } in cluster.work.tables(&cluster.info) {
         output::line("")?;
         caption.iter().try_for_each(|caption| output::line(caption))?;

@@ -27,7 +27,7 @@ pub use extra::ExtraConfig;
 pub use kv::KvConfig;
 pub use membership::{MembershipConfig, SuspicionConfig};
 #[cfg(feature = "serde")]
-pub use serde_duration::parse_duration;
+pub use serde_duration::{parse_duration, parse_micros};
 
 /// Maximum length of the cluster label in bytes.
 pub const MAX_CLUSTER_LABEL: usize = 64;

@@ -1,4 +1,4 @@
-//! Durations as text: a whole number and a unit, such as `"400ms"`, `"1s"`, `"5m"` or `"24h"`.
+//! Durations as text: whole numbers with units, such as `"400ms"`, `"1h30m"` or `"7d"`.
 
 use alloc::format;
 use alloc::string::String;
@@ -8,6 +8,8 @@ use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer, Serializer};
 
 const UNITS: [(&str, u64); 5] = [("us", 1), ("ms", 1_000), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000)];
+/// This unit is read and never written, because released versions do not know it.
+const DAY: (&str, u64) = ("d", 86_400_000_000);
 
 pub(super) fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
     let micros = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
@@ -20,16 +22,39 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
     let text = String::deserialize(deserializer)?;
     parse_duration(&text).ok_or_else(|| {
         D::Error::custom(format!(
-            "`{text}` is no duration: write a whole number and us, ms, s, m or h, such as \"400ms\""
+            "`{text}` is no duration: write a whole number and us, ms, s, m or h, such as \"400ms\"; \
+             \"1h30m\" and \"7d\" work, too"
         ))
     })
 }
 
-/// Parses a duration as in configuration files: a whole number and `us`, `ms`, `s`, `m` or `h`.
+/// Parses a duration as in configuration files and on the command line: a whole number and `us`, `ms`, `s`, `m`, `h` or
+/// `d`. Several of them with falling units add up, as in `1h30m`. `0` needs no unit.
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
-    let (_, size) = UNITS.iter().find(|(name, _)| *name == unit.trim_start())?;
-    number.parse::<u64>().ok()?.checked_mul(*size).map(Duration::from_micros)
+    parse_micros(text)?.try_into().ok().map(Duration::from_micros)
+}
+
+/// The same in microseconds, for callers that allow longer times.
+#[doc(hidden)]
+pub fn parse_micros(text: &str) -> Option<u128> {
+    if text == "0" {
+        return Some(0);
+    }
+    let mut rest = text;
+    let mut micros = 0;
+    let mut last_size = u64::MAX;
+    loop {
+        let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
+        let (unit, tail) = tail.split_at(tail.find(|c: char| c.is_ascii_digit()).unwrap_or(tail.len()));
+        let (_, size) =
+            UNITS.into_iter().chain([DAY]).find(|(name, size)| *name == unit.trim_start() && *size < last_size)?;
+        micros += u128::from(number.parse::<u64>().ok()?) * u128::from(size);
+        if tail.is_empty() {
+            return Some(micros);
+        }
+        rest = tail;
+        last_size = size;
+    }
 }
 
 #[cfg(test)]

@@ -112,7 +112,8 @@ pub(super) fn of_key(key: &str, error: KvError) -> ApiError {
     let message = format!("the key {key:?}: {error}");
     match error {
         KvError::NotFound => {
-            ApiError::not_found(format!("no key {key:?}")).hint("`gossip list` shows the keys that this agent knows")
+            ApiError::not_found(format!("no key {key:?}"))
+                .hint("`gossip list` shows the keys that this agent knows; an agreed key needs --agreed, and an own key --own")
         }
         KvError::TooLarge { .. } => too_large(message),
         KvError::ReservedKey => {

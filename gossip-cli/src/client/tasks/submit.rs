@@ -114,7 +114,7 @@ pub(super) fn request(args: &SubmitArgs, input: Vec<u8>) -> SubmitTask {
         timeout_ms: args.timeout.map(millis),
         idempotency_key: args.idempotency_key.clone().or_else(|| args.wait.then(random_key)?),
         repeated: args.idempotency_key.is_some(),
-        delay_ms: args.delay.map(millis),
+        delay_ms: args.delay.filter(|delay| !delay.is_zero()).map(millis),
     })
 }
 

@@ -71,6 +71,25 @@ grown! {
             #[serde(skip_serializing_if = "Option::is_none")]
             pub task: Option<String>,
         }
+
+        pub struct Health {
+            pub status: Condition,
+            /// False if this agent cannot do its work: for health checks.
+            pub healthy: bool,
+            pub name: String,
+            pub uptime_s: u64,
+            pub members: MemberCounts,
+            pub convergence: Convergence,
+            /// How many members have the messages of the last minutes. Null: there were none.
+            pub messages: Option<RecentCoverage>,
+            pub traffic: Traffic,
+            pub keys: usize,
+            pub problems: Vec<Problem>,
+        } adds {
+            /// Agents up to 0.1.3 send none.
+            #[serde(skip_serializing_if = "Vec::is_empty")]
+            pub limits: Vec<LimitUsage>,
+        }
     }
 }
 
@@ -177,19 +196,14 @@ answers! {
         pub last_error: Option<String>,
     }
 
-    pub struct Health {
-        pub status: Condition,
-        /// False if this agent cannot do its work: for health checks.
-        pub healthy: bool,
+    /// A limit that ordinary use can reach. It is among the problems from 80 % on.
+    #[non_exhaustive]
+    pub struct LimitUsage {
+        /// Such as `keys` or `delayed_tasks`. Later versions add names.
         pub name: String,
-        pub uptime_s: u64,
-        pub members: MemberCounts,
-        pub convergence: Convergence,
-        /// How many members have the messages of the last minutes. Null: there were none.
-        pub messages: Option<RecentCoverage>,
-        pub traffic: Traffic,
-        pub keys: usize,
-        pub problems: Vec<Problem>,
+        /// The amount in use. It may exceed `max`.
+        pub used: u64,
+        pub max: u64,
     }
 
     pub struct Convergence {

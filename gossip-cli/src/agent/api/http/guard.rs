@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
+use gossip_mesh::health::Limit;
 use hyper::Method;
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderValue, ORIGIN, REFERER, USER_AGENT};
@@ -181,6 +182,19 @@ impl Guard {
     /// Maximum number of connections. Further ones are closed at once.
     pub(crate) fn max_connections(self) -> usize {
         if self.is_socket() { 1024 } else { 64 }
+    }
+
+    /// That maximum as a row among the member's limits.
+    pub(crate) fn connection_limit(self) -> Limit {
+        let name = match self {
+            Self::Owner => "socket_connections",
+            Self::Application => "app_socket_connections",
+            Self::Loopback | Self::Remote => "http_connections",
+            Self::ReadOnly => "read_only_connections",
+        };
+        Limit::new(name, "connections of clients", (0, self.max_connections()))
+            .with_effect("new connections are closed at once")
+            .with_way_back("stop clients that watch or wait, or spread them over more agents")
     }
 
     /// Maximum length of a body, in bytes. The socket takes the longest message, written as hexadecimal digits. A port

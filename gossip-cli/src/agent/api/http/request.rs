@@ -22,13 +22,19 @@ const TRUSTED: usize = 1 << 20;
 pub(crate) struct Body {
     incoming: Incoming,
     max: usize,
+    is_wrong: fn(&[u8]) -> bool,
     exchange: Arc<Exchange>,
 }
 
 impl Body {
     /// At most `max` bytes of the body are read.
     pub(crate) fn new(incoming: Incoming, max: usize, exchange: &Arc<Exchange>) -> Self {
-        Self { incoming, max, exchange: Arc::clone(exchange) }
+        Self { incoming, max, is_wrong: |_| false, exchange: Arc::clone(exchange) }
+    }
+
+    /// Once `is_wrong` holds for the bytes so far, the rest is not kept. The parser then refuses that beginning.
+    pub(crate) fn cut_if(self, is_wrong: fn(&[u8]) -> bool) -> Self {
+        Self { is_wrong, ..self }
     }
 
     /// The length that the client has announced, if this listener accepts it.
@@ -63,7 +69,7 @@ impl Body {
 
     /// Returns `None` for a body that is too long. It is read to its end without being kept, because many clients read
     /// no answer before they have sent all (RFC 9112, section 9.6).
-    async fn collect(&mut self) -> Result<Option<Bytes>, hyper::Error> {
+    async fn collect(&mut self) -> Result<Option<Bytes>, gossip_mesh::BoxError> {
         let least = usize::try_from(self.incoming.size_hint().lower()).unwrap_or(usize::MAX);
         let skipped = self.max.saturating_mul(SKIPPED);
         let mut kept = (least <= self.max).then(Vec::new);
@@ -74,10 +80,10 @@ impl Body {
             let data = frame?.into_data().unwrap_or_default();
             len += data.len();
             kept.take_if(|_| len > self.max);
-            if let Some(bytes) = &mut kept {
+            if let Some(bytes) = kept.as_mut().filter(|bytes| !(self.is_wrong)(bytes)) {
                 // An announcement alone takes little memory.
                 let expected = if len > TRUSTED { least } else { least.min(TRUSTED) };
-                bytes.reserve(expected.saturating_sub(bytes.len()));
+                bytes.try_reserve(expected.max(len) - bytes.len())?;
                 bytes.extend_from_slice(&data);
             }
         }

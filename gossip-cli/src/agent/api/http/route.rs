@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use gossip_api::current::{Operation, PHASE_HEADER, ROUTES, Route, UNCONFIRMED_HEADER};
+use gossip_mesh::committee::Snapshot;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Method, Request, Response, StatusCode};
@@ -77,8 +78,11 @@ async fn answer(
     if head.method == Method::HEAD && route.is_stream() {
         return Ok(Answer::Stream(mpsc::channel(1).1));
     }
-    let max_len = if route.operation() == Operation::RestoreSnapshot { guard.max_snapshot() } else { guard.max_body() };
-    let body = request::Body::new(body, max_len, exchange);
+    let body = if route.operation() == Operation::RestoreSnapshot {
+        request::Body::new(body, guard.max_snapshot(), exchange).cut_if(Snapshot::has_wrong_header)
+    } else {
+        request::Body::new(body, guard.max_body(), exchange)
+    };
     dispatch::answer(state, guard, route, head.uri.query().unwrap_or_default(), body).await
 }
 

@@ -67,7 +67,9 @@ async fn accept(
     mut stopped: watch::Receiver<bool>,
 ) {
     let mut connections = JoinSet::new();
+    let gauge = state.mesh.add_limit(guard.connection_limit());
     loop {
+        gauge.set(connections.len());
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok(_) if connections.len() >= guard.max_connections() => state.http.refuse_connection(),

@@ -1,10 +1,11 @@
 //! The API on TCP: the full port, which is on the loopback device unless the user allows more, and the read-only port.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::io::Errno;
 use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
@@ -86,9 +87,14 @@ fn bind(addr: SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {
     Ok((listener, addr))
 }
 
-/// `[::]` takes IPv4, too, whatever the default of the system is.
+/// `[::]` takes IPv4, too, whatever the default of the system is. On a system without IPv6 it takes only IPv4.
 fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    let socket = if addr.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
+    let lacks_family = socket.as_ref().is_err_and(|error| Errno::from_io_error(error) == Some(Errno::AFNOSUPPORT));
+    if lacks_family && addr.ip() == Ipv6Addr::UNSPECIFIED {
+        return listen((Ipv4Addr::UNSPECIFIED, addr.port()).into());
+    }
+    let socket = socket?;
     if addr.is_ipv6() {
         // Some systems have no such sockets. They serve IPv6 alone.
         _ = sockopt::set_ipv6_v6only(&socket, false);

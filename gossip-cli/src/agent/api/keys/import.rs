@@ -73,6 +73,9 @@ fn sort(state: &State, entries: Vec<(String, Stored)>, own: bool) -> Result<Sort
                 return Err(ApiError::input(format!("the key {shown:?} belongs to an unknown member"))
                     .hint("@NAME/KEY is an own key of member NAME, and only that member can import it"));
             }
+            _ if gossip_member::is_overwritten_key(scope, key.as_bytes()) => {
+                Some(format!("{shown:?} lists the skills of this member's workers, which it writes itself"))
+            }
             _ => values.iter().find_map(|value| value.check().err()).map(|why| format!("{shown:?}: {why}")),
         };
         if why.is_some() {

@@ -35,6 +35,7 @@ pub(crate) async fn set(state: &State, request: SetKey) -> Result<Written, ApiEr
     let wait = Wait::read(wait.as_deref(), timeout_ms)?;
     let terms = Terms::read(expires_ms, if_absent, if_version, wait.quorum)?;
     let (scope, key) = keyname::parse(&text, own, state.me)?;
+    gossip_mesh::keys::check_not_overwritten(scope, key.as_bytes())?;
     let written = match (value, pick) {
         (Some(value), None) => state.set(&text, scope, key.as_bytes(), &value, &terms)?,
         (None, Some(version)) => state.write(&text, &terms, |node, now| {

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::net::SocketAddr;
 
 use gossip_api::current::{
-    BytesByProtocol, Condition, Convergence, Health, Lag, Problem, RecentCoverage, Traffic, millis,
+    BytesByProtocol, Condition, Convergence, Health, Lag, LimitUsage, Problem, RecentCoverage, Traffic, millis,
 };
 use gossip_core::{Node, Stats, Status};
 
@@ -23,6 +23,8 @@ pub(crate) fn show(state: &State) -> Health {
         (true, false) => Condition::Warning,
         (true, true) => Condition::Ok,
     };
+    let limits = state.mesh.limits().into_iter();
+    let limits = limits.map(|limit| filled!(LimitUsage { name: limit.name.into(), used: limit.used, max: limit.max }));
     let uptime_s = state.started.elapsed().as_secs();
     state.handle.inspect(|node, now| {
         let problems = problems.into_iter().map(|problem| Problem {
@@ -33,7 +35,7 @@ pub(crate) fn show(state: &State) -> Health {
             next: problem.next,
         });
         let coverage = node.broadcasts().coverage();
-        Health {
+        filled!(Health {
             status,
             healthy,
             name: state.name.clone(),
@@ -44,7 +46,8 @@ pub(crate) fn show(state: &State) -> Health {
             traffic: traffic(node.stats(), uptime_s),
             keys: crate::agent::keyname::count_shown(node),
             problems: problems.collect(),
-        }
+            limits: limits.collect(),
+        })
     })
 }
 
