@@ -32,6 +32,13 @@ class AgentTest(Case):
         self.assertEqual(await second.api.call("GET /readyz"), {"phase": "ready"})
         self.assertEqual(await second.get("model"), "large")
 
+    async def test_a_json_log_is_not_taken_for_the_ready_line(self) -> None:
+        with mock.patch.dict(os.environ, GOSSIP_LOG="info", GOSSIP_LOG_FORMAT="json"), self.assertLogs("gossip_mesh"):
+            # The agent logs the address of this name before it is ready.
+            await self.member("a", bind="localhost:0")
+            with self.assertRaises(InvalidInput):
+                await self.member("a/b")
+
     async def test_a_member_that_has_not_joined_says_so(self) -> None:
         await (await self.member("a")).close()
         late = await self.member("b", wait=False)

@@ -103,6 +103,15 @@ class Agent:
                 Path(self.socket).unlink(missing_ok=True)
 
 
+def _outcome(line: str) -> "Json | None":
+    """The ready line, or the error that ends a start. The other lines of the log may be JSON, too."""
+    with contextlib.suppress(ValueError):
+        fields = json.loads(line)
+        if isinstance(fields, dict) and ("ready" in fields or "exit" in fields):
+            return fields
+    return None
+
+
 def _read(process: "subprocess.Popen[bytes]", ready: "asyncio.Future[Json]", ended: "asyncio.Future[int]") -> None:
     """Passes the agent's output to the log, until the agent ends."""
 
@@ -116,8 +125,8 @@ def _read(process: "subprocess.Popen[bytes]", ready: "asyncio.Future[Json]", end
     with process.stdout:
         for raw in process.stdout:
             last = raw.decode(errors="replace").strip()
-            if last.startswith("{") and not ready.done():
-                settle(ready, json.loads(last))
+            if not ready.done() and (outcome := _outcome(last)):
+                settle(ready, outcome)
             else:
                 log.warning("%s", last)
     code = process.wait()
