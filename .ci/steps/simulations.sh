@@ -29,7 +29,7 @@ check_scenario_groups() {
 long_tests_share() {
     local test=(cargo test --locked --workspace --no-fail-fast --tests -- --include-ignored) listed names
     listed=$("${test[@]}" --list --skip={large_tasks::a_hundred,figures_for_,trust::figures::,table::print} \
-        --skip={size::a_member_among,mixed_versions::,upgrade::write,month::})
+        --skip={size::a_member_among,mixed_versions::,upgrade::write,month::,turnover_stays_flat::a_job})
     mapfile -t names < <(sed -n 's/: test$//p' <<< "$listed" | one_line_in 8)
     # Its 500 seeds take six minutes.
     $long || test+=(--skip every_member_is_reached::random::every_member_is_reached_again_after_restarts_moves_and_outages)
@@ -90,6 +90,7 @@ random_members() {
     "$gossip" sim random --members --seeds "$(seeds 60 2000)"
     # Thirty simulated days take ten minutes with their build.
     ! $long || cargo test --locked --release -p gossip-sim --lib month:: -- --ignored --nocapture
+    ! $long || cargo test --locked --release -p gossip-sim --test sim a_job_a_minute -- --ignored --nocapture
 }
 
 random_tasks() {

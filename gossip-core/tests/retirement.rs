@@ -200,8 +200,8 @@ fn a_full_ledger_has_room_again_after_two_horizons() {
     for day in 1..60 {
         assert_eq!(add(&mut node, Instant::ZERO + DAY * day), Err(KvError::TooLarge { max: 1024 }));
     }
-    node.handle_timeout(Instant::ZERO + DAY * 60);
-    add(&mut node, Instant::ZERO + DAY * 60).unwrap();
+    node.handle_timeout(Instant::ZERO + DAY * 61);
+    add(&mut node, Instant::ZERO + DAY * 61).unwrap();
     assert_eq!(count(&node), 250);
 
     learn(&mut old_disk, Instant::ZERO, &node);

@@ -19,6 +19,7 @@ const LEDGER_MARK: u64 = u64::MAX;
 /// The terms of [`Content::retire`](crate::Content::retire).
 #[doc(hidden)]
 #[expect(missing_debug_implementations, reason = "it holds a function")]
+// Exhaustive: it is hidden, and only the core fills it in.
 pub struct Retirement<'a, W> {
     /// Selects the writers to move. A wrong guess does no harm.
     pub is_gone: &'a dyn Fn(&W) -> bool,
@@ -105,7 +106,13 @@ impl<W: Writer, T: Total> Totals<W, T> {
     }
 
     pub(crate) fn is_written(&self) -> bool {
-        self.any_tally(Tally::is_written)
+        // Most values have a total that no record names. Sibling ledgers need no join then.
+        let is_in = |record: &Record<W, T>, writer| {
+            let retired = record.retired.as_ref().and_then(|frozen| frozen.ledger.get(id_of(writer, 0)));
+            retired.is_some() || record.removed.contains_key(writer)
+        };
+        self.totals.iter().any(|(dot, _)| !self.records.iter().any(|(_, record)| is_in(record, &dot.writer)))
+            || self.any_tally(Tally::is_written)
     }
 
     /// Calls `accepts` with the tally of each writer, until it accepts one.

@@ -11,6 +11,7 @@ fn config(probe_interval: Duration) -> Config {
     config.membership.probe_interval = probe_interval;
     config.membership.reconnect_interval = 4 * probe_interval;
     config.membership.suspicion.patience = probe_interval * 5 / 2;
+    config.kv.sync_interval = probe_interval / 4;
     config
 }
 
@@ -26,7 +27,7 @@ fn growth(mut run: Turnover, jobs: usize) -> [f64; 3] {
 }
 
 #[test]
-fn five_times_as_many_writers_as_there_is_room_for_come_and_go() {
+fn twice_as_many_writers_as_there_is_room_for_come_and_go() {
     let mut config = config(Duration::from_secs(900));
     config.broadcast.enabled = false;
     config.kv.max_value = 1024;

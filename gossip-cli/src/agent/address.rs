@@ -27,9 +27,8 @@ pub(super) fn resolve(text: &str, flag: &str, default_port: u16) -> Result<Socke
     let named = interfaces.iter().filter(|interface| interface.name == name);
     let mut found: Vec<IpAddr> = named.map(if_addrs::Interface::ip).collect();
     if found.is_empty() && is_host_name(name) {
-        // This is no input error: the name server may answer at the next start.
         let unresolved =
-            |error| Failure::failed(format!("{flag} {text}: the name cannot be resolved: {error}")).hint(HINT);
+            |error| Failure::input(format!("{flag} {text}: the name cannot be resolved: {error}")).hint(HINT);
         found.extend((name, port).to_socket_addrs().map_err(unresolved)?.map(|address| address.ip()));
     }
     let Some(ip) = found.into_iter().min_by_key(|ip| (ip.is_loopback(), ip.is_ipv6())) else { return numeric() };

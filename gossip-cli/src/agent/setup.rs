@@ -9,7 +9,6 @@ use super::settings::Settings;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::args::AgentArgs;
-use crate::declared::DeclaredCommittee;
 use crate::exit::Failure;
 use crate::mesh_error::failure;
 use crate::{identity, profile};
@@ -32,7 +31,6 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
         .task_limits(file.tasks.with_weights(file.agent.task_weights));
     builder = bind.iter().fold(builder, Builder::bind);
     builder = settings.invite.iter().cloned().fold(builder, Builder::invite);
-    file.agent.committee.warn_if_fragile();
     builder = file.agent.committee.get().into_iter().fold(builder, Builder::committee);
     builder = file.agent.tags.iter().fold(builder, |builder, (key, value)| builder.tag(key, value));
     let advertise = chosen((args.advertise.as_deref(), "--advertise"), (&file.agent.advertise, "agent.advertise"));
@@ -67,13 +65,7 @@ fn chosen<'a>(
 
 /// Warns of settings that are valid, but rarely meant.
 pub(super) fn warn_of_likely_mistakes(args: &AgentArgs, settings: &Settings) {
-    let seats = match &settings.file.agent.committee {
-        DeclaredCommittee::Size(size) => *size,
-        DeclaredCommittee::Names(names) => names.len(),
-    };
-    if seats == 2 {
-        tracing::warn!("a committee of 2 stops when either member fails; 3 seats survive one failure");
-    }
+    settings.file.agent.committee.warn_if_fragile();
     for tag in args.tag.iter().filter(|tag| tag.split_once(',').is_some_and(|(_, rest)| rest.contains('='))) {
         tracing::warn!("--tag {tag:?} is one tag with a comma in its value; repeat --tag for several tags");
     }

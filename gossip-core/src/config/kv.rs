@@ -39,7 +39,8 @@ pub struct KvConfig {
     pub max_entries: usize,
     /// Maximum number of writers remembered, in addition to one for each of `membership.max_members`: at least 16,
     /// default 65 536. Each generation of a member is a writer of its own and takes about 100 bytes. At the limit a
-    /// member that has not written in its generation is refused with `TooManyWriters`.
+    /// member that has not written in its generation is refused with `TooManyWriters`. Writers that are gone are
+    /// retired once no key holds their values. The counters of a key have 32 times as many bytes for those.
     pub max_writers: usize,
     /// Maximum number of local writes that await acknowledgements: 1 to 65 536, default 256. Further ones are refused
     /// with `TooManyAwaited`. Each takes 24 bytes for each live member.

@@ -10,6 +10,7 @@ use crate::inbox::{self, Inbox};
 pub(crate) fn of_node<P: Peer>(node: &Node<P>) -> Vec<Limit> {
     let config = node.config();
     let keys = node.kv().len() + node.kv().tombstones();
+    let writers = node.writers();
     vec![
         Limit::new("members", "live members", (node.members().live(), config.membership.max_members))
             .with_effect("further members are ignored")
@@ -18,6 +19,19 @@ pub(crate) fn of_node<P: Peer>(node: &Node<P>) -> Vec<Limit> {
             .with_effect("new keys are refused")
             .with_way_back("raise kv.max_entries on every member, or delete keys and wait for kv.tombstone_ttl")
             .with_failure(Kind::KeysFull),
+        Limit::new("writers", "runs of members that have written", (writers.active, writers.max_active))
+            .with_effect("members cannot write after their next start")
+            .with_way_back("raise kv.max_writers on every member, or delete the keys of former runs or set them anew"),
+        Limit::new("counter_bytes", "bytes of one key with counters", (writers.value_bytes, config.kv.max_value))
+            .with_effect("members cannot count in that key after their next start")
+            .with_way_back("raise kv.max_value on every member, or go on under another key"),
+        Limit::new(
+            "ledger_bytes",
+            "bytes of one key's retired writers",
+            (writers.ledger_bytes, writers.max_ledger_bytes),
+        )
+        .with_effect("that key retires no further writer, and grows with each start that counts")
+        .with_way_back("raise kv.max_writers on every member, or go on under another key"),
     ]
 }
 

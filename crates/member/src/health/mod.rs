@@ -105,6 +105,8 @@ kinds! {
     StuckReader = "stuck_reader": "A reader on this member has missed messages.",
     TasksHeld = "tasks_held": "Tasks wait, because a missing member may have started or ended them.",
     Limit = "limit": "A limit is used to 80 % or more.",
+    Retirement = "retirement": "Writers that are gone stay, because a member has an older version.",
+    Horizon = "horizon": "This member was away for so long that it may have brought back deleted keys.",
     Reload = "reload": "The last reload of the configuration was refused.",
 }
 

@@ -9,6 +9,8 @@ use super::{Kind, Problem, count, names};
 
 /// Minimum number of spot checks that show a problem with messages.
 const MIN_SAMPLE: usize = 8;
+/// Time for which a return from beyond the horizon is shown.
+const HORIZON_SHOWN: Duration = Duration::from_secs(24 * 3600);
 
 pub(crate) fn problems<P: Peer>(node: &Node<P>, now: Instant) -> Vec<Problem> {
     let (members, me) = (node.members(), node.identity().id);
@@ -18,6 +20,7 @@ pub(crate) fn problems<P: Peer>(node: &Node<P>, now: Instant) -> Vec<Problem> {
     [down(node), minority(node), own_lag(node, now), lag_of_others(node, now), coverage(node), full(node), slow]
         .into_iter()
         .flatten()
+        .chain(retirement(node, now))
         .chain(super::routes::problems(node))
         .chain(super::flow::problems(node))
         .collect()
@@ -51,6 +54,30 @@ fn down<P: Peer>(node: &Node<P>) -> Option<Problem> {
             .with_extent(down.len()),
         )
     }
+}
+
+fn retirement<P: Peer>(node: &Node<P>, now: Instant) -> impl Iterator<Item = Problem> {
+    let writers = node.writers();
+    let waiting = writers.waits_for.map(|member| {
+        Problem::warning(
+            Kind::Retirement,
+            None,
+            format!(
+                "writers that are gone are not retired, because {} has version 0.1.3 or older",
+                names(node, &[member])
+            ),
+            "upgrade it; if it is gone for good, run `gossip force-leave NAME` and wait ten minutes",
+        )
+    });
+    let horizon = writers.missed_horizon_at.filter(|at| now < *at + HORIZON_SHOWN).map(|at| {
+        Problem::warning(
+            Kind::Horizon,
+            Some(at),
+            "this agent was away for more than 30 days, and has kept its data: deleted keys may be back, and counters too high",
+            "compare `gossip export` with an earlier one; start other agents that were away so long with an empty --data-dir",
+        )
+    });
+    waiting.into_iter().chain(horizon)
 }
 
 fn minority<P: Peer>(node: &Node<P>) -> Option<Problem> {

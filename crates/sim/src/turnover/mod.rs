@@ -198,7 +198,7 @@ impl Turnover {
         let me = Identity::new(id, unix_ms);
         let mut node = Node::new(me, self.starts, self.config.clone(), self.random.seed(), self.net.now)?;
         node.handle_wall_clock(self.net.now, unix_ms);
-        self.net.hosts.insert(self.starts, Box::new(Host { node, side: 0, received_bytes: 0 }));
+        self.net.hosts.insert(self.starts, Box::new(Host { node, side: 0, max_len: usize::MAX, received_bytes: 0 }));
         Ok(self.starts)
     }
 
@@ -212,6 +212,8 @@ impl Turnover {
 
     fn leave(&mut self, addr: u64, contact: u64) {
         let now = self.net.now;
+        // It would download the whole store while it waits for a killed member, which takes most of the time of a run.
+        self.net.host(addr).max_len = 256;
         self.net.host(addr).node.leave(now);
         let time = self.config.membership.leave_timeout;
         self.net.run_until(time, |net| status(net, contact, addr) == Some(Status::Left));

@@ -12,6 +12,8 @@ pub(super) struct Host {
     pub(super) node: Node<u64>,
     /// Packets pass only between hosts on the same side.
     pub(super) side: usize,
+    /// Longer packets to this host are lost.
+    pub(super) max_len: usize,
     pub(super) received_bytes: usize,
 }
 
@@ -71,7 +73,8 @@ impl Net {
     fn deliver(&mut self) {
         let Some(mut packet) = self.packets.pop_front() else { return };
         self.now = packet.arrives_at;
-        if let Some(host) = self.hosts.get_mut(&packet.to).filter(|host| host.side == packet.side) {
+        let host = self.hosts.get_mut(&packet.to);
+        if let Some(host) = host.filter(|host| host.side == packet.side && packet.bytes.len() <= host.max_len) {
             host.received_bytes += packet.bytes.len();
             _ = host.node.handle_packet(self.now, packet.lane, &packet.from, &mut packet.bytes);
             self.flush(packet.to);

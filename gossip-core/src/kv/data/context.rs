@@ -57,7 +57,7 @@ impl Context {
     /// Returns the runs of a writer, also if it is retired.
     pub(crate) fn seen(&self, writer: Identity) -> SmallVec<[(u64, u64); 4]> {
         match self.runs(writer) {
-            [] => SmallVec::from_slice(runs_in(&self.records.all, writer).of(&writer)),
+            [] => SmallVec::from_slice(self.records.runs(writer).of(&writer)),
             runs => SmallVec::from_slice(runs),
         }
     }
@@ -65,7 +65,7 @@ impl Context {
     /// Returns the highest counter that was seen of a writer, or 0.
     pub(crate) fn last(&self, writer: Identity) -> u64 {
         match self.dots.last(&writer) {
-            0 => runs_in(&self.records.all, writer).last(&writer),
+            0 => self.records.runs(writer).last(&writer),
             last => last,
         }
     }
@@ -75,8 +75,7 @@ impl Context {
     }
 
     pub(crate) fn is_retired(&self, dot: &Dot<Identity>) -> bool {
-        let records = &self.records.all;
-        !records.is_empty() && self.runs(dot.writer).is_empty() && runs_in(records, dot.writer).contains(dot)
+        !self.records.all.is_empty() && self.runs(dot.writer).is_empty() && self.records.runs(dot.writer).contains(dot)
     }
 
     /// Applies the records from this index on to the active writers.
@@ -92,7 +91,7 @@ impl Context {
 
     /// Adds a writer's retired writes. Retires the writer, and returns true, if it has no others.
     fn add_retired(&mut self, key: &ClusterKey, writer: Identity) -> bool {
-        let retired = runs_in(&self.records.all, writer);
+        let retired = self.records.runs(writer);
         let runs = retired.of(&writer);
         let keeps_retired = self.keeps_retired;
         self.change(key, writer, &|dots| {

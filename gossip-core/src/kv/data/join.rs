@@ -106,7 +106,7 @@ impl<P: Peer> KvState<P> {
         // `prune` makes the item forget the writers whose writes are all overwritten. It does so only while all heads
         // are stable, and an incoming head is not stable yet. So prune before the join as well as after it. Otherwise a
         // busy key would remember every generation that ever wrote it.
-        self.prune(&mut after);
+        after.prune(|dot| self.stability.is_stable(dot));
         // The context keeps a deleted key from coming back. Simulations can turn that safeguard off to show its effect.
         let should_use_context = was_stored || cx.config.keeps(Safeguard::Covering);
         if should_use_context {

@@ -17,11 +17,18 @@ use crate::protocol::Cx;
 
 /// Interval at which a full ledger is written, so that it grows older.
 const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+/// Mean time between the turns of two members at a ledger.
+const TURN_PER_MEMBER: Duration = Duration::from_secs(10);
 /// A key that expires sooner than this is left alone. Other members may have dropped it already.
 const MIN_LIFETIME: Duration = Duration::from_secs(10);
 
 fn max_value<P>(cx: &Cx<'_, P>) -> usize {
     cx.config.kv.max_value.min(cx.budget.value)
+}
+
+/// Whether a key is about to outgrow `kv.max_value`.
+fn is_tight<P>(cx: &Cx<'_, P>, watched: &Watched) -> bool {
+    watched.value_bytes > max_value(cx) / 4 * 3
 }
 
 /// Returns the bytes of totals that are worth a write of the whole ledger.
@@ -51,7 +58,7 @@ impl<P: Peer> KvState<P> {
             revision: census.revision,
             since: unchanged.filter(|_| census.ledger_bytes > 0).map_or(cx.now, |watched| watched.since),
             ledger_bytes: census.ledger_bytes,
-            is_large: census.ledger_bytes > 0 || item.content().size() > max_value(cx) / 4 * 3,
+            value_bytes: item.content().size() - census.ledger_bytes,
         };
         self.retiring.watched.insert(key.clone(), watched);
     }
@@ -72,22 +79,38 @@ impl<P: Peer> KvState<P> {
         }
     }
 
+    /// A ledger may take seconds to spread. So each member draws its own threshold, or many would write the same one.
+    fn is_ledger_due(&self, cx: &Cx<'_, P>, watched: &Watched, census: &Census) -> bool {
+        let draw = u32::from(self.salts.first.wrapping_mul(watched.revision as u16 | 1));
+        let turn = TURN_PER_MEMBER * cx.table.live().len() as u32 * draw / (1 << 16);
+        let waited = cx.now.since(watched.since);
+        if census.has_siblings && waited >= turn {
+            return true;
+        }
+        if census.ledger_bytes >= max_ledger_bytes(cx.config) {
+            return waited >= FULL_INTERVAL + turn;
+        }
+
+        // A ledger grows older by the time for which its writer has known it. So new members come last.
+        let is_new_member = watched.since < self.retiring.started_at + RESTART_TIME;
+        let half = batch_bytes(cx) / 2;
+        let margin = half * usize::from(is_new_member) + ((half * draw as usize) >> 16);
+        census.selected_bytes >= batch_bytes(cx) + if is_tight(cx, watched) { 0 } else { margin }
+    }
+
     /// Returns a key whose ledgers should be written.
     pub(super) fn next_ledger(&self, cx: &Cx<'_, P>) -> Option<(&Key, &Watched)> {
         let me = self.writer_identity(*cx.me);
         let is_crowded = self.is_crowded(cx);
-        self.retiring.watched.iter().filter(|(_, watched)| watched.is_large || is_crowded).find(|(key, watched)| {
-            let Some(Held::Rich(item)) = self.store.get(key) else { return false };
-            let census = item.content().census(&me, &|writer| is_gone(cx, me, *writer));
-            let is_due = if census.ledger_bytes < max_ledger_bytes(cx.config) {
-                // A ledger grows older by the time for which its writer has known it. So new members wait for older ones.
-                let is_new_member = census.ledger_bytes > 0 && watched.since < self.retiring.started_at + RESTART_TIME;
-                census.selected_bytes >= batch_bytes(cx) / 2 * if is_new_member { 3 } else { 2 }
-            } else {
-                cx.now >= watched.since + FULL_INTERVAL
-            };
-            (is_due || census.has_siblings) && item.expires.is_none_or(|at| at > cx.now + MIN_LIFETIME)
-        })
+        self.retiring
+            .watched
+            .iter()
+            .filter(|(_, watched)| watched.ledger_bytes > 0 || is_tight(cx, watched) || is_crowded)
+            .find(|(key, watched)| {
+                let Some(Held::Rich(item)) = self.store.get(key) else { return false };
+                let census = item.content().census(&me, &|writer| is_gone(cx, me, *writer));
+                self.is_ledger_due(cx, watched, &census) && item.expires.is_none_or(|at| at > cx.now + MIN_LIFETIME)
+            })
     }
 }
 

@@ -6,6 +6,8 @@
 //! Both moves are ordinary writes, and lose no information. So any member may make them, and none has to be sure that a
 //! writer is gone. Information is dropped only after the [`HORIZON`].
 
+#[cfg(feature = "fast")]
+mod filter;
 #[cfg(feature = "values")]
 mod ledgers;
 pub(super) mod records;
@@ -44,6 +46,8 @@ pub struct Writers {
     pub max_active: usize,
     /// About the number of retired writers that are still remembered.
     pub retired: usize,
+    /// The size of the largest key whose counters or sketches have many writers. Its limit is `kv.max_value`.
+    pub value_bytes: usize,
     /// The most bytes that retired writers take in the counters and sketches of one key.
     pub ledger_bytes: usize,
     /// The size from which that key retires no further writer.
@@ -56,15 +60,15 @@ pub struct Writers {
 }
 
 /// A key whose counters or sketches have many writers.
-#[cfg(feature = "values")]
+#[cfg_attr(not(feature = "values"), expect(dead_code, reason = "there are no counters"))]
 #[derive(Debug)]
 struct Watched {
     /// The revision of its ledgers, and since when this node has it.
     revision: u64,
     since: Instant,
     ledger_bytes: usize,
-    /// Whether it has a ledger, or is about to outgrow `kv.max_value`.
-    is_large: bool,
+    /// The size of its content without the ledgers.
+    value_bytes: usize,
 }
 
 /// The state of retirement at one node.
@@ -83,6 +87,15 @@ pub(super) struct Retiring {
 }
 
 impl Retiring {
+    /// Returns the highest of one size among the watched keys.
+    fn largest(&self, size: fn(&Watched) -> usize) -> usize {
+        #[cfg(feature = "values")]
+        let watched = self.watched.values();
+        #[cfg(not(feature = "values"))]
+        let watched = core::iter::empty();
+        watched.map(size).max().unwrap_or(0)
+    }
+
     pub(super) fn new(now: Instant) -> Self {
         Self { started_at: now, sampled_at: now, ..Self::default() }
     }

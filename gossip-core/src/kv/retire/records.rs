@@ -10,7 +10,10 @@
 use alloc::vec::Vec;
 
 use gossip_crdt::{Codec as _, Context, Dot, Reader};
+use siphasher::sip::SipHasher13;
 
+#[cfg(feature = "fast")]
+use super::filter::Filter;
 use crate::identity::Identity;
 use crate::kv::data::content::Blob;
 use crate::kv::data::key::Key;
@@ -20,13 +23,17 @@ pub(super) const MAX_RUNS: usize = 256;
 /// Room for the three numbers at the start of a record.
 const HEAD_BYTES: usize = 12;
 
-type Hash = [u8; 8];
+type Hash = u64;
 
 fn hash_of(writer: Identity) -> Hash {
     let mut bytes = [0; 24];
     bytes[..16].copy_from_slice(writer.id.as_bytes());
     bytes[16..].copy_from_slice(&writer.generation.to_be_bytes());
-    crate::snapshot::checksum(&bytes)
+    SipHasher13::new().hash(&bytes)
+}
+
+pub(super) fn key_of(record: &[u8]) -> Key {
+    Key::of_record(SipHasher13::new().hash(record).to_be_bytes())
 }
 
 /// A record that the store holds.
@@ -46,7 +53,7 @@ pub(in crate::kv) struct Record {
 
 impl Record {
     pub(super) fn read(key: &Key, write: Dot<Identity>, bytes: &Blob, expires: bool) -> Option<Self> {
-        if *key != Key::of_record(crate::snapshot::checksum(bytes)) {
+        if *key != key_of(bytes) {
             return None;
         }
         let mut reader = Reader::new(bytes);
@@ -74,24 +81,25 @@ impl Record {
 
     fn add_runs(&self, writer: Identity, hash: u64, runs: &mut Context<Identity>) {
         let (hashes, pairs) = self.bytes[self.hashes_at..].split_at(self.count * size_of::<Hash>());
-        let hash_at = |index: usize| {
-            hashes[index * size_of::<Hash>()..].first_chunk().map_or(0, |hash| u64::from_be_bytes(*hash))
-        };
         let mut range = 0..self.count;
         while !range.is_empty() {
             let middle = range.start.midpoint(range.end);
-            range = if hash_at(middle) <= hash { middle + 1..range.end } else { range.start..middle };
+            range = if hash_at(hashes, middle) <= hash { middle + 1..range.end } else { range.start..middle };
         }
-        if range.end == 0 || hash_at(range.end - 1) != hash {
+        if range.end == 0 || hash_at(hashes, range.end - 1) != hash {
             return;
         }
         let mut reader = Reader::new(pairs);
         for index in 0..range.end {
-            if let Some((first, last)) = read_pair(&mut reader).filter(|_| hash_at(index) == hash) {
+            if let Some((first, last)) = read_pair(&mut reader).filter(|_| hash_at(hashes, index) == hash) {
                 runs.insert_run(writer, first, last);
             }
         }
     }
+}
+
+fn hash_at(hashes: &[u8], index: usize) -> Hash {
+    hashes[index * size_of::<Hash>()..].first_chunk().map_or(0, |hash| Hash::from_be_bytes(*hash))
 }
 
 fn read_pair(reader: &mut Reader<'_>) -> Option<(u64, u64)> {
@@ -102,7 +110,7 @@ fn read_pair(reader: &mut Reader<'_>) -> Option<(u64, u64)> {
 pub(in crate::kv) fn runs_in(records: &[Record], writer: Identity) -> Context<Identity> {
     let mut runs = Context::new();
     if !records.is_empty() {
-        let hash = u64::from_be_bytes(hash_of(writer));
+        let hash = hash_of(writer);
         records.iter().for_each(|record| record.add_runs(writer, hash, &mut runs));
     }
     runs
@@ -117,9 +125,33 @@ pub(in crate::kv) struct Records {
     /// The highest number of any record so far.
     pub(super) last_number: u64,
     pub(super) last_expired: u64,
+    #[cfg(feature = "fast")]
+    filter: Filter,
 }
 
 impl Records {
+    /// Returns the retired writes of a writer.
+    pub(in crate::kv) fn runs(&self, writer: Identity) -> Context<Identity> {
+        #[cfg(feature = "fast")]
+        if self.all.is_empty() || !self.filter.may_contain(hash_of(writer)) {
+            return Context::new();
+        }
+        runs_in(&self.all, writer)
+    }
+
+    /// Adds the last record to the filter. A full filter is built anew, which drops the records that have expired.
+    #[cfg(feature = "fast")]
+    fn update_filter(&mut self) {
+        let mut first = self.all.len() - 1;
+        if self.filter.is_full() {
+            self.filter = Filter::with_room(self.all.iter().map(|record| record.count).sum());
+            first = 0;
+        }
+        for record in &self.all[first..] {
+            (0..record.count).for_each(|index| self.filter.insert(hash_at(&record.bytes[record.hashes_at..], index)));
+        }
+    }
+
     /// Replaces the record under a key. A new one becomes the last.
     pub(super) fn put(&mut self, key: &Key, record: Option<Record>) {
         if let Some(index) = self.all.iter().position(|known| known.key == *key) {
@@ -134,6 +166,8 @@ impl Records {
             self.last_number = self.last_number.max(record.number);
             self.last_expired = self.last_expired.max(record.last_expired);
             self.all.push(record);
+            #[cfg(feature = "fast")]
+            self.update_filter();
         }
     }
 }
@@ -171,7 +205,7 @@ impl Draft {
         records.last_number.saturating_add(1).encode(put);
         records.last_expired.encode(put);
         (self.runs.len() as u64).encode(put);
-        self.runs.iter().for_each(|run| put(&run.0));
+        self.runs.iter().for_each(|run| put(&run.0.to_be_bytes()));
         for (_, first, last) in &self.runs {
             first.encode(put);
             last.encode(put);
@@ -190,7 +224,7 @@ mod tests {
     }
 
     fn read(bytes: &[u8]) -> Option<Record> {
-        Record::read(&Key::of_record(crate::snapshot::checksum(bytes)), Dot::new(writer(0), 1), &bytes.into(), false)
+        Record::read(&key_of(bytes), Dot::new(writer(0), 1), &bytes.into(), false)
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::records::{Draft, MAX_RUNS, Record, runs_in};
+use super::records::{Draft, MAX_RUNS, Record, key_of};
 use super::roll_call::{PROBE, RESTART_TIME};
 use super::{HORIZON, Writers, max_ledger_bytes};
 use crate::Config;
@@ -16,7 +16,6 @@ use crate::kv::{Intent, KvMut, KvState, Scope, WriteOptions};
 use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
-use crate::snapshot::checksum;
 
 /// Minimum time between two questions outside of a roll call.
 const QUESTION_INTERVAL: Duration = Duration::from_secs(10);
@@ -49,10 +48,8 @@ impl<P: Peer> KvState<P> {
             active: self.context.writers(),
             max_active: max_writers_for_local_write(config),
             retired: self.context.records.all.iter().map(|record| record.count).sum(),
-            #[cfg(feature = "values")]
-            ledger_bytes: self.retiring.watched.values().map(|watched| watched.ledger_bytes).max().unwrap_or(0),
-            #[cfg(not(feature = "values"))]
-            ledger_bytes: 0,
+            value_bytes: self.retiring.largest(|watched| watched.value_bytes),
+            ledger_bytes: self.retiring.largest(|watched| watched.ledger_bytes),
             max_ledger_bytes: max_ledger_bytes(config),
             waits_for: self.retiring.roll_call.older.map(|(member, _)| member),
             missed_horizon_at: self.retiring.missed_horizon_at,
@@ -158,7 +155,7 @@ impl<P: Peer> KvState<P> {
             needed = needed.saturating_sub(1);
             if !draft.is_full(max_len) {
                 // A writer with many gaps takes several records.
-                let retired = runs_in(&self.context.records.all, writer);
+                let retired = self.context.records.runs(writer);
                 let open = runs.iter().filter(|run| !retired.of(&writer).contains(run));
                 open.for_each(|run| draft.add(writer, *run, max_len));
             }
@@ -228,7 +225,7 @@ impl<P: Peer> KvMut<'_, P> {
         let surplus = self.state.surplus_record(&self.cx);
         let options = WriteOptions { expires: surplus.is_some().then_some(HORIZON), expect: None };
         let bytes = surplus.or_else(|| self.state.next_record(&self.cx))?;
-        let key = Key::of_record(checksum(&bytes));
+        let key = key_of(&bytes);
         self.set_by_general_path(Scope::Shared, key.name(), bytes, &options).ok().map(drop)
     }
 }

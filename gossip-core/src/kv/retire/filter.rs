@@ -1,0 +1,40 @@
+//! A Bloom filter over the hashes in all records. It spares a new writer the search in each of them.
+
+use alloc::vec::Vec;
+
+/// Number of hashes for each word at which the filter is full. About one in a hundred new writers passes it then.
+const HASHES_PER_WORD: usize = 4;
+
+/// The default one lets all hashes pass, and is full.
+#[derive(Debug, Default)]
+pub(super) struct Filter {
+    words: Vec<u64>,
+    len: usize,
+}
+
+impl Filter {
+    /// Returns a filter with room for so many hashes, and for a quarter more.
+    pub(super) fn with_room(hashes: usize) -> Self {
+        Self { words: alloc::vec![0; (hashes + hashes / 4) / HASHES_PER_WORD + 1], len: 0 }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.len >= self.words.len() * HASHES_PER_WORD
+    }
+
+    pub(super) fn insert(&mut self, hash: u64) {
+        if let Some((word, bits)) = self.place(hash) {
+            self.words[word] |= bits;
+            self.len += 1;
+        }
+    }
+
+    pub(super) fn may_contain(&self, hash: u64) -> bool {
+        self.place(hash).is_none_or(|(word, bits)| self.words[word] & bits == bits)
+    }
+
+    fn place(&self, hash: u64) -> Option<(usize, u64)> {
+        let bits = (0..3).fold(0, |bits, part| bits | 1 << (hash >> (6 * part) & 63));
+        Some((((hash >> 32) as usize).checked_rem(self.words.len())?, bits))
+    }
+}
