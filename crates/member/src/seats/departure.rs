@@ -17,6 +17,8 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum wait while too few seats seem to be live. The news of a restart may be on its way.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time for another stopping seat to name a successor that this member has not heard of yet.
+const NEWS_TIME: Duration = Duration::from_millis(100);
 /// Maximum wait for this member's last commands, such as the release of a lock.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -102,7 +104,7 @@ impl Departure {
         let is_late = !cx.has_disk && cx.now.since(self.began) >= SUCCESSOR_TIMEOUT;
         let Some(list) = is_late.then(|| list(Goal::StepOut)).flatten().or_else(|| list(Goal::HandOver)) else {
             // Nobody remains to take the seat, unless a silent seat answers the next roll call.
-            return cx.has_disk || !cx.has_silent_seat();
+            return cx.has_disk || !cx.has_silent_seat() && (seats.len() == 1 || cx.now.since(self.began) >= NEWS_TIME);
         };
         if super::are_same(&list, committee.wanted()) {
             return list.contains(&cx.me()) && super::are_same(&list, &seats);
