@@ -298,8 +298,12 @@ impl Log {
         if self.origins.len() >= keeping.max_origins && !self.origins.contains_key(&of.id) {
             // Members always have room, or their messages would end here. The member table bounds their number.
             let is_crowded = known && self.origins.len() >= 2 * keeping.max_origins;
+            if !known {
+                // A flood of strangers keeps searching at one place, so it does not push all others out.
+                self.checked = self.announced;
+            }
             let made_room = self.forget_origin(now, if is_crowded { Duration::ZERO } else { keeping.origins_kept_for });
-            if self.origins.len() >= keeping.max_origins {
+            if known && self.origins.len() >= keeping.max_origins {
                 // A table that has grown beyond its limit shrinks again.
                 self.forget_origin(now, keeping.history);
             }
