@@ -113,6 +113,6 @@ fn hints_name_the_right_option() {
     let agent = site.start("a", &["--committee=2", "--tag=a=1,b=2"]);
     agent.run(&["delete", "k"]).refused(1, &["--agreed"]);
     agent.poll("the warnings", |it| {
-        ["3 seats", "repeat --tag"].iter().all(|text| it.log().contains(text)).then_some(())
+        ["a committee of 2", "repeat --tag"].iter().all(|text| it.log().contains(text)).then_some(())
     });
 }

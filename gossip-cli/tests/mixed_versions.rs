@@ -173,3 +173,26 @@ fn agents_with_keys_accept_released_ones_until_the_lines_for_them_are_removed() 
         }
     }
 }
+
+#[test]
+#[ignore = "needs a binary of the released version: run .ci/mixed VERSION"]
+fn a_released_agent_joins_a_cluster_whose_counter_has_a_ledger() {
+    let site = Site::unlabelled();
+    let config = site.file("small.toml", "[kv]\nmax_value = 256\n");
+    let start_new = || start(&site, "new-1", None, &["--config", &config]);
+    for _ in 0..12 {
+        let agent = start_new();
+        agent.run(&["incr", "count"]).ok();
+        agent.kill();
+    }
+    let new = start_new();
+    new.run(&["set", "key", "text"]).ok();
+
+    let old = start(&site, "old-1", Some(&new.addr().to_string()), &[]);
+    old.poll("the key, without a warning that it is still joining", |old| {
+        let answer = old.run(&["get", "key"]);
+        (answer.stdout == "text\n" && !old.run(&["status"]).stdout.contains("not ready")).then_some(())
+    });
+    old.run(&["incr", "count"]).ok();
+    new.poll("the count", |new| (new.run(&["get", "count"]).stdout == "13\n").then_some(()));
+}

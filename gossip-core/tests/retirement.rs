@@ -207,3 +207,44 @@ fn a_full_ledger_has_room_again_after_two_horizons() {
     learn(&mut old_disk, Instant::ZERO, &node);
     assert!(old_disk.writers().missed_horizon_at.is_some());
 }
+
+#[test]
+fn a_counter_of_two_thirds_of_the_limit_can_be_deleted_or_replaced() {
+    for is_deleted in [true, false] {
+        let mut node = new_node(1, 1, small());
+        add_jobs(&mut node, Instant::ZERO, 1..31);
+        let mut kv = node.kv_mut(Instant::ZERO);
+        if is_deleted { kv.delete(SHARED, b"count") } else { kv.set(SHARED, b"count", b"text") }.unwrap();
+        assert_eq!(count(&node), 0);
+    }
+}
+
+#[test]
+fn small_counters_give_their_places_back() {
+    let mut node = new_node(1, 1, small());
+    for number in 1..=150_u8 {
+        let mut job = new_node(99, number.into(), small());
+        job.kv_mut(Instant::ZERO).update(SHARED, &[0, number], |content, pen| content.counter().add(pen, 1)).unwrap();
+        if number % 2 == 0 {
+            job.kv_mut(Instant::ZERO).delete(SHARED, &[0, number]).unwrap();
+        }
+        learn(&mut node, Instant::ZERO, &job);
+        node.handle_timeout(Instant::ZERO);
+        assert!(node.writers().active < 60, "{number}");
+    }
+    assert_eq!(node.kv().len(), 75);
+}
+
+#[test]
+fn a_new_writer_can_delete_when_all_places_are_taken() {
+    let mut node = new_node(1, 1, small());
+    for number in 1..=72_u8 {
+        let mut job = new_node(99, number.into(), small());
+        job.kv_mut(Instant::ZERO).set(SHARED, &[0, number], b"").unwrap();
+        learn(&mut node, Instant::ZERO, &job);
+    }
+    assert_eq!(add(&mut node, Instant::ZERO), Err(KvError::TooManyWriters { max: 72 }));
+    (1..=30).for_each(|number| _ = node.kv_mut(Instant::ZERO).delete(SHARED, &[0, number]).unwrap());
+    node.handle_timeout(Instant::ZERO + DAY);
+    assert_eq!(node.writers().active, 43);
+}

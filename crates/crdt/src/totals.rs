@@ -41,6 +41,8 @@ pub struct Census {
     /// Whether a ledger has the writer. It must then go on under another id, before its entry is folded.
     pub is_writer_retired: bool,
     pub ledger_bytes: usize,
+    /// Bytes of the records of resets, outside of ledgers.
+    pub removed_bytes: usize,
     /// Whether concurrent writes have left several ledgers for one value. Each read has to join them.
     pub has_siblings: bool,
     /// Changes with the batches of the ledgers and their ages.
@@ -197,6 +199,9 @@ impl<W: Writer, T: Total> Totals<W, T> {
         let removed = self.records.iter().flat_map(|(_, record)| &record.removed);
         for (of, total) in totals.chain(removed.map(|(of, (_, total))| (of, total))).filter(|(of, _)| selects(of)) {
             census.selected_bytes += of.size() + total.size();
+        }
+        for (of, (counter, total)) in self.records.iter().flat_map(|(_, record)| &record.removed) {
+            census.removed_bytes += of.size() + counter.size() + total.size();
         }
         census.writer_totals += usize::from(self.totals.iter().any(|(dot, _)| dot.writer == *writer));
 

@@ -358,6 +358,8 @@ impl<P: Peer> Protocol<P> for KvState<P> {
                 self.intents.push(cx.stats, Target::answer(from), Intent::Receipt(writer));
             }
             Section::Receipt(Receipt::Answer(seen)) if is_known_sender && seen.writer == PROBE => {
+                #[cfg(feature = "values")]
+                self.note_version(from.sender, seen.through == 0);
                 self.hear_roll_call(cx, from.sender.id, seen.through == 0);
             }
             Section::Receipt(Receipt::Answer(seen)) if is_known_sender => self.handle_receipt(cx, from, &seen),

@@ -20,11 +20,13 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use gossip_crdt::{Codec as _, Dot, Stamp, Value as _};
+#[cfg(feature = "broadcast")]
+use gossip_crdt::Codec as _;
+use gossip_crdt::{Dot, Stamp, Value as _};
 
 use super::data::content::{Blob, Content, MIN_ZERO_COPY_LEN};
 use super::data::context::max_writers_for_local_write;
-use super::data::item::{Held, Item, ledger_bytes};
+use super::data::item::{Held, Item, counted_size};
 use super::data::join::Visibility;
 use super::data::key::Key;
 use super::data::room::Claim;
@@ -472,10 +474,6 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let stamp = self.state.clock.stamp(self.cx.unix_ms());
         let writer = self.state.writer_identity(local_identity);
         let previous_counter = self.state.last_counter(writer).saturating_add(reserved_versions);
-        let max_writers = max_writers_for_local_write(self.cx.config);
-        if !self.is_upkeep && !self.state.context.has_room_for_writer(max_writers, writer) {
-            return Err(KvError::TooManyWriters { max: max_writers });
-        }
 
         let first_dot = Dot::new(writer, previous_counter.saturating_add(1));
         let sign = |value| self.state.own.sign(self.cx.hashes, key, &first_dot, value);
@@ -483,6 +481,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
             .write(writer, previous_counter, |content, pen| change(content, pen, stamp, &sign))
             .ok_or(KvError::Exhausted)?;
         item.expires = options.expires.map(|ttl| self.cx.now + ttl);
+        self.check_room_for_writer(writer, was_visible && !item.is_visible())?;
         self.check_item_limits(&item)?;
         let claim = if item.is_deletion() { Claim::LocalDeletion } else { Claim::LocalWrite };
         self.claim_room(claim, self.state.store.growth(key, &item))?;
@@ -497,6 +496,14 @@ impl<'a, P: Peer> KvMut<'a, P> {
             previous_large_item,
             change_result,
         })
+    }
+
+    /// A deletion makes room. So it may use half of the places that the other members keep beyond the limit.
+    fn check_room_for_writer(&self, writer: Identity, is_deletion: bool) -> Result<(), KvError> {
+        let max = max_writers_for_local_write(self.cx.config);
+        let reserve = if is_deletion { self.cx.config.membership.max_members / 2 } else { 0 };
+        let has_room = self.is_upkeep || self.state.context.has_room_for_writer(max.saturating_add(reserve), writer);
+        if has_room { Ok(()) } else { Err(KvError::TooManyWriters { max }) }
     }
 
     /// Fails unless the memory budget lets the store grow by `bytes`.
@@ -534,12 +541,12 @@ impl<'a, P: Peer> KvMut<'a, P> {
             return Err(KvError::TooDeep);
         }
 
+        let max_value = self.cx.config.kv.max_value.min(self.cx.budget.value);
         let len = match item.content().as_register() {
             // `kv.max_value` applies to each concurrent value separately. Signatures do not count.
             Some(register) => register.values().map(|(_, _, value)| unsigned_len(value)).max().unwrap_or(0),
-            None => item.content().size() - ledger_bytes(item),
+            None => counted_size(item, max_value),
         };
-        let max_value = self.cx.config.kv.max_value.min(self.cx.budget.value);
         if len > max_value && !item.is_deletion() && !self.is_upkeep {
             return Err(KvError::TooLarge { max: max_value });
         }

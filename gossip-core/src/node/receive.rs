@@ -298,7 +298,7 @@ impl<P: Peer> Node<P> {
                 self.kv.handle(cx, source, section);
             }
             #[cfg(feature = "kv")]
-            Section::Unknown(tag::KV_JOINING, _) if trust.is_from_member => self.kv.hear_joining(source.sender),
+            Section::Unknown(tag::KV_JOINING, _) if trust.is_from_member => self.kv.hear_joining(cx, source),
             #[cfg(feature = "kv")]
             Section::Unknown(tag::PROGRESS, body) if trust.is_from_member => {
                 self.monitor.handle(cx, &self.kv, source, body);

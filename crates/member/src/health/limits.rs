@@ -20,8 +20,8 @@ pub(crate) fn of_node<P: Peer>(node: &Node<P>) -> Vec<Limit> {
             .with_way_back("raise kv.max_entries on every member, or delete keys and wait for kv.tombstone_ttl")
             .with_failure(Kind::KeysFull),
         Limit::new("writers", "runs of members that have written", (writers.active, writers.max_active))
-            .with_effect("members cannot write after their next start")
-            .with_way_back("raise kv.max_writers on every member, or delete the keys of former runs or set them anew"),
+            .with_effect("members cannot write, offer workers or found a committee after their next start")
+            .with_way_back("raise kv.max_writers on every member, or delete keys that former runs have written"),
         Limit::new("counter_bytes", "bytes of one key with counters", (writers.value_bytes, config.kv.max_value))
             .with_effect("members cannot count in that key after their next start")
             .with_way_back("raise kv.max_value on every member, or go on under another key"),

@@ -19,7 +19,8 @@ use crate::random::{Random, Stream};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const ABSENCE: Duration = Duration::from_secs(20 * 24 * 3600);
-const PATIENCE: Duration = Duration::from_secs(4 * 3600);
+/// Number of probe intervals after which a wait fails.
+const PATIENCE: u32 = 500;
 const SERVERS: usize = 4;
 const KEYS: u8 = 8;
 
@@ -251,7 +252,11 @@ impl Turnover {
     }
 
     fn wait(&mut self, failure: &str, holds: impl Fn(&Net) -> bool) -> Checked {
-        if self.net.run_until(PATIENCE, holds) { Ok(()) } else { Err(failure.into()) }
+        if self.net.run_until(PATIENCE * self.config.membership.probe_interval, holds) {
+            Ok(())
+        } else {
+            Err(failure.into())
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use core::ops::Deref;
 
 use bytes::Bytes;
 use gossip_collections::SmallVec;
-use gossip_crdt::{Dot, Stamp};
+use gossip_crdt::{Codec as _, Dot, Stamp};
 
 use super::content::{Blob, MIN_ZERO_COPY_LEN, winner};
 use crate::identity::{Identity, NodeId};
@@ -38,6 +38,19 @@ pub(crate) fn ledger_bytes(item: &Item) -> usize {
 #[cfg(not(feature = "values"))]
 pub(crate) const fn ledger_bytes(_: &Item) -> usize {
     0
+}
+
+/// Returns the size of the content, as far as `max_value` limits it. A reset keeps each total that it removes, and a copy of
+/// it. Those have room of their own, so that a full counter can be deleted or replaced.
+#[cfg_attr(not(feature = "values"), expect(unused_variables, reason = "there are no counters"))]
+pub(crate) fn counted_size(item: &Item, max_value: usize) -> usize {
+    let size = item.content().size();
+    #[cfg(feature = "values")]
+    if let Some(head) = item.heads().first() {
+        let census = item.content().census(&head.writer, &|_| false);
+        return size.saturating_sub(census.ledger_bytes + 2 * census.removed_bytes.min(max_value));
+    }
+    size
 }
 
 /// An item as the store keeps it. `Plain` holds one value from one write without an expiry time, in a quarter of the

@@ -210,7 +210,10 @@ pub(super) fn put_item(out: &mut Vec<u8>, now: Instant, key: &Key, item: &Item) 
     put_blob(out, key.name());
     let left = expires_in(item.expires, now).unwrap_or(u64::MAX);
     out.extend_from_slice(&left.to_be_bytes());
-    put_blob(out, &item.to_bytes());
+    let len = item.size();
+    out.reserve(size_of::<u32>() + len);
+    out.extend_from_slice(&(len as u32).to_be_bytes());
+    item.encode(&mut |bytes| out.extend_from_slice(bytes));
 }
 
 fn put_identity(out: &mut Vec<u8>, identity: Identity) {

@@ -106,8 +106,11 @@ impl<P: Peer> KvState<P> {
         if has_answered { CatchUp::Behind } else { CatchUp::Silent }
     }
 
-    pub(crate) fn hear_joining(&mut self, sender: Identity) {
-        if let Some(state) = self.catching_up.as_mut().filter(|state| state.source == sender) {
+    #[cfg_attr(not(feature = "values"), expect(unused_variables, reason = "there are no ledgers"))]
+    pub(crate) fn hear_joining(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+        #[cfg(feature = "values")]
+        self.greet_joiner(cx, from);
+        if let Some(state) = self.catching_up.as_mut().filter(|state| state.source == from.sender) {
             state.is_joining = Some(true);
         }
     }

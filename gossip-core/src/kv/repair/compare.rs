@@ -288,6 +288,10 @@ impl<P: Peer> KvState<P> {
         let (outlived, gone): (SmallVec<[_; 2]>, SmallVec<[_; 2]>) =
             seen.into_iter().filter(|dot| !shown.contains(dot)).partition(|dot| known.covers(dot));
         told.extend((!outlived.is_empty()).then(|| State::Of(key.clone())));
+        #[cfg(feature = "values")]
+        if self.lacks_ledger(cx, item, &known) {
+            return outcome;
+        }
         told.extend(gone.into_iter().map(|dot| State::Gone(key.clone(), dot)));
         outcome
     }

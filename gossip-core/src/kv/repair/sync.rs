@@ -58,6 +58,10 @@ fn begin_near_the_end<P>(cx: &mut Cx<'_, P>, ranges: &mut SmallVec<[Range; 2]>) 
     ranges.push((writer, first, start - 1));
 }
 
+fn count_versions(ranges: &[Range]) -> u64 {
+    ranges.iter().fold(0_u64, |sum, (_, first, last)| sum.saturating_add(last - first + 1))
+}
+
 impl<P: Peer> KvState<P> {
     /// Writes a page of the context.
     pub(in crate::kv) fn write_context(
@@ -67,6 +71,8 @@ impl<P: Peer> KvState<P> {
         (span, reply): (Span, bool),
         packet: &mut Writer<'_>,
     ) {
+        #[cfg(feature = "values")]
+        let Some(unreadable) = self.unreadable_by(cx, &to.addr) else { return };
         let mut writers = self.context.writers_after(span.after).peekable();
         let fingerprints = (self.context.fingerprint(), self.store.fingerprint_of_all());
         let (mut last, mut is_cut) = (None, false);
@@ -75,7 +81,9 @@ impl<P: Peer> KvState<P> {
             w.items(|w| {
                 let is_over = last.zip(span.through).is_some_and(|(last, through)| last >= through);
                 let Some((writer, runs)) = writers.peek().filter(|_| !is_over) else { return Ok(false) };
-                let through = self.context.through(*writer);
+                #[cfg(feature = "values")]
+                let runs = &missing(runs, unreadable.of(writer).iter().copied());
+                let through = runs.first().filter(|run| run.0 == 1).map_or(0, |run| run.1);
                 let beyond = encode_beyond(runs, through, MAX_BEYOND);
                 Seen::new(*writer, through, &beyond).write(w)?;
                 last = writers.next().map(|(writer, _)| writer);
@@ -103,6 +111,8 @@ impl<P: Peer> KvState<P> {
             self.take_context(cx, from, page);
             return;
         }
+        #[cfg(feature = "values")]
+        let unreadable = self.unreadable_by(cx, from.addr).unwrap_or_default();
         let mut theirs = page.writers.iter().peekable();
         let end = if page.cut { page.writers.iter().last().map(|seen| seen.writer) } else { None };
         self.withdraw_answers(from.addr, Span { after: page.after, through: end });
@@ -128,6 +138,8 @@ impl<P: Peer> KvState<P> {
             let seen = theirs.next_if(|seen| seen.writer == writer);
             let seen: SmallVec<[(u64, u64); 4]> = seen.iter().flat_map(Seen::runs).collect();
             lack(writer, &missing(&seen, runs.iter().copied()));
+            #[cfg(feature = "values")]
+            let runs = &missing(runs, unreadable.of(&writer).iter().copied());
             for (first, last) in missing(runs, seen.into_iter()) {
                 more |= ranges.len() == cx.budget.cap(MAX_RANGES);
                 if ranges.len() < cx.budget.cap(MAX_RANGES) {
@@ -136,7 +148,7 @@ impl<P: Peer> KvState<P> {
             }
         }
         theirs.for_each(|seen| lack(seen.writer, &runs_of(seen)));
-        let versions = ranges.iter().fold(0_u64, |sum, (_, first, last)| sum.saturating_add(last - first + 1));
+        let versions = count_versions(&ranges);
         // If both have seen the same but hold different entries, one of them has lost something. Contexts are rarely
         // equal under constant writes, so compare now and then as well, but not while one side still lacks many
         // versions.
@@ -156,20 +168,32 @@ impl<P: Peer> KvState<P> {
             self.stability.has_all(from.sender);
         }
         if !ranges.is_empty() {
-            // Several members may answer the same request. Begin at a random range, so that their first packets differ.
-            let first = cx.rng.below(ranges.len());
-            ranges.rotate_left(first);
-            if page.after.is_none() && self.stalemates.is_repeated(cx.now, page.fingerprints.0) {
-                begin_near_the_end(cx, &mut ranges);
-            }
-            let to = self.answer_target(cx, from.addr, &ranges, versions);
-            let packets = if to.lane == Lane::Stream { FRAMES_PER_PAGE } else { PACKETS_PER_PAGE };
-            self.intents.push(cx.stats, to, Intent::Delta(DeltaIntent { ranges, packets, more }));
+            self.answer_page(cx, from, page, ranges, more);
         }
         let fingerprint = page.fingerprints.0 ^ page.fingerprints.1.rotate_left(32);
         if let Some((first, last)) = lacks.filter(|_| !page.reply && self.try_repair(cx, fingerprint)) {
             self.pull_from(cx, from, Span::of(first, last));
         }
+    }
+
+    /// Queues the ranges that a page lacks. `more` says that it lacks further ones.
+    fn answer_page(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        page: ContextPage<'_>,
+        mut ranges: SmallVec<[Range; 2]>,
+        more: bool,
+    ) {
+        // Several members may answer the same request. Begin at a random range, so that their first packets differ.
+        let first = cx.rng.below(ranges.len());
+        ranges.rotate_left(first);
+        if page.after.is_none() && self.stalemates.is_repeated(cx.now, page.fingerprints.0) {
+            begin_near_the_end(cx, &mut ranges);
+        }
+        let to = self.answer_target(cx, from.addr, &ranges, count_versions(&ranges));
+        let packets = if to.lane == Lane::Stream { FRAMES_PER_PAGE } else { PACKETS_PER_PAGE };
+        self.intents.push(cx.stats, to, Intent::Delta(DeltaIntent { ranges, packets, more }));
     }
 
     /// Drops the queued ranges of these writers for a member, because its new page shows what it still lacks.

@@ -2,6 +2,7 @@
 //!
 //! Older members cannot read a ledger. So a key gets its first one only when it, or the context, is running out of room.
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use gossip_crdt::{Census, Codec as _, Retirement};
@@ -19,6 +20,8 @@ use crate::protocol::Cx;
 const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// Mean time between the turns of two members at a ledger.
 const TURN_PER_MEMBER: Duration = Duration::from_secs(10);
+/// Maximum number of writers whose keys one look searches.
+const MAX_SEARCHED: usize = 64;
 /// A key that expires sooner than this is left alone. Other members may have dropped it already.
 const MIN_LIFETIME: Duration = Duration::from_secs(10);
 
@@ -47,17 +50,44 @@ impl<P: Peer> KvState<P> {
         if census.is_writer_retired {
             self.salts.advance();
         }
-        let may_write = !matches!(key.scope(), Scope::Own(owner) if owner != cx.me.id);
-        if !may_write || census.ledger_bytes == 0 && census.selected_bytes < batch_bytes(cx) {
+        self.retiring.has_had_ledger |= census.ledger_bytes > 0;
+        if census.ledger_bytes == 0 && census.selected_bytes < batch_bytes(cx) {
             self.retiring.watched.remove(key);
             return;
         }
+        self.watch(cx, key, item, &census);
+    }
 
+    /// Watches the keys in which the next few writers that are gone have totals, however small those keys are.
+    pub(super) fn watch_small_totals(&mut self, cx: &Cx<'_, P>) {
+        let me = self.writer_identity(*cx.me);
+        let mut found = Vec::new();
+        let writers = self.context.writers_after(self.retiring.searched.take()).map(|(writer, _)| writer);
+        for (index, writer) in writers.enumerate().filter(|(_, writer)| is_gone(cx, me, *writer)) {
+            let written = self.store.written(writer, 1, u64::MAX).take(MAX_WRITES);
+            let new =
+                written.filter(|(_, key, item)| !self.retiring.watched.contains_key(*key) && item.as_plain().is_none());
+            found.extend(new.map(|(_, key, item)| (key.clone(), item)));
+            if found.len() >= MAX_WRITES || index >= MAX_SEARCHED {
+                self.retiring.searched = Some(writer);
+                break;
+            }
+        }
+        for (key, item) in found {
+            let census = self.census(cx, &item);
+            if census.selected_bytes > 0 {
+                self.watch(cx, &key, &item, &census);
+            }
+        }
+    }
+
+    fn watch(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item, census: &Census) {
         let unchanged = self.retiring.watched.get(key).filter(|watched| watched.revision == census.revision);
         let watched = Watched {
             revision: census.revision,
             since: unchanged.filter(|_| census.ledger_bytes > 0).map_or(cx.now, |watched| watched.since),
             ledger_bytes: census.ledger_bytes,
+            is_open: census.selected_bytes > 0 || census.has_siblings,
             value_bytes: item.content().size() - census.ledger_bytes,
         };
         self.retiring.watched.insert(key.clone(), watched);
@@ -79,16 +109,30 @@ impl<P: Peer> KvState<P> {
         }
     }
 
+    /// Whether another member's state of a key lacks the ledger of the local one. Its retired totals must stay until that
+    /// ledger arrives, or its count would fall meanwhile.
+    pub(in crate::kv) fn lacks_ledger(&self, cx: &Cx<'_, P>, theirs: &Item, ours: &Item) -> bool {
+        let theirs = self.census(cx, theirs);
+        let ours = self.census(cx, ours);
+        theirs.age < ours.age || theirs.ledger_bytes < ours.ledger_bytes
+    }
+
     /// A ledger may take seconds to spread. So each member draws its own threshold, or many would write the same one.
     fn is_ledger_due(&self, cx: &Cx<'_, P>, watched: &Watched, census: &Census) -> bool {
         let draw = u32::from(self.salts.first.wrapping_mul(watched.revision as u16 | 1));
         let turn = TURN_PER_MEMBER * cx.table.live().len() as u32 * draw / (1 << 16);
         let waited = cx.now.since(watched.since);
-        if census.has_siblings && waited >= turn {
+        // One member merges siblings. Two would make new ones, again and again.
+        let is_first = || cx.table.rows().all(|row| !row.status.is_live() || row.member.id >= cx.me.id);
+        if census.has_siblings && waited >= TURN_PER_MEMBER && is_first() {
             return true;
         }
         if census.ledger_bytes >= max_ledger_bytes(cx.config) {
             return waited >= FULL_INTERVAL + turn;
+        }
+        // Any total is worth the write of a small ledger if it holds a place that is needed.
+        if self.is_crowded(cx) && census.selected_bytes > census.ledger_bytes / 64 {
+            return true;
         }
 
         // A ledger grows older by the time for which its writer has known it. So new members come last.
@@ -105,9 +149,10 @@ impl<P: Peer> KvState<P> {
         self.retiring
             .watched
             .iter()
-            .filter(|(_, watched)| watched.ledger_bytes > 0 || is_tight(cx, watched) || is_crowded)
+            .filter(|(_, watched)| watched.is_open && (watched.ledger_bytes > 0 || is_tight(cx, watched) || is_crowded))
             .find(|(key, watched)| {
-                let Some(Held::Rich(item)) = self.store.get(key) else { return false };
+                let may_write = !matches!(key.scope(), Scope::Own(owner) if owner != me.id);
+                let Some(Held::Rich(item)) = self.store.get(key).filter(|_| may_write) else { return false };
                 let census = item.content().census(&me, &|writer| is_gone(cx, me, *writer));
                 self.is_ledger_due(cx, watched, &census) && item.expires.is_none_or(|at| at > cx.now + MIN_LIFETIME)
             })

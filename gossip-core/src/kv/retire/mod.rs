@@ -10,6 +10,8 @@
 mod filter;
 #[cfg(feature = "values")]
 mod ledgers;
+#[cfg(feature = "values")]
+mod older;
 pub(super) mod records;
 pub(super) mod roll_call;
 mod upkeep;
@@ -69,6 +71,8 @@ struct Watched {
     ledger_bytes: usize,
     /// The size of its content without the ledgers.
     value_bytes: usize,
+    /// Whether it has totals outside of its ledgers, or sibling ledgers.
+    is_open: bool,
 }
 
 /// The state of retirement at one node.
@@ -84,6 +88,14 @@ pub(super) struct Retiring {
     missed_horizon_at: Option<Instant>,
     #[cfg(feature = "values")]
     watched: BTreeMap<Key, Watched>,
+    #[cfg(feature = "values")]
+    has_had_ledger: bool,
+    /// The last writer whose keys were searched for small counters.
+    #[cfg(feature = "values")]
+    searched: Option<crate::Identity>,
+    /// The members that have joined since, and whether they are older ones. None until they have said so.
+    #[cfg(feature = "values")]
+    joiners: BTreeMap<crate::Identity, Option<bool>>,
 }
 
 impl Retiring {

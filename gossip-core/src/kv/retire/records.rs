@@ -248,6 +248,6 @@ mod tests {
         let mut draft = Draft::default();
         draft.add(writer(5), (1, 300), 64);
         let bytes = draft.finish(&Records { last_number: 8, last_expired: 2, ..Records::default() });
-        assert_eq!(bytes, [9, 2, 1, 154, 231, 162, 4, 249, 216, 27, 97, 1, 172, 2]);
+        assert_eq!(bytes, [9, 2, 1, 66, 17, 177, 161, 219, 118, 52, 2, 1, 172, 2]);
     }
 }

@@ -19,8 +19,10 @@ use crate::protocol::{Cx, Target};
 
 /// Minimum time between two questions outside of a roll call.
 const QUESTION_INTERVAL: Duration = Duration::from_secs(10);
-/// Time between two notes of the last record. It is longer than a member takes to catch up.
-const SAMPLE_INTERVAL: Duration = Duration::from_secs(3600);
+/// Number of probe intervals between two notes of the last record. That is longer than a member takes to catch up.
+const SAMPLE_PROBES: u32 = 600;
+/// About eight members of a large cluster have their turns within this time.
+const EARLY_TURN_MS: u64 = 8192;
 /// Maximum number of records, and of keys with ledgers, that one turn writes.
 pub(super) const MAX_WRITES: usize = 16;
 
@@ -100,14 +102,15 @@ impl<P: Peer> KvState<P> {
         true
     }
 
-    /// Whether more than half of the room for writers is used.
+    /// Whether more than three quarters of the room for writers are used.
     pub(super) fn is_crowded(&self, cx: &Cx<'_, P>) -> bool {
-        self.context.writers() > room(cx) / 2
+        self.context.writers() > room(cx) / 4 * 3
     }
 
     /// Looks for work, and begins a roll call if there is some. Returns whether it did.
     fn check(&mut self, cx: &mut Cx<'_, P>) -> bool {
-        if cx.now >= self.retiring.sampled_at + SAMPLE_INTERVAL {
+        let is_sample_due = cx.now >= self.retiring.sampled_at + cx.config.membership.probe_interval * SAMPLE_PROBES;
+        if is_sample_due {
             self.sample_records(cx);
         }
         // About one member of the cluster looks in each second, so that few do the same work. A look costs time for each
@@ -115,6 +118,8 @@ impl<P: Peer> KvState<P> {
         let turn = (u64::from(self.salts.first) * cx.table.live().len() as u64) >> 6;
         self.retiring.check_at = cx.now + Duration::from_millis(500 + turn + self.context.writers() as u64 / 16);
         if self.is_crowded(cx) {
+            #[cfg(feature = "values")]
+            self.watch_small_totals(cx);
             // A tombstone holds its writer, and each start begins its time anew. The context does its job as well.
             let me = self.writer_identity(*cx.me);
             for _ in 0..self.store.deletions().min(MAX_WRITES * MAX_RUNS) {
@@ -126,7 +131,13 @@ impl<P: Peer> KvState<P> {
             return false;
         }
 
-        let has_work = self.next_record(cx).is_some() || self.surplus_record(cx).is_some();
+        // An older member should be known before a key needs a ledger. It may be cut off by then.
+        let expects_ledger = is_sample_due
+            && self.retiring.largest(|watched| watched.ledger_bytes) == 0
+            && self.retiring.largest(|watched| watched.value_bytes) > cx.config.kv.max_value / 2;
+        let is_early_turn = turn < EARLY_TURN_MS;
+        let has_work =
+            expects_ledger && is_early_turn || self.next_record(cx).is_some() || self.surplus_record(cx).is_some();
         #[cfg(feature = "values")]
         let has_work = has_work || self.next_ledger(cx).is_some();
         if has_work {
@@ -190,7 +201,8 @@ impl<P: Peer> KvMut<'_, P> {
         let expects_members = self.state.is_joining || self.membership.absent_members() > 0;
         let misses_members = expects_members && self.cx.now < self.state.retiring.started_at + RESTART_TIME;
         // They may be older ones. Records do them no harm, so a node that could not write otherwise does not wait.
-        if self.check_running().is_err() || misses_members && self.state.context.writers() < room(&self.cx) {
+        let may_wait = self.state.is_joining || self.state.context.writers() < room(&self.cx);
+        if self.check_running().is_err() || misses_members && may_wait {
             return self.state.retiring.roll_call.cancel();
         }
         let Self { state, cx, .. } = self;

@@ -155,7 +155,9 @@ impl<P: Peer> KvState<P> {
         for member in members.iter().cycle().take(packet_count) {
             self.intents.push(cx.stats, Target::member(cx.table, *member), Intent::Push);
         }
-        self.push_at = Some(cx.now + cx.config.kv.push_interval);
+        // A node that is alone keeps its rumours, and need not look so often.
+        let interval = if members.is_empty() { cx.config.kv.sync_interval } else { cx.config.kv.push_interval };
+        self.push_at = Some(cx.now + interval);
     }
 }
 
