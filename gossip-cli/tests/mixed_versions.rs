@@ -188,7 +188,7 @@ fn a_released_agent_joins_a_cluster_whose_counter_has_a_ledger() {
     let new = start_new();
     new.run(&["set", "key", "text"]).ok();
 
-    let old = start(&site, "old-1", Some(&new.addr().to_string()), &[]);
+    let old = start(&site, "old-1", Some(new.addr()), &[]);
     old.poll("the key, without a warning that it is still joining", |old| {
         let answer = old.run(&["get", "key"]);
         (answer.stdout == "text\n" && !old.run(&["status"]).stdout.contains("not ready")).then_some(())
