@@ -178,8 +178,8 @@ fn agents_with_keys_accept_released_ones_until_the_lines_for_them_are_removed() 
 #[ignore = "needs a binary of the released version: run .ci/mixed VERSION"]
 fn a_released_agent_joins_a_cluster_whose_counter_has_a_ledger() {
     let site = Site::unlabelled();
-    let config = site.file("small.toml", "[kv]\nmax_value = 256\n");
-    let start_new = || start(&site, "new-1", None, &["--config", &config]);
+    site.file("gossip.toml", "preset = \"local\"\n[kv]\nmax_value = 256\n");
+    let start_new = || start(&site, "new-1", None, &[]);
     for _ in 0..12 {
         let agent = start_new();
         agent.run(&["incr", "count"]).ok();
