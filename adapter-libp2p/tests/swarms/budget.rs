@@ -66,6 +66,7 @@ async fn exchange_messages(members: &[Member]) -> u32 {
 fn patient(budget: Option<usize>, limit: Option<u32>) -> Settings {
     let mut settings = settings(budget, limit);
     settings.config.node.direct.timeout = Duration::from_secs(30);
+    settings.config.node.membership.suspicion.patience = Duration::from_secs(10);
     settings
 }
 
