@@ -18,7 +18,7 @@ enum Step {
     Send(usize, usize),
     /// The replica goes on as a new writer. After `Send` that is a clone.
     Restart(usize),
-    /// So many replicas exchange all they have, and then the horizon passes.
+    /// The replicas below this index exchange all they have, and then the horizon passes.
     Horizon(usize),
 }
 

@@ -41,7 +41,7 @@ fn twice_as_many_writers_as_there_is_room_for_come_and_go() {
 }
 
 #[test]
-#[ignore = "takes a quarter of an hour in a release build"]
+#[ignore = "takes more than 20 minutes in a release build"]
 fn a_job_a_minute_for_139_days_stays_flat() {
     let run = Turnover::new(config(Duration::from_secs(20)), Duration::from_secs(60), 1).unwrap();
     let growth = growth(run, 200_000);
