@@ -38,12 +38,35 @@ pub(crate) struct Ledger<T> {
     pub(crate) folded_until: u64,
     /// The age of each batch in seconds. An age never grows faster than time does.
     batches: BTreeMap<u64, u64>,
-    entries: BTreeMap<u64, Entry<T>>,
+    /// Ascending by id. A list is copied and decoded several times faster than a tree.
+    entries: Vec<(u64, Entry<T>)>,
 }
 
 impl<T: Total> Ledger<T> {
     pub(crate) fn get(&self, id: u64) -> Option<&Tally<T>> {
-        self.entries.get(&id).map(|entry| &entry.tally)
+        self.find(id).ok().map(|index| &self.entries[index].1.tally)
+    }
+
+    fn find(&self, id: u64) -> Result<usize, usize> {
+        self.entries.binary_search_by_key(&id, |(known, _)| *known)
+    }
+
+    /// Adds entries. If an id is there already, `is_later` decides whether it moves to the new entry's batch.
+    fn merge(&mut self, new: impl Iterator<Item = (u64, Entry<T>)>, is_later: impl Fn(&Entry<T>, &Entry<T>) -> bool) {
+        self.entries.extend(new);
+        // The sort is stable, and merges sorted runs in linear time.
+        self.entries.sort_by_key(|(id, _)| *id);
+        self.entries.dedup_by(|(new_id, new), (id, known)| {
+            if new_id != id {
+                return false;
+            }
+            if is_later(new, known) {
+                known.batch = new.batch;
+            }
+            known.tally.join(&new.tally);
+            true
+        });
+        self.entries.shrink_to_fit();
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &Tally<T>)> {
@@ -55,18 +78,15 @@ impl<T: Total> Ledger<T> {
         self.batches.iter().fold(0, |sum, (batch, age)| sum.wrapping_add(batch ^ age))
     }
 
-    /// Adds a writer's tally. The entry moves to `batch` only if it has a later total.
-    pub(crate) fn insert(&mut self, id: u64, tally: &Tally<T>, batch: u64) {
-        let entry = self.entries.entry(id).or_insert_with(|| Entry { batch, tally: Tally::default() });
-        if tally.last.0 > entry.tally.last.0 {
-            entry.batch = batch;
-        }
-        entry.tally.join(tally);
-        self.batches.entry(entry.batch).or_default();
+    /// Adds the tallies of writers. A known entry moves to `batch` only if it gets a later total.
+    pub(crate) fn extend(&mut self, tallies: impl Iterator<Item = (u64, Tally<T>)>, batch: u64) {
+        let entries = tallies.map(|(id, tally)| (id, Entry { batch, tally }));
+        self.merge(entries, |new, known| new.tally.last.0 > known.tally.last.0);
+        self.batches.entry(batch).or_default();
     }
 
     pub(crate) fn reset(&mut self) {
-        self.entries.values_mut().for_each(|entry| entry.tally.reset());
+        self.entries.iter_mut().for_each(|(_, entry)| entry.tally.reset());
     }
 
     pub(crate) fn grow_older(&mut self, seconds: u64) {
@@ -78,8 +98,9 @@ impl<T: Total> Ledger<T> {
     pub(crate) fn fold(&mut self, max_age: u64, batch: u64) {
         let old = self.batches.iter().filter(|(id, age)| **age >= max_age && **id != batch);
         let old: BTreeSet<u64> = old.map(|(id, _)| *id).collect();
-        for (id, sum) in self.sums(&old) {
-            self.insert(id, &sum, batch);
+        let mut sums = self.sums(&old).peekable();
+        if sums.peek().is_some() {
+            self.extend(sums, batch);
             self.folded_until = self.folded_until.max(self.age.saturating_sub(max_age).saturating_add(1));
         }
         self.drop_folded();
@@ -92,20 +113,16 @@ impl<T: Total> Ledger<T> {
             let known = self.batches.entry(*batch).or_default();
             *known = (*known).max(*age);
         }
-        for (id, theirs) in &other.entries {
-            let entry = self.entries.entry(*id).or_insert_with(|| theirs.clone());
-            if (theirs.tally.last.0, theirs.batch) > (entry.tally.last.0, entry.batch) {
-                entry.batch = theirs.batch;
-            }
-            entry.tally.join(&theirs.tally);
-        }
+        let is_later =
+            |new: &Entry<T>, known: &Entry<T>| (new.tally.last.0, new.batch) > (known.tally.last.0, known.batch);
+        self.merge(other.entries.iter().cloned(), is_later);
         self.drop_folded();
     }
 
     /// Returns the entries that these batches become when they are folded.
     fn sums(&self, batches: &BTreeSet<u64>) -> impl Iterator<Item = (u64, Tally<T>)> + use<T> {
         let mut sums = BTreeMap::new();
-        for entry in self.entries.values().filter(|entry| batches.contains(&entry.batch)) {
+        for (_, entry) in self.entries.iter().filter(|(_, entry)| batches.contains(&entry.batch)) {
             let sum = sums.entry(entry.batch).or_insert_with(|| Some(Tally::empty_sum()));
             *sum = sum.take().and_then(|sum| sum.plus(&entry.tally));
         }
@@ -114,15 +131,17 @@ impl<T: Total> Ledger<T> {
 
     /// Removes the entries of folded batches, and then all empty batches.
     fn drop_folded(&mut self) {
-        let folded: BTreeSet<u64> = self.batches.keys().copied().filter(|id| self.entries.contains_key(id)).collect();
+        let folded: BTreeSet<u64> = self.batches.keys().copied().filter(|id| self.find(*id).is_ok()).collect();
         // A reset may have been concurrent with the fold.
         for (id, sum) in self.sums(&folded) {
-            self.entries.entry(id).and_modify(|entry| entry.tally.join(&sum));
+            if let Ok(index) = self.find(id) {
+                self.entries[index].1.tally.join(&sum);
+            }
         }
-        self.entries.retain(|_, entry| !folded.contains(&entry.batch));
+        self.entries.retain(|(_, entry)| !folded.contains(&entry.batch));
 
         let mut empty: BTreeSet<u64> = self.batches.keys().copied().collect();
-        self.entries.values().for_each(|entry| _ = empty.remove(&entry.batch));
+        self.entries.iter().for_each(|(_, entry)| _ = empty.remove(&entry.batch));
         self.batches.retain(|id, _| !empty.contains(id));
     }
 }
@@ -157,7 +176,7 @@ impl<T: Total> Codec for Ledger<T> {
             let (batch, _) = batches.get(position).ok_or(DecodeError::OutOfRange)?;
             Ok(Entry { batch: *batch, tally: Tally::decode(from)? })
         })?;
-        Ok(Self { age, folded_until, batches: batches.into_iter().collect(), entries: entries.into_iter().collect() })
+        Ok(Self { age, folded_until, batches: batches.into_iter().collect(), entries })
     }
 }
 
@@ -173,5 +192,27 @@ fn read_list<V>(
         }
         list.push((id, read(from)?));
     }
+    list.shrink_to_fit();
     Ok(list)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_format_of_a_ledger_stays() {
+        let mut ledger = Ledger::<u64>::default();
+        ledger.extend([(7, Tally { last: (3, 300), removed: (2, 100) })].into_iter(), 1);
+        ledger.grow_older(60);
+        ledger.extend([(5, Tally { last: (1, 4), removed: (0, 0) })].into_iter(), 2);
+
+        let id = |id: u64| id.to_be_bytes();
+        let batches = [&[2][..], &id(1), &[60], &id(2), &[0]].concat();
+        let entries = [&[2][..], &id(5), &[1, 1, 4, 0], &id(7), &[0, 3, 172, 2, 2, 100]].concat();
+        let bytes = [&[60, 0][..], &batches, &entries].concat();
+        assert_eq!(ledger.to_bytes(), bytes);
+        assert_eq!(Ledger::decode(&mut Reader::new(&bytes)), Ok(ledger));
+        assert_eq!(id_of(&7_u64, 3), SipHasher24::new().hash(&[7, 3]));
+    }
 }

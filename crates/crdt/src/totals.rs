@@ -183,9 +183,7 @@ impl<W: Writer, T: Total> Totals<W, T> {
         let dot = pen.dot();
         let batch = id_of(&dot.writer, dot.counter);
         ledger.grow_older(terms.elapsed);
-        for (writer, tally) in &moved {
-            ledger.insert(id_of(writer, 0), tally, batch);
-        }
+        ledger.extend(moved.iter().map(|(writer, tally)| (id_of(writer, 0), tally.clone())), batch);
         ledger.fold(terms.max_age, batch);
 
         let mut removed = self.removed();

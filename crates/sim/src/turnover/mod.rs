@@ -199,7 +199,7 @@ impl Turnover {
         let me = Identity::new(id, unix_ms);
         let mut node = Node::new(me, self.starts, self.config.clone(), self.random.seed(), self.net.now)?;
         node.handle_wall_clock(self.net.now, unix_ms);
-        self.net.hosts.insert(self.starts, Box::new(Host { node, side: 0, max_len: usize::MAX, received_bytes: 0 }));
+        self.net.hosts.insert(self.starts, Box::new(Host::new(node)));
         Ok(self.starts)
     }
 

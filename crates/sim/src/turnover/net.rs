@@ -15,6 +15,13 @@ pub(super) struct Host {
     /// Longer packets to this host are lost.
     pub(super) max_len: usize,
     pub(super) received_bytes: usize,
+    deadline: Option<Instant>,
+}
+
+impl Host {
+    pub(super) fn new(node: Node<u64>) -> Self {
+        Self { node, side: 0, max_len: usize::MAX, received_bytes: 0, deadline: None }
+    }
 }
 
 #[derive(Debug)]
@@ -55,7 +62,7 @@ impl Net {
             self.flush(addr);
         }
         while !holds(self) {
-            let timers = self.hosts.iter().filter_map(|(addr, host)| Some((host.node.poll_timeout()?, *addr)));
+            let timers = self.hosts.iter().filter_map(|(addr, host)| Some((host.deadline?, *addr)));
             let timer = timers.min().filter(|(at, _)| *at <= end);
             let next = timer.map_or(end, |(at, _)| at).max(self.now);
             if self.packets.front().is_some_and(|packet| packet.arrives_at <= next) {
@@ -91,5 +98,6 @@ impl Net {
             }
         }
         while host.node.poll_event().is_some() {}
+        host.deadline = host.node.poll_timeout();
     }
 }
