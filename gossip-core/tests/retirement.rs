@@ -7,6 +7,7 @@ use std::time::Duration;
 use gossip_core::kv::{KvError, Scope, WriteOptions};
 use gossip_core::wire::{Writer, tag};
 use gossip_core::{Config, Event, Identity, Instant, Lane, Node, NodeId};
+use gossip_crdt::Codec as _;
 
 use crate::cluster::{Cluster, id};
 use crate::lab::packet;
@@ -99,8 +100,8 @@ fn both_sides_of_a_partition_retire_each_other_and_count_on() {
     cluster.until(10, "all have both", Cluster::is_same);
     cluster.cut = |a, b| (a <= 2) != (b <= 2);
     cluster.until(60, "the sides part", |cluster| cluster.nodes.values().all(|node| node.members().live() == 2));
-    crowd(&mut cluster, 2, 40);
-    crowd(&mut cluster, 4, 40);
+    crowd(&mut cluster, 2, 60);
+    crowd(&mut cluster, 4, 60);
     cluster.until(30, "all retire", |cluster| cluster.nodes.values().all(|node| node.writers().retired > 0));
     add_at(&mut cluster, [1, 3]);
 
@@ -108,7 +109,7 @@ fn both_sides_of_a_partition_retire_each_other_and_count_on() {
     cluster.until(60, "the sides meet", Cluster::is_same);
     add_at(&mut cluster, [1, 3]);
     cluster.until(10, "all have both", Cluster::is_same);
-    assert!(cluster.nodes.values().all(|node| count(node) == 86 && node.identity().generation == 1));
+    assert!(cluster.nodes.values().all(|node| count(node) == 126 && node.identity().generation == 1));
 }
 
 #[test]
@@ -230,7 +231,8 @@ fn small_counters_give_their_places_back() {
         }
         learn(&mut node, Instant::ZERO, &job);
         node.handle_timeout(Instant::ZERO);
-        assert!(node.writers().active < 60, "{number}");
+        assert_eq!(node.writers().ledger_bytes > 0, number >= 72, "older members read all counters up to their limit");
+        assert!(node.writers().active < if number < 80 { 72 } else { 60 }, "{number}");
     }
     assert_eq!(node.kv().len(), 75);
 }
@@ -247,4 +249,23 @@ fn a_new_writer_can_delete_when_all_places_are_taken() {
     (1..=30).for_each(|number| _ = node.kv_mut(Instant::ZERO).delete(SHARED, &[0, number]).unwrap());
     node.handle_timeout(Instant::ZERO + DAY);
     assert_eq!(node.writers().active, 43);
+}
+
+#[test]
+fn a_counter_gets_its_first_ledger_only_beyond_the_limit_of_older_members() {
+    let mut node = new_node(1, 1, small());
+    for generation in 1.. {
+        let mut next = new_node(1, generation, small());
+        learn(&mut next, Instant::ZERO, &node);
+        node = next;
+        add(&mut node, Instant::ZERO).unwrap();
+        assert!(node.writers().value_bytes < 800, "the gauge raises no alarm");
+
+        let is_beyond = node.kv().content(SHARED, b"count").unwrap().size() > 1024;
+        node.handle_timeout(Instant::ZERO + DAY);
+        assert_eq!(node.writers().ledger_bytes > 0, is_beyond);
+        if is_beyond {
+            break;
+        }
+    }
 }

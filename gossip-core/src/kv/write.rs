@@ -498,10 +498,14 @@ impl<'a, P: Peer> KvMut<'a, P> {
         })
     }
 
-    /// A deletion makes room. So it may use half of the places that the other members keep beyond the limit.
+    /// A deletion makes room, and so does a ledger. A write may then use half of the places that the other members keep
+    /// beyond the limit.
     fn check_room_for_writer(&self, writer: Identity, is_deletion: bool) -> Result<(), KvError> {
         let max = max_writers_for_local_write(self.cx.config);
-        let reserve = if is_deletion { self.cx.config.membership.max_members / 2 } else { 0 };
+        let expects_room = is_deletion;
+        #[cfg(feature = "values")]
+        let expects_room = expects_room || self.state.context.writers() >= max && self.state.expects_places();
+        let reserve = if expects_room { self.cx.config.membership.max_members / 2 } else { 0 };
         let has_room = self.is_upkeep || self.state.context.has_room_for_writer(max.saturating_add(reserve), writer);
         if has_room { Ok(()) } else { Err(KvError::TooManyWriters { max }) }
     }
@@ -547,6 +551,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
             Some(register) => register.values().map(|(_, _, value)| unsigned_len(value)).max().unwrap_or(0),
             None => counted_size(item, max_value),
         };
+        #[cfg(feature = "values")]
+        let len = if len > max_value { len.saturating_sub(self.state.reserve_bytes(&self.cx, item)) } else { len };
         if len > max_value && !item.is_deletion() && !self.is_upkeep {
             return Err(KvError::TooLarge { max: max_value });
         }

@@ -21,7 +21,7 @@ pub(crate) fn of_node<P: Peer>(node: &Node<P>) -> Vec<Limit> {
             .with_failure(Kind::KeysFull),
         Limit::new("writers", "runs of members that have written", (writers.active, writers.max_active))
             .with_effect("members cannot write, offer workers or found a committee after their next start")
-            .with_way_back("raise kv.max_writers on every member, or delete keys that former runs have written"),
+            .with_way_back("raise kv.max_writers on every member, or delete keys that former runs have written; counters free their places at the limit"),
         Limit::new("counter_bytes", "bytes of one key with counters", (writers.value_bytes, config.kv.max_value))
             .with_effect("members cannot count in that key after their next start")
             .with_way_back("raise kv.max_value on every member, or go on under another key"),

@@ -58,12 +58,14 @@ fn down<P: Peer>(node: &Node<P>) -> Option<Problem> {
 
 fn retirement<P: Peer>(node: &Node<P>, now: Instant) -> impl Iterator<Item = Problem> {
     let writers = node.writers();
+    let effect =
+        if writers.ledger_bytes > 0 { "; it reads too little from counters that have outgrown its limits" } else { "" };
     let waiting = writers.waits_for.map(|member| {
         Problem::warning(
             Kind::Retirement,
             None,
             format!(
-                "writers that are gone are not retired, because {} has version 0.1.3 or older",
+                "writers that are gone are not retired, because {} has version 0.1.3 or older{effect}",
                 names(node, &[member])
             ),
             "upgrade it; if it is gone for good, run `gossip force-leave NAME` and wait ten minutes",

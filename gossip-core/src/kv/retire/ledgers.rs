@@ -1,6 +1,7 @@
 //! Decides when the totals of a key's counters and sketches move into their ledgers.
 //!
-//! Older members cannot read a ledger. So a key gets its first one only when it, or the context, is running out of room.
+//! Older members cannot read a ledger. So a key gets its first one only at a limit, where they would refuse to write.
+//! Newer members have a *reserve* beyond that limit, and go on writing until the ledger is there.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -8,7 +9,7 @@ use core::time::Duration;
 use gossip_crdt::{Census, Codec as _, Retirement};
 
 use super::roll_call::RESTART_TIME;
-use super::upkeep::{MAX_WRITES, is_gone};
+use super::upkeep::{MAX_WRITES, is_gone, room};
 use super::{HORIZON, Watched, max_ledger_bytes};
 use crate::kv::data::item::{Held, Item};
 use crate::kv::data::key::Key;
@@ -42,6 +43,20 @@ fn batch_bytes<P>(cx: &Cx<'_, P>) -> usize {
 impl<P: Peer> KvState<P> {
     fn census(&self, cx: &Cx<'_, P>, item: &Item) -> Census {
         item.content().census(&self.writer_identity(*cx.me), &|_| true)
+    }
+
+    /// Returns the bytes by which a key may exceed `kv.max_value` until its first ledger frees them.
+    pub(in crate::kv) fn reserve_bytes(&self, cx: &Cx<'_, P>, item: &Item) -> usize {
+        let me = self.writer_identity(*cx.me);
+        let gone = item.content().census(&me, &|writer| is_gone(cx, me, *writer));
+        let expects_ledger = gone.ledger_bytes == 0 && self.retiring.roll_call.older.is_none();
+        if expects_ledger { gone.selected_bytes.min(max_value(cx) / 3) } else { 0 }
+    }
+
+    /// Whether a first ledger may free places in the context.
+    pub(in crate::kv) fn expects_places(&self) -> bool {
+        let is_waiting = |watched: &Watched| watched.ledger_bytes == 0 && watched.is_open;
+        self.retiring.roll_call.older.is_none() && self.retiring.watched.values().any(is_waiting)
     }
 
     /// Notes the new state of a key.
@@ -83,13 +98,17 @@ impl<P: Peer> KvState<P> {
 
     fn watch(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item, census: &Census) {
         let unchanged = self.retiring.watched.get(key).filter(|watched| watched.revision == census.revision);
-        let watched = Watched {
+        let mut watched = Watched {
             revision: census.revision,
             since: unchanged.filter(|_| census.ledger_bytes > 0).map_or(cx.now, |watched| watched.since),
             ledger_bytes: census.ledger_bytes,
             is_open: census.selected_bytes > 0 || census.has_siblings,
             value_bytes: item.content().size() - census.ledger_bytes,
+            reserve_bytes: 0,
         };
+        if is_tight(cx, &watched) {
+            watched.reserve_bytes = self.reserve_bytes(cx, item);
+        }
         self.retiring.watched.insert(key.clone(), watched);
     }
 
@@ -145,17 +164,17 @@ impl<P: Peer> KvState<P> {
     /// Returns a key whose ledgers should be written.
     pub(super) fn next_ledger(&self, cx: &Cx<'_, P>) -> Option<(&Key, &Watched)> {
         let me = self.writer_identity(*cx.me);
-        let is_crowded = self.is_crowded(cx);
-        self.retiring
-            .watched
-            .iter()
-            .filter(|(_, watched)| watched.is_open && (watched.ledger_bytes > 0 || is_tight(cx, watched) || is_crowded))
-            .find(|(key, watched)| {
+        let needs_places = self.is_crowded(cx) && self.context.writers() + self.context.records.writers() >= room(cx);
+        let may_have_ledger =
+            |watched: &Watched| watched.ledger_bytes > 0 || watched.value_bytes > max_value(cx) || needs_places;
+        self.retiring.watched.iter().filter(|(_, watched)| watched.is_open && may_have_ledger(watched)).find(
+            |(key, watched)| {
                 let may_write = !matches!(key.scope(), Scope::Own(owner) if owner != me.id);
                 let Some(Held::Rich(item)) = self.store.get(key).filter(|_| may_write) else { return false };
                 let census = item.content().census(&me, &|writer| is_gone(cx, me, *writer));
                 self.is_ledger_due(cx, watched, &census) && item.expires.is_none_or(|at| at > cx.now + MIN_LIFETIME)
-            })
+            },
+        )
     }
 }
 

@@ -71,6 +71,8 @@ struct Watched {
     ledger_bytes: usize,
     /// The size of its content without the ledgers.
     value_bytes: usize,
+    /// The part of that size which does not count against the limit.
+    reserve_bytes: usize,
     /// Whether it has totals outside of its ledgers, or sibling ledgers.
     is_open: bool,
 }

@@ -130,6 +130,11 @@ pub(in crate::kv) struct Records {
 }
 
 impl Records {
+    /// Returns about the number of retired writers.
+    pub(super) fn writers(&self) -> usize {
+        self.all.iter().map(|record| record.count).sum()
+    }
+
     /// Returns the retired writes of a writer.
     pub(in crate::kv) fn runs(&self, writer: Identity) -> Context<Identity> {
         #[cfg(feature = "fast")]
@@ -144,7 +149,7 @@ impl Records {
     fn update_filter(&mut self) {
         let mut first = self.all.len() - 1;
         if self.filter.is_full() {
-            self.filter = Filter::with_room(self.all.iter().map(|record| record.count).sum());
+            self.filter = Filter::with_room(self.writers());
             first = 0;
         }
         for record in &self.all[first..] {

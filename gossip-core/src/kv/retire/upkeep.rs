@@ -27,7 +27,7 @@ const EARLY_TURN_MS: u64 = 8192;
 pub(super) const MAX_WRITES: usize = 16;
 
 /// Returns the number of writers that this node has room for.
-fn room<P>(cx: &Cx<'_, P>) -> usize {
+pub(super) fn room<P>(cx: &Cx<'_, P>) -> usize {
     max_writers_for_local_write(cx.config).min(cx.budget.writers)
 }
 
@@ -49,8 +49,8 @@ impl<P: Peer> KvState<P> {
         Writers {
             active: self.context.writers(),
             max_active: max_writers_for_local_write(config),
-            retired: self.context.records.all.iter().map(|record| record.count).sum(),
-            value_bytes: self.retiring.largest(|watched| watched.value_bytes),
+            retired: self.context.records.writers(),
+            value_bytes: self.retiring.largest(|watched| watched.value_bytes - watched.reserve_bytes),
             ledger_bytes: self.retiring.largest(|watched| watched.ledger_bytes),
             max_ledger_bytes: max_ledger_bytes(config),
             waits_for: self.retiring.roll_call.older.map(|(member, _)| member),
