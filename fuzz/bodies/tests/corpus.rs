@@ -102,6 +102,11 @@ fn payloads_stands_its_corpus() {
 }
 
 #[test]
+fn plain_stands_its_corpus() {
+    replay("plain", gossip_fuzz_bodies::plain);
+}
+
+#[test]
 fn queries_stands_its_corpus() {
     replay("queries", gossip_fuzz_bodies::queries);
 }

@@ -104,8 +104,8 @@ pub type Pen<'a> = gossip_crdt::Pen<'a, Identity>;
 /// Shows the first eight hexadecimal digits of `node`, then `life` and `counter`: `0011aabb.115593420800000123.42`.
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.node.as_bytes()[..4].iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
-        write!(f, ".{}.{}", self.life, self.counter)
+        let node = u128::from_be_bytes(*self.node.as_bytes()) >> 96;
+        write!(f, "{:08x}.{}.{}", node as u32, self.life, self.counter)
     }
 }
 

@@ -127,8 +127,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         options: &WriteOptions,
     ) -> Result<Version, KvError> {
         self.check(scope, key, value.len())?;
-        let scoped_key = Key::new(scope, key);
-        if let Some(version) = self.try_overwrite_in_place(&scoped_key, value, options) {
+        if let Some(version) = self.try_set_plain(Key::new(scope, key), value, options) {
             return Ok(version);
         }
         self.set_by_general_path(scope, key, value.into(), options)
@@ -170,9 +169,9 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Ok(version)
     }
 
-    /// The fast path of `set`: overwrites a plain value that this node wrote in its current run, without copying the
-    /// item. Returns `None`, and changes nothing, if the write needs the general path.
-    fn try_overwrite_in_place(&mut self, key: &Key, value: &[u8], options: &WriteOptions) -> Option<Version> {
+    /// The short path of `set`, for a new key, or one with a plain value that this node wrote in its current run.
+    /// Returns `None`, and changes nothing, if the write needs the general path.
+    fn try_set_plain(&mut self, key: Key, value: &[u8], options: &WriteOptions) -> Option<Version> {
         let state = &mut *self.state;
         let needs_signature = state.own.are_signed() && matches!(key.scope(), Scope::Own(_));
         if !cfg!(feature = "fast") || *options != WriteOptions::default() || needs_signature {
@@ -182,16 +181,14 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let writer = state.writer_identity(*self.cx.me);
         let previous_counter = state.last_counter(writer);
         let version = Version::new(writer, previous_counter.checked_add(1)?);
-        // The key's position in the store, if the key holds only a plain value that `writer` has set.
-        let slot = state.store.slot_if_last_set_by(key, writer)?;
-
-        // Only the general path counts bytes.
-        if self.cx.budget.is_set() && state.store.at(slot)?.value(false)?.1.len() != value.len() {
+        let place = state.store.plain_place(&key, &version.dot(), self.cx.config.kv.max_entries)?;
+        if !state.context.has_room_for_writer(max_writers_for_local_write(self.cx.config), writer) {
             return None;
         }
+
         let stamp = state.clock.stamp(self.cx.unix_ms());
-        state.store.set_again(slot, version.counter, stamp, value);
-        state.emit_key_event(&mut self.cx, key, version, Visibility { before: true, after: true });
+        state.emit_key_event(&mut self.cx, &key, version, Visibility::SET);
+        state.store.put_plain(place, key, version.dot(), stamp, value);
         state.on_local_write(&mut self.cx, previous_counter, version);
         Some(version)
     }

@@ -85,8 +85,7 @@ impl Value {
     pub(crate) fn set(&mut self, value: &[u8]) {
         match self {
             Self::Short(held) if held.len() == value.len() => held.copy_from_slice(value),
-            _ if value.len() < MIN_ZERO_COPY_LEN => *self = Self::Short(value.into()),
-            _ => *self = Self::Long(Box::new(value.into())),
+            _ => *self = value.into(),
         }
     }
 
@@ -95,6 +94,12 @@ impl Value {
             Self::Short(bytes) => Blob::from(&**bytes),
             Self::Long(blob) => Blob::clone(blob),
         }
+    }
+}
+
+impl From<&[u8]> for Value {
+    fn from(value: &[u8]) -> Self {
+        if value.len() < MIN_ZERO_COPY_LEN { Self::Short(value.into()) } else { Self::Long(Box::new(value.into())) }
     }
 }
 

@@ -16,7 +16,7 @@
 
 use core::time::Duration;
 
-use gossip_crdt::{Codec as _, Dot};
+use gossip_crdt::{Codec as _, Dot, Stamp};
 
 use super::context::max_writers;
 use super::item::{Item, ledger_bytes};
@@ -30,6 +30,7 @@ use crate::kv::retire::max_ledger_bytes;
 use crate::kv::{KvEvent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
+use crate::wire::kv::{Entry, State};
 
 /// Minimum time between two `ClockSkew` events.
 const SKEW_EVENT_INTERVAL: Duration = Duration::from_secs(60);
@@ -64,6 +65,11 @@ pub(in crate::kv) struct Visibility {
     pub(in crate::kv) after: bool,
 }
 
+impl Visibility {
+    /// The key has got a value. Its event does not depend on the state before.
+    pub(in crate::kv) const SET: Self = Self { before: false, after: true };
+}
+
 impl<P: Peer> KvState<P> {
     /// Merges an item that came from another member, after checking its signatures and the limits of the store.
     pub(in crate::kv) fn join_remote(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
@@ -77,6 +83,24 @@ impl<P: Peer> KvState<P> {
             cx.stats.kv_dropped += 1;
         }
         outcome
+    }
+
+    /// The short path of [`Self::join_remote`], for an unseen plain value that needs no merge. Returns false, and changes
+    /// nothing, for any other entry. The caller has to add the write to the context.
+    pub(in crate::kv) fn try_join_plain(&mut self, cx: &mut Cx<'_, P>, key: Key, entry: &Entry<'_>) -> bool {
+        let State::Value { stamp, value } = entry.state else { return false };
+        let needs_checks = entry.own && self.own.are_signed() || value.len() > cx.config.kv.max_value;
+        if needs_checks || entry.expires.is_some() {
+            return false;
+        }
+        let version = Version::new(entry.writer, entry.counter);
+        let Some(place) = self.store.plain_place(&key, &version.dot(), cx.config.kv.max_entries) else { return false };
+
+        let stamp = Stamp::from_u64(stamp);
+        self.advance_clock(cx, stamp);
+        self.emit_key_event(cx, &key, version, Visibility::SET);
+        self.store.put_plain(place, key, version.dot(), stamp, value);
+        true
     }
 
     /// Merges an item from a snapshot, whatever the memory budget is. The snapshot's context has its writes, so other
@@ -205,7 +229,7 @@ impl<P: Peer> KvState<P> {
 
     /// Advances the hybrid logical clock to the timestamp of an incoming write, but no further than
     /// `kv.max_clock_drift` ahead of the wall clock. A timestamp beyond that limit is reported as clock skew.
-    fn advance_clock(&mut self, cx: &mut Cx<'_, P>, stamp: gossip_crdt::Stamp) {
+    fn advance_clock(&mut self, cx: &mut Cx<'_, P>, stamp: Stamp) {
         let Err(skew) = self.clock.observe(cx.unix_ms(), stamp) else { return };
         cx.stats.kv_skewed += 1;
 

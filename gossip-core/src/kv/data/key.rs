@@ -4,7 +4,6 @@ use alloc::boxed::Box;
 use core::cmp::Ordering;
 use core::fmt;
 
-use gossip_collections::SmallVec;
 use gossip_reconcile::KeyRange;
 
 use crate::identity::NodeId;
@@ -29,23 +28,24 @@ pub(crate) enum Key {
 
 impl Key {
     pub(crate) fn new(scope: Scope, name: &[u8]) -> Self {
-        let mut bytes: SmallVec<[u8; 64]> = SmallVec::new();
-        match scope {
-            Scope::Shared => bytes.push(SHARED),
-            Scope::Own(owner) => {
-                bytes.push(OWN);
-                bytes.extend_from_slice(owner.as_bytes());
-            }
-        }
-        bytes.extend_from_slice(name);
-        let mut short = [0; INLINE];
-        match short.get_mut(..bytes.len()) {
-            Some(start) => {
-                start.copy_from_slice(&bytes);
-                Self::Short { len: bytes.len() as u8, bytes: short }
-            }
-            None => Self::Long(Box::from(&*bytes)),
-        }
+        let (kind, owner): (u8, &[u8]) = match &scope {
+            Scope::Shared => (SHARED, &[]),
+            Scope::Own(owner) => (OWN, owner.as_bytes()),
+        };
+        let name_at = 1 + owner.len();
+        let len = name_at + name.len();
+        let mut key = match len {
+            ..=INLINE => Self::Short { len: len as u8, bytes: [0; INLINE] },
+            _ => Self::Long(alloc::vec![0; len].into()),
+        };
+        let bytes: &mut [u8] = match &mut key {
+            Self::Short { bytes, .. } => bytes,
+            Self::Long(bytes) => bytes,
+        };
+        bytes[0] = kind;
+        bytes[1..name_at].copy_from_slice(owner);
+        bytes[name_at..len].copy_from_slice(name);
+        key
     }
 
     /// Returns the key of the record with this checksum.

@@ -98,9 +98,11 @@ impl Shown {
     ) -> impl Iterator<Item = (u64, EntryPlace)> + '_ {
         let chunks = (first <= last).then(|| self.writers.get(&writer)).flatten();
         let chunks = chunks.into_iter().flat_map(move |writes| writes.chunks.range(first / CHUNK..=last / CHUNK));
-        chunks
-            .flat_map(|(number, chunk)| chunk.iter().map(move |(bit, place)| (number * CHUNK + bit, place)))
-            .filter(move |(counter, _)| (first..=last).contains(counter))
+        chunks.flat_map(move |(number, chunk)| {
+            let start = number * CHUNK;
+            let bits = first.saturating_sub(start)..(last - start).min(CHUNK - 1) + 1;
+            bits.filter_map(move |bit| Some((start + bit, chunk.place(bit)?)))
+        })
     }
 }
 
@@ -141,10 +143,6 @@ impl Chunk {
             self.shown &= !(1 << bit);
             self.deleted &= !(1 << bit);
         }
-    }
-
-    fn iter(&self) -> impl Iterator<Item = (u64, EntryPlace)> + '_ {
-        (0..CHUNK).filter_map(|bit| Some((bit, self.place(bit)?)))
     }
 }
 

@@ -12,12 +12,20 @@ use super::key::Key;
 use super::shown::{EntryPlace, Shown};
 use crate::budget::KEY_SLOT_BYTES;
 use crate::identity::Identity;
-use crate::kv::Version;
+use crate::kv::{Scope, Version};
 use crate::time::Instant;
 use crate::wire::ClusterKey;
+use crate::wire::kv::{Entry, State};
 
 /// Memory of a write that a set, a map or a counter holds, beyond its encoding.
 const DOT_BYTES: usize = 192;
+
+/// The place of a plain value that needs no merge.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum PlainPlace {
+    New,
+    Replaces(Slot),
+}
 
 /// All that is known of every key.
 #[derive(Debug)]
@@ -169,6 +177,17 @@ impl Store {
         shown.filter(move |(counter, _, item)| !item.shows_any(writer, first, *counter))
     }
 
+    /// Returns the first of those keys as entries, as long as they hold plain values. Nothing is copied.
+    pub(crate) fn written_plainly(&self, writer: Identity, first: u64, last: u64) -> impl Iterator<Item = Entry<'_>> {
+        self.shown.range(writer, first, last).map_while(move |(counter, place)| {
+            let EntryPlace::Live(slot) = place else { return None };
+            let Held::Plain { stamp, value, .. } = self.at(slot)? else { return None };
+            let key = self.index.key(slot)?;
+            let state = State::Value { stamp: stamp.to_u64(), value };
+            Some(Entry { writer, counter, own: key.scope() != Scope::Shared, expires: None, key: key.name(), state })
+        })
+    }
+
     /// Replaces what is known of a key. A tombstone is kept at least until `forget_at`.
     pub(crate) fn put(&mut self, key: &Key, item: Item, forget_at: Instant) {
         self.content_bytes = self.content_bytes.map(|bytes| bytes + heap_bytes(key, &item) - self.bytes_of(key));
@@ -194,39 +213,56 @@ impl Store {
             if let Some(at) = item.expires {
                 self.expiring.insert((at, key.clone()));
             }
-            if self.items.len() <= slot.index() {
-                self.items.resize_with(slot.index() + 1, || None);
-            }
-            self.items[slot.index()] = Some(Held::new(item, |writer| self.shown.name(writer)));
+            *self.held_mut(slot) = Some(Held::new(item, |writer| self.shown.name(writer)));
             EntryPlace::Live(slot)
         };
         dots.iter().for_each(|dot| self.shown.insert(dot, place));
     }
 
-    /// Returns the slot of a key that holds only a plain value, set by this writer.
-    pub(crate) fn slot_if_last_set_by(&self, key: &Key, by: Identity) -> Option<Slot> {
-        let slot = self.index.slot(key.as_ref())?;
-        matches!(self.at(slot)?, Held::Plain { writer, .. } if **writer == by).then_some(slot)
+    /// Returns the place for a plain value, if its key is unknown or holds only an earlier plain value of its writer.
+    /// `None` also if bytes are counted, which only [`Self::put`] does.
+    pub(crate) fn plain_place(&self, key: &Key, write: &Dot<Identity>, max_entries: usize) -> Option<PlainPlace> {
+        if self.content_bytes.is_some() || key.is_record() {
+            return None;
+        }
+        let Some(slot) = self.index.slot(key.as_ref()) else {
+            return (self.len() < max_entries && !self.deleted.contains_key(key)).then_some(PlainPlace::New);
+        };
+        let Held::Plain { writer, counter, .. } = self.at(slot)? else { return None };
+        (**writer == write.writer && *counter < write.counter).then_some(PlainPlace::Replaces(slot))
     }
 
-    /// Lets the writer of such a key set it again. The effect is that of [`Self::put`], with less work.
-    pub(crate) fn set_again(&mut self, slot: Slot, counter: u64, stamp: Stamp, value: &[u8]) {
-        let Some(Some(Held::Plain { writer, counter: last, stamp: last_stamp, value: held })) =
-            self.items.get_mut(slot.index())
-        else {
-            return;
-        };
-        let (before, after) = (Dot::new(**writer, *last), Dot::new(**writer, counter));
-        (*last, *last_stamp) = (counter, stamp);
-        held.set(value);
-        self.shown.remove(&before);
-        self.shown.insert(&after, EntryPlace::Live(slot));
-        self.index.set_version(slot, &self.version_of(&[after], 1));
-        self.fingerprint = self.fingerprint.wrapping_sub(self.sum(&[before])).wrapping_add(self.sum(&[after]));
+    /// Stores a plain value at its place. The effect is that of [`Self::put`], with less work.
+    pub(crate) fn put_plain(&mut self, place: PlainPlace, key: Key, write: Dot<Identity>, stamp: Stamp, value: &[u8]) {
         self.revision += 1;
-        if let Some((changed, key)) = self.changed.as_mut().zip(self.index.key(slot)) {
-            (self.push_changed)(changed, key);
+        self.note_changed(&key);
+        let version = self.version_of(&[write], 1);
+        let slot = match place {
+            PlainPlace::New => self.index.insert(key, &version),
+            PlainPlace::Replaces(slot) => self.index.set_version(slot, &version).then_some(slot),
+        };
+        let Some(slot) = slot else { return };
+        self.shown.insert(&write, EntryPlace::Live(slot));
+        self.fingerprint = self.fingerprint.wrapping_add(self.sum(&[write]));
+
+        if let Some(Held::Plain { counter, stamp: held_stamp, value: held_value, .. }) = self.held_mut(slot) {
+            let replaced = Dot::new(write.writer, core::mem::replace(counter, write.counter));
+            *held_stamp = stamp;
+            held_value.set(value);
+            self.shown.remove(&replaced);
+            self.fingerprint = self.fingerprint.wrapping_sub(self.sum(&[replaced]));
+        } else {
+            let writer = self.shown.name(write.writer);
+            *self.held_mut(slot) = Some(Held::Plain { writer, counter: write.counter, stamp, value: value.into() });
+            self.live += 1;
         }
+    }
+
+    fn held_mut(&mut self, slot: Slot) -> &mut Option<Held> {
+        if self.items.len() <= slot.index() {
+            self.items.resize_with(slot.index() + 1, || None);
+        }
+        &mut self.items[slot.index()]
     }
 
     pub(crate) fn track_changes(&mut self) {

@@ -1,5 +1,6 @@
 //! Anti-entropy, which finds and fetches the writes that a member missed.
 
+mod apply;
 pub(super) mod catch_up;
 pub(super) mod compare;
 pub(super) mod frames_in_flight;

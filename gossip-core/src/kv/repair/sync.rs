@@ -7,10 +7,9 @@ use alloc::vec::Vec;
 use gossip_collections::SmallVec;
 use gossip_crdt::Dot;
 
-use super::news::Refused;
 use super::pull::Span;
 use crate::identity::Identity;
-use crate::kv::data::context::{encode_beyond, max_writers, missing};
+use crate::kv::data::context::{encode_beyond, missing};
 use crate::kv::data::item::{Item, ledger_bytes};
 use crate::kv::data::key::Key;
 use crate::kv::sending::push::with_entry;
@@ -19,7 +18,7 @@ use crate::lane::Lane;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
-use crate::wire::kv::{ContextPage, Delta, Entry, Previous, Seen, State};
+use crate::wire::kv::{ContextPage, Entry, Previous, Seen, State};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
 /// Maximum number of datagrams that answer a page. `FRAMES_PER_PAGE` is the same for frames of the stream lane.
@@ -311,7 +310,6 @@ impl<P: Peer> KvState<P> {
         packet: &mut Writer<'_>,
         encode_change: &dyn Fn(&Key, &Item) -> Option<Vec<u8>>,
     ) -> Option<u64> {
-        let mut entries = self.store.written(writer, first, last).peekable();
         let mut covered_through = last;
         let result = packet.section(tag::KV_DELTA, |section| {
             section.u8(u8::from(more))?;
@@ -322,7 +320,22 @@ impl<P: Peer> KvState<P> {
             section.u64(last)?;
 
             let mut previous = Previous::new(first - 1);
-            let written_entries = section.items(|list| {
+            let mut plain_through = first - 1;
+            if cfg!(feature = "fast") {
+                let mut plain = self.store.written_plainly(writer, first, last);
+                section.items(|list| {
+                    let Some(entry) = plain.next() else { return Ok(false) };
+                    previous.write(&entry, list)?;
+                    plain_through = entry.counter;
+                    Ok(true)
+                });
+                if plain_through == last {
+                    return Ok(());
+                }
+            }
+
+            let mut entries = self.store.written(writer, plain_through + 1, last).peekable();
+            section.items(|list| {
                 let Some((counter, key, item)) = entries.peek() else { return Ok(false) };
                 let dot = Dot::new(writer, *counter);
                 let change = encode_change(key, item);
@@ -342,7 +355,7 @@ impl<P: Peer> KvState<P> {
             // If the packet is full, end the section's range before the first write that did not fit.
             if let Some((first_unwritten, ..)) = entries.peek() {
                 covered_through = first_unwritten - 1;
-                if written_entries == 0 && covered_through < first {
+                if covered_through < first {
                     return Err(NoSpace);
                 }
                 section.patch(range_end_position, &covered_through.to_be_bytes());
@@ -350,89 +363,5 @@ impl<P: Peer> KvState<P> {
             Ok(())
         });
         result.ok().map(|()| covered_through)
-    }
-
-    /// Applies a delta that another member has sent directly, and records the progress of the anti-entropy request.
-    pub(in crate::kv) fn handle_repair_delta(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, delta: Delta<'_>) {
-        let fingerprint_before = self.context.fingerprint();
-        let depends_on_missing_writes = self.handle_delta(cx, delta);
-        if depends_on_missing_writes && from.is_known() {
-            self.on_fingerprint_mismatch(cx, from.addr);
-        }
-
-        let has_new_writes = self.context.fingerprint() != fingerprint_before;
-        let preceding_write = Dot::new(delta.writer, delta.after);
-        let missing_predecessor = Some(preceding_write).filter(|dot| dot.counter > 0 && !self.context.contains(dot));
-        self.note_part(cx, from.addr, has_new_writes, delta.more, missing_predecessor);
-    }
-
-    /// Merges the entries of a delta, and marks its range of counters as seen. Returns whether an entry was a change
-    /// that builds on writes which this node lacks.
-    pub(in crate::kv) fn handle_delta(&mut self, cx: &mut Cx<'_, P>, delta: Delta<'_>) -> bool {
-        let writer = delta.writer;
-        self.check_identity_conflict(cx, writer, delta.through);
-        if !self.admits_writer(cx, writer) {
-            return false;
-        }
-
-        let mut first_unmarked = delta.after + 1;
-        let mut were_all_readable = true;
-        let mut depends_on_missing_writes = false;
-        // The counters of the writes in refused entries. They stay unseen, so that anti-entropy sends them again.
-        let mut refused: SmallVec<[u64; 4]> = SmallVec::new();
-        for entry in delta.entries() {
-            if were_all_readable {
-                self.mark_range_seen(cx, (writer, first_unmarked, entry.counter - 1), &refused);
-                first_unmarked = entry.counter;
-                refused.retain(|counter| *counter >= first_unmarked);
-            }
-            match self.read_unseen_entry(cx, &entry) {
-                Ok(None) => (),
-                // An unreadable entry may hold any of the later writes in the range, so none of them counts as seen.
-                Err(Refused::Unreadable) => were_all_readable = false,
-                Err(Refused::Ahead(counters)) => {
-                    depends_on_missing_writes = true;
-                    let is_unseen = |counter: &u64| !self.context.contains(&Dot::new(writer, *counter));
-                    refused.extend(counters.into_iter().filter(is_unseen));
-                    refused.sort_unstable();
-                }
-                Ok(Some((key, item))) => {
-                    // An item is stale if this node has seen all its latest writes. Its other writes stay unseen: the
-                    // write that replaced the item may still be in flight, and brings those that are still valid.
-                    let is_stale =
-                        !item.heads().is_empty() && item.heads().iter().all(|head| self.context.contains(head));
-                    if self.join_remote(cx, &key, &item).is_rejected() || is_stale {
-                        let is_unseen = |dot: &&Dot<_>| dot.writer == writer && !self.context.contains(dot);
-                        refused.extend(item.dots().iter().filter(is_unseen).map(|dot| dot.counter));
-                        refused.sort_unstable();
-                    }
-                }
-            }
-        }
-
-        if were_all_readable {
-            self.mark_range_seen(cx, (writer, first_unmarked, delta.through), &refused);
-        }
-        depends_on_missing_writes
-    }
-
-    /// Whether the context has room for a writer. Counts a refusal.
-    fn admits_writer(&self, cx: &mut Cx<'_, P>, writer: Identity) -> bool {
-        let has_room = self.context.has_room_for_writer(max_writers(cx.config, cx.budget), writer);
-        cx.stats.kv_dropped += u64::from(!has_room);
-        has_room
-    }
-
-    /// Marks a writer's counters from `first` to `last` as seen, without those in `excluded`, which must be sorted.
-    fn mark_range_seen(&mut self, cx: &mut Cx<'_, P>, (writer, mut first, last): Range, excluded: &[u64]) {
-        let max_writers = max_writers(cx.config, cx.budget);
-        let holes = excluded.iter().copied().filter(|hole| (first..=last).contains(hole));
-        let boundaries = holes.map(|hole| (hole - 1, hole.saturating_add(1))).chain([(last, last)]);
-        for (run_end, next_run_start) in boundaries.collect::<SmallVec<[_; 4]>>() {
-            if first <= run_end && !self.context.add(cx.hashes, max_writers, writer, first, run_end) {
-                cx.stats.kv_postponed += 1;
-            }
-            first = next_run_start;
-        }
     }
 }

@@ -1,0 +1,117 @@
+//! Applies a delta: merges its entries, and adds its range of counters to the causal context.
+
+use gossip_collections::SmallVec;
+use gossip_crdt::Dot;
+
+use super::news::Refused;
+use super::sync::Range;
+use crate::identity::Identity;
+use crate::kv::KvState;
+use crate::kv::data::context::max_writers;
+use crate::kv::sending::push::key_of;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source};
+use crate::wire::kv::{Delta, Entry, State};
+
+impl<P: Peer> KvState<P> {
+    /// Applies a delta that another member has sent directly, and records the progress of the anti-entropy request.
+    pub(in crate::kv) fn handle_repair_delta(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, delta: Delta<'_>) {
+        let fingerprint_before = self.context.fingerprint();
+        let depends_on_missing_writes = self.handle_delta(cx, delta);
+        if depends_on_missing_writes && from.is_known() {
+            self.on_fingerprint_mismatch(cx, from.addr);
+        }
+
+        let has_new_writes = self.context.fingerprint() != fingerprint_before;
+        let preceding_write = Dot::new(delta.writer, delta.after);
+        let missing_predecessor = Some(preceding_write).filter(|dot| dot.counter > 0 && !self.context.contains(dot));
+        self.note_part(cx, from.addr, has_new_writes, delta.more, missing_predecessor);
+    }
+
+    /// Merges the entries of a delta, and marks its range of counters as seen. Returns whether an entry was a change
+    /// that builds on writes which this node lacks.
+    pub(in crate::kv) fn handle_delta(&mut self, cx: &mut Cx<'_, P>, delta: Delta<'_>) -> bool {
+        let writer = delta.writer;
+        self.check_identity_conflict(cx, writer, delta.through);
+        if !self.admits_writer(cx, writer) {
+            return false;
+        }
+
+        let mut first_unmarked = delta.after + 1;
+        let mut were_all_readable = true;
+        let mut depends_on_missing_writes = false;
+        // The counters of the writes in refused entries. They stay unseen, so that anti-entropy sends them again.
+        let mut refused: SmallVec<[u64; 4]> = SmallVec::new();
+        for entry in delta.entries() {
+            // Plain values in a row are marked as one range.
+            if were_all_readable && refused.is_empty() && self.try_short_path(cx, &entry, first_unmarked) {
+                continue;
+            }
+            if were_all_readable {
+                self.mark_range_seen(cx, (writer, first_unmarked, entry.counter - 1), &refused);
+                first_unmarked = entry.counter;
+                refused.retain(|counter| *counter >= first_unmarked);
+            }
+            match self.read_unseen_entry(cx, &entry) {
+                Ok(None) => (),
+                // An unreadable entry may hold any of the later writes in the range, so none of them counts as seen.
+                Err(Refused::Unreadable) => were_all_readable = false,
+                Err(Refused::Ahead(counters)) => {
+                    depends_on_missing_writes = true;
+                    let is_unseen = |counter: &u64| !self.context.contains(&Dot::new(writer, *counter));
+                    refused.extend(counters.into_iter().filter(is_unseen));
+                    refused.sort_unstable();
+                }
+                Ok(Some((key, item))) => {
+                    // An item is stale if this node has seen all its latest writes. Its other writes stay unseen: the
+                    // write that replaced the item may still be in flight, and brings those that are still valid.
+                    let is_stale =
+                        !item.heads().is_empty() && item.heads().iter().all(|head| self.context.contains(head));
+                    if self.join_remote(cx, &key, &item).is_rejected() || is_stale {
+                        let is_unseen = |dot: &&Dot<_>| dot.writer == writer && !self.context.contains(dot);
+                        refused.extend(item.dots().iter().filter(is_unseen).map(|dot| dot.counter));
+                        refused.sort_unstable();
+                    }
+                }
+            }
+        }
+
+        if were_all_readable {
+            self.mark_range_seen(cx, (writer, first_unmarked, delta.through), &refused);
+        }
+        depends_on_missing_writes
+    }
+
+    /// Stores or skips a plain value, if a range that begins with `first_unmarked` will fit the context.
+    fn try_short_path(&mut self, cx: &mut Cx<'_, P>, entry: &Entry<'_>, first_unmarked: u64) -> bool {
+        if !cfg!(feature = "fast") || cx.budget.is_set() || !matches!(entry.state, State::Value { .. }) {
+            return false;
+        }
+        if self.context.contains(&Dot::new(entry.writer, entry.counter)) {
+            cx.stats.kv_duplicates += 1;
+            return true;
+        }
+        self.context.has_room(max_writers(cx.config, cx.budget), entry.writer, first_unmarked, first_unmarked)
+            && self.try_join_plain(cx, key_of(entry), entry)
+    }
+
+    /// Whether the context has room for a writer. Counts a refusal.
+    pub(super) fn admits_writer(&self, cx: &mut Cx<'_, P>, writer: Identity) -> bool {
+        let has_room = self.context.has_room_for_writer(max_writers(cx.config, cx.budget), writer);
+        cx.stats.kv_dropped += u64::from(!has_room);
+        has_room
+    }
+
+    /// Marks a writer's counters from `first` to `last` as seen, without those in `excluded`, which must be sorted.
+    pub(super) fn mark_range_seen(&mut self, cx: &mut Cx<'_, P>, (writer, mut first, last): Range, excluded: &[u64]) {
+        let max_writers = max_writers(cx.config, cx.budget);
+        let holes = excluded.iter().copied().filter(|hole| (first..=last).contains(hole));
+        let boundaries = holes.map(|hole| (hole - 1, hole.saturating_add(1))).chain([(last, last)]);
+        for (run_end, next_run_start) in boundaries.collect::<SmallVec<[_; 4]>>() {
+            if first <= run_end && !self.context.add(cx.hashes, max_writers, writer, first, run_end) {
+                cx.stats.kv_postponed += 1;
+            }
+            first = next_run_start;
+        }
+    }
+}
