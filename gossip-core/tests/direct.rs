@@ -346,3 +346,24 @@ fn a_backlog_of_frames_for_one_member_delays_no_frame_for_another() {
         assert!(frames_before <= 1, "it waited behind {frames_before} frames");
     }
 }
+
+#[test]
+fn a_delayed_acknowledgement_leaves_with_the_reply_or_before_a_repetition() {
+    let mut cluster = Cluster::joined(2, &Config::lan());
+    cluster.run(10);
+    (1..=2).for_each(|at| cluster.node(at).piggyback_acknowledgements(0));
+    let request = send(&mut cluster, 1, 2, b"request");
+    cluster.run_for(Duration::from_millis(10));
+    assert_eq!((received(&cluster, 2).len(), fates(&cluster, 1).len()), (1, 0));
+
+    let reply = send(&mut cluster, 2, 1, b"reply");
+    cluster.run_for(Duration::from_millis(10));
+    assert_eq!(fates(&cluster, 1)[&request], [Ok(())]);
+    assert_eq!(fate(&mut cluster, 2, reply), Ok(()));
+    assert_eq!(cluster.node(2).stats().direct_repeated, 0);
+
+    // A burst does not wait.
+    (0..8).for_each(|_| _ = send(&mut cluster, 1, 2, b"burst"));
+    cluster.run_for(Duration::from_millis(15));
+    assert_eq!(cluster.node(1).directs().pending(), 0);
+}

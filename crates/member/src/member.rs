@@ -211,6 +211,8 @@ impl<P: Peer> Member<P> {
         // Restore and start the services.
         #[cfg(feature = "committee")]
         let committee = open_committee(&node, now, stored.as_ref(), committee_key);
+        #[cfg(feature = "committee")]
+        node.piggyback_acknowledgements(port::COMMITTEE);
         #[cfg(feature = "tasks")]
         let mut tasks = open_tasks(&mut node, now, settings.tasks, settings.horizons, disk.as_mut().zip(stored))?;
         #[cfg(feature = "tasks")]

@@ -1,6 +1,7 @@
 //! Direct messages to one member, repeated until they are acknowledged or given up. The receiver recognises repetitions
 //! by their number within one generation of the sender, as in RFC 9293 §3.4, but messages have no order.
 
+mod delayed;
 mod facade;
 mod inbox;
 mod message;
@@ -11,8 +12,7 @@ mod unsaved;
 pub use facade::Directs;
 pub use message::{Direct, DirectId, Undelivered};
 
-use gossip_collections::SmallVec;
-
+use self::delayed::{Batch, Delayed, MAX_WAITING};
 use self::inbox::Inbox;
 use self::outbox::Outbox;
 use crate::budget::Budget;
@@ -22,21 +22,19 @@ use crate::event::Event;
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::Table;
+use crate::path::size::SHORT;
 use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Protocol, Source, Target, Urgency};
 use crate::time::{Instant, earliest};
 use crate::wire::direct::{Answer, Answers, Held, Message, Section};
-use crate::wire::{Item as _, List, Writer, tag};
+use crate::wire::{List, Writer, tag};
 
 /// Number of ports for direct messages. Ports are numbered from 0.
 pub const PORTS: u8 = crate::wire::direct::PORTS;
 
 /// Maximum number of queued packets with answers. A message without an answer is sent again.
 const MAX_ANSWERS: usize = 4096;
-/// Answers to one sender that are queued for one packet.
-type Waiting = SmallVec<[Answer; MAX_WAITING]>;
-const MAX_WAITING: usize = 8;
 /// Maximum length of a packet without its payload: header, section, and fields of the message.
 const OVERHEAD: usize = 64;
 
@@ -44,7 +42,7 @@ const OVERHEAD: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) enum Intent {
     Message { to: NodeId, sequence: u64 },
-    Answers { to: u32, answers: Waiting },
+    Answers(Batch),
     Held(Held),
 }
 
@@ -55,6 +53,7 @@ impl Urgency for Intent {}
 pub(crate) struct DirectState<P> {
     /// Answers are sent first, because a sender without an answer repeats its message.
     answers: Intents<P, Intent>,
+    delayed: Delayed<P>,
     outbox: Outbox<P>,
     inbox: Inbox,
     /// Whether the present packet has caused a `DIRECT_HELD`. One packet must not cause many.
@@ -65,6 +64,7 @@ impl<P: Peer> DirectState<P> {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
             answers: Intents::new(MAX_ANSWERS),
+            delayed: Delayed::new(),
             outbox: Outbox::new(config),
             inbox: Inbox::new(),
             has_sent_held: false,
@@ -95,6 +95,10 @@ impl<P: Peer> DirectState<P> {
 
     pub(crate) fn defer_acknowledgements(&mut self, port: u8) {
         self.inbox.unsaved.port = Some(port);
+    }
+
+    pub(crate) fn piggyback_acknowledgements(&mut self, port: u8) {
+        self.delayed.port = Some(port);
     }
 
     /// Acknowledges the oldest messages that have waited for the disk.
@@ -151,7 +155,12 @@ impl<P: Peer> DirectState<P> {
         let Some(taken) = self.inbox.handle(cx, from.sender, message) else { return };
         let to = cx.hashes.short(from.sender);
         let sequence = message.sequence;
-        if !self.inbox.unsaved.contains((from.sender, sequence)) {
+        if self.delayed.port == Some(message.port) && message.payload.len() <= max_len(cx.config, Lane::Datagram) {
+            let batch = Batch::new(to, Answer { sequence, taken });
+            if let Some((target, full)) = self.delayed.add(cx.now, cx.config, Target::answer(from), batch) {
+                self.answers.push(cx.stats, target, Intent::Answers(full));
+            }
+        } else if !self.inbox.unsaved.contains((from.sender, sequence)) {
             self.queue_answer(cx, Target::answer(from), to, Answer { sequence, taken });
         } else if !core::mem::replace(&mut self.has_sent_held, true) {
             // Without a response, the sender would blame the path for a slow disk.
@@ -170,14 +179,13 @@ impl<P: Peer> DirectState<P> {
 
     fn queue_answer(&mut self, cx: &mut Cx<'_, P>, target: Target<P>, to: u32, answer: Answer) {
         // Answers to a burst of messages share one packet.
-        if let Some((queued, Intent::Answers { to: same, answers })) = self.answers.last_mut() {
+        if let Some((queued, Intent::Answers(Batch { to: same, answers }))) = self.answers.last_mut() {
             if *same == to && queued.addr == target.addr && answers.len() < MAX_WAITING {
                 answers.push(answer);
                 return;
             }
         }
-        let answers = SmallVec::from_iter([answer]);
-        self.answers.push(cx.stats, target, Intent::Answers { to, answers });
+        self.answers.push(cx.stats, target, Intent::Answers(Batch::new(to, answer)));
     }
 
     fn handle_answers(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, answers: List<'_, Answer>) {
@@ -209,6 +217,9 @@ impl<P: Peer> Protocol<P> for DirectState<P> {
 
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>) {
         self.outbox.handle_timeout(cx);
+        while let Some((target, batch)) = self.delayed.pop_due(cx.now) {
+            self.answers.push(cx.stats, target, Intent::Answers(batch));
+        }
         while let Some((me, sequence)) = self.inbox.unsaved.pop_overdue(cx.now) {
             settle(cx, DirectId { to: me.id, sequence }, Err(Undelivered::NotSaved));
         }
@@ -219,7 +230,7 @@ impl<P: Peer> Protocol<P> for DirectState<P> {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.outbox.poll_timeout(), self.inbox.unsaved.poll_timeout()])
+        earliest([self.outbox.poll_timeout(), self.inbox.unsaved.poll_timeout(), self.delayed.poll_timeout()])
     }
 
     fn poll_intent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
@@ -230,17 +241,18 @@ impl<P: Peer> Protocol<P> for DirectState<P> {
         !self.answers.is_empty() || self.outbox.has_intents()
     }
 
-    fn write(&mut self, cx: &mut Cx<'_, P>, _to: &Target<P>, intent: Intent, packet: &mut Writer<'_>) {
+    fn write(&mut self, cx: &mut Cx<'_, P>, target: &Target<P>, intent: Intent, packet: &mut Writer<'_>) {
         match intent {
-            Intent::Message { to, sequence } => self.outbox.write(cx, to, sequence, packet),
+            Intent::Message { to, sequence } => {
+                self.outbox.write(cx, to, sequence, packet);
+                // Frames and long datagrams may fail where short datagrams pass.
+                if target.lane == Lane::Datagram && packet.len() < SHORT {
+                    self.delayed.write(&target.addr, packet);
+                }
+            }
             Intent::Held(held) => _ = packet.section(tag::DIRECT_HELD, |w| held.write(w)),
             // Answers that do not fit are left out, and the messages come again.
-            Intent::Answers { to, answers } => {
-                _ = packet.section(tag::DIRECT_ACK, |w| {
-                    w.u32(to)?;
-                    answers.iter().try_for_each(|answer| answer.write(w))
-                });
-            }
+            Intent::Answers(batch) => _ = batch.write(packet),
         }
     }
 }

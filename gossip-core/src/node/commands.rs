@@ -269,6 +269,13 @@ impl<P: Peer> Node<P> {
         self.direct.defer_acknowledgements(port);
     }
 
+    /// Lets the acknowledgements at one port wait a moment for a reply. It must not be the port that waits for the disk.
+    #[cfg(feature = "direct")]
+    #[doc(hidden)]
+    pub fn piggyback_acknowledgements(&mut self, port: u8) {
+        self.direct.piggyback_acknowledgements(port);
+    }
+
     /// Acknowledges the next `count` messages at that port, in the order of their events.
     #[cfg(feature = "direct")]
     #[doc(hidden)]

@@ -1,0 +1,90 @@
+//! Acknowledgements that wait a moment for a message in their direction, to share its packet (RFC 9293 §3.8.6.3).
+
+use alloc::vec::Vec;
+
+use gossip_collections::SmallVec;
+
+use crate::config::Config;
+use crate::protocol::Target;
+use crate::time::Instant;
+use crate::wire::direct::Answer;
+use crate::wire::{Item as _, NoSpace, Writer, tag};
+
+/// Maximum number of senders whose acknowledgements wait.
+const MAX_SENDERS: usize = 16;
+/// Maximum number of answers to one sender in one packet.
+pub(super) const MAX_WAITING: usize = 8;
+
+/// Answers to one sender, which share a packet.
+#[derive(Clone, Debug)]
+pub(crate) struct Batch {
+    /// The sender's short name.
+    pub(super) to: u32,
+    pub(super) answers: SmallVec<[Answer; MAX_WAITING]>,
+}
+
+impl Batch {
+    pub(super) fn new(to: u32, answer: Answer) -> Self {
+        Self { to, answers: SmallVec::from_iter([answer]) }
+    }
+
+    pub(super) fn write(&self, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
+        packet.section(tag::DIRECT_ACK, |w| {
+            w.u32(self.to)?;
+            self.answers.iter().try_for_each(|answer| answer.write(w))
+        })
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Delayed<P> {
+    /// The port whose acknowledgements wait.
+    pub(super) port: Option<u8>,
+    /// Ascending by the time at which they leave alone.
+    waiting: Vec<(Instant, Target<P>, Batch)>,
+}
+
+impl<P: PartialEq> Delayed<P> {
+    pub(super) fn new() -> Self {
+        Self { port: None, waiting: Vec::new() }
+    }
+
+    /// Adds an answer. Returns answers that must not wait any longer.
+    pub(super) fn add(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        target: Target<P>,
+        new: Batch,
+    ) -> Option<(Target<P>, Batch)> {
+        let known = self.waiting.iter().position(|(_, other, batch)| other.addr == target.addr && batch.to == new.to);
+        let index = known.unwrap_or(self.waiting.len());
+        match self.waiting.get_mut(index) {
+            Some((_, _, batch)) => new.answers.iter().for_each(|answer| batch.answers.push(*answer)),
+            // That is an eighth of the time after which the sender repeats its message.
+            None => self.waiting.push((now + config.membership.probe_timeout / 16, target, new)),
+        }
+
+        // Most of the sender's window has to stay free.
+        let max_answers = MAX_WAITING.min(config.direct.max_pending_per_peer / 8);
+        (index == MAX_SENDERS || self.waiting[index].2.answers.len() >= max_answers).then(|| self.remove(index))
+    }
+
+    /// Writes the answers for an address, if they fit.
+    pub(super) fn write(&mut self, addr: &P, packet: &mut Writer<'_>) {
+        self.waiting.retain(|(_, target, batch)| target.addr != *addr || batch.write(packet).is_err());
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.waiting.first().map(|(at, ..)| *at)
+    }
+
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<(Target<P>, Batch)> {
+        (self.poll_timeout()? <= now).then(|| self.remove(0))
+    }
+
+    fn remove(&mut self, index: usize) -> (Target<P>, Batch) {
+        let (_, target, batch) = self.waiting.remove(index);
+        (target, batch)
+    }
+}
