@@ -63,7 +63,10 @@ impl AnswerBody {
     }
 
     pub(crate) fn json(value: &Value) -> Self {
-        Self::Whole(Some(Bytes::from(format!("{value}\n"))))
+        // This cannot fail: the keys of all maps are strings.
+        let mut line = serde_json::to_vec(value).unwrap_or_default();
+        line.push(b'\n');
+        Self::Whole(Some(line.into()))
     }
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 use gossip_mesh::health::Limit;
 use hyper::Method;
 use hyper::StatusCode;
-use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderValue, ORIGIN, REFERER, USER_AGENT};
+use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderName, HeaderValue, ORIGIN, REFERER, USER_AGENT};
 use hyper::http::request::Parts;
 
 use super::token::Token;
@@ -32,7 +32,9 @@ const PUBLIC: [&str; 8] = ["/", "/metrics", "/v1/status", "/v1/info", "/v1/membe
 /// The paths of the probes. They tell only the phase, so both ports serve them without a token.
 const PROBES: [&str; 2] = ["/livez", "/readyz"];
 /// The header that marks a write without a JSON body. Its value does not matter.
-const MARK: &str = "x-gossip-request";
+const MARK: HeaderName = HeaderName::from_static("x-gossip-request");
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
 /// One of the two HTTP ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -253,16 +255,15 @@ fn is_meant_for_here(head: &Parts) -> bool {
 
 /// Whether a browser fetches this for a page of another site, such as an image. A link that a user follows is allowed.
 fn is_of_a_page(headers: &HeaderMap) -> bool {
-    let field = |name| headers.get(name).map(HeaderValue::as_bytes);
-    matches!(field("sec-fetch-site"), Some(b"cross-site" | b"same-site"))
-        && field("sec-fetch-mode") != Some(b"navigate")
+    let field = |name: HeaderName| headers.get(name).map(HeaderValue::as_bytes);
+    matches!(field(FETCH_SITE), Some(b"cross-site" | b"same-site")) && field(FETCH_MODE) != Some(b"navigate")
 }
 
 /// Whether the request comes from a browser, for a page or for a user. Older browsers show it only by their name.
 fn is_of_a_browser(headers: &HeaderMap) -> bool {
     let named = headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
     // The `fetch` of Node.js sends `Sec-Fetch-Mode`, but no other header of that family.
-    named || headers.contains_key(REFERER) || headers.contains_key("sec-fetch-site")
+    named || headers.contains_key(REFERER) || headers.contains_key(FETCH_SITE)
 }
 
 fn is_marked(headers: &HeaderMap) -> bool {

@@ -27,7 +27,7 @@ pub(crate) async fn respond(
 ) -> Response<AnswerBody> {
     let uri = request.uri().clone();
     let reads_keys = request.method() == Method::GET && matches!(uri.path(), "/v1/key" | "/v1/keys");
-    let mut policy = HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'");
+    let mut policy = const { HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'") };
     let mut is_unconfirmed = false;
     let (status, kind, body) = match answer(&state, guard, request, exchange).await {
         Ok(Answer::Json(value)) => (StatusCode::OK, "application/json", AnswerBody::json(&value)),
@@ -59,9 +59,9 @@ pub(crate) async fn respond(
     if is_unconfirmed {
         headers.insert(UNCONFIRMED_HEADER, HeaderValue::from_static("true"));
     }
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(CACHE_CONTROL, const { HeaderValue::from_static("no-store") });
     headers.insert(CONTENT_SECURITY_POLICY, policy);
-    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, const { HeaderValue::from_static("nosniff") });
     response
 }
 
