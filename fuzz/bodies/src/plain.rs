@@ -24,12 +24,8 @@ pub fn plain(bytes: &[u8]) {
     config.kv.max_value = MAX_VALUE;
     config.kv.max_entries = 16 + input.below(64);
     config.kv.tombstone_ttl = Duration::from_secs(60);
-    let mut nodes = [ExtraConfig::default(), ExtraConfig::default().with_memory(1 << 30)].map(|extra| {
-        let mut node = Node::new(ME, 1, config.clone(), [1; 32], Instant::ZERO).expect("the configuration is valid");
-        node.set_extra(&extra).expect("the budget is large");
-        _ = node.recover(Instant::ZERO).finish();
-        node
-    });
+    let mut nodes = [ExtraConfig::default(), ExtraConfig::default().with_memory(1 << 30)]
+        .map(|extra| start(config.clone(), &extra));
 
     let mut now = Instant::ZERO;
     while !input.is_empty() {
@@ -41,6 +37,15 @@ pub fn plain(bytes: &[u8]) {
         assert_eq!(short.take_changes(now), general.take_changes(now));
         assert_eq!(numbers(short), numbers(general));
     }
+}
+
+fn start(config: Config, extra: &ExtraConfig) -> Node<u64> {
+    let mut node = Node::new(ME, 1, config, [1; 32], Instant::ZERO).expect("the configuration is valid");
+    node.set_extra(extra).expect("the budget is large");
+    _ = node.recover(Instant::ZERO).finish();
+    // A node accepts writes from its contact.
+    node.join(Instant::ZERO, 2).expect("it is running");
+    node
 }
 
 fn events(node: &mut Node<u64>) -> Vec<Event<u64>> {
@@ -112,4 +117,16 @@ fn delta(input: &mut Input<'_>) -> Vec<u8> {
     let len = packet.finish(&hashes);
     bytes.truncate(len);
     bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delta_reaches_the_store() {
+        let mut node = start(Config::lan(), &ExtraConfig::default());
+        step(&mut node, Instant::ZERO + Duration::from_secs(600), &mut Input(&[4; 64]));
+        assert_eq!(node.kv().len(), 1);
+    }
 }
