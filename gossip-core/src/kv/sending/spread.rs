@@ -230,10 +230,7 @@ impl<P: Peer> KvState<P> {
         let min_len = MIN_BULK_DATAGRAMS * mtu;
         let max_len = MAX_BULK_MESSAGE_LEN.min(cx.config.broadcast.bulk_bytes / BULK_BYTES_DIVISOR);
 
-        // In a small cluster every member is one or two hops away. A bulk message gains nothing there, because
-        // anti-entropy would deliver the same writes at the same time.
-        let is_small_cluster = cx.table.live().len() <= cx.config.broadcast.fanout + 1;
-        if is_small_cluster || last_counter.saturating_sub(sent_through) < MIN_BULK_WRITES || max_len < min_len {
+        if last_counter.saturating_sub(sent_through) < MIN_BULK_WRITES || max_len < min_len {
             return None;
         }
 
