@@ -3,7 +3,7 @@
 //! take that for the torn end that a crash leaves behind.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Seek as _, Write as _};
+use std::io;
 use std::path::Path;
 
 use crate::atomic;
@@ -25,14 +25,24 @@ impl Mark {
 
     /// Writes a new content. It survives the process in the page cache, but a power failure may bring back an older one.
     pub(crate) fn set(&self, content: &[u8]) -> io::Result<()> {
-        (&self.0).rewind()?;
-        (&self.0).write_all(&encode(content))
+        write_at_start(&self.0, &encode(content))
     }
 
     /// Waits until the content is on disk.
     pub(crate) fn sync(&self) -> io::Result<()> {
         self.0.sync_data()
     }
+}
+
+#[cfg(unix)]
+fn write_at_start(file: &File, bytes: &[u8]) -> io::Result<()> {
+    std::os::unix::fs::FileExt::write_all_at(file, bytes, 0)
+}
+
+#[cfg(not(unix))]
+fn write_at_start(mut file: &File, bytes: &[u8]) -> io::Result<()> {
+    io::Seek::rewind(&mut file)?;
+    io::Write::write_all(&mut file, bytes)
 }
 
 /// Reads the content of a mark, if the file exists.

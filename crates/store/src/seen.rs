@@ -74,16 +74,31 @@ impl Seen {
 
     /// Adds an id. A full file is put aside first, and a new one begun.
     pub fn add(&mut self, id: MessageId) -> io::Result<()> {
-        if self.len >= self.max {
-            // The file is gone already if an earlier call failed after the rename.
-            if self.folder.join(FILE).exists() {
-                std::fs::rename(self.folder.join(FILE), self.folder.join(OLD))?;
+        self.add_all(&[id])
+    }
+
+    /// Adds ids, with one write for each file that they reach.
+    pub fn add_all(&mut self, mut ids: &[MessageId]) -> io::Result<()> {
+        while !ids.is_empty() {
+            if self.len >= self.max {
+                self.begin_next_file()?;
             }
-            *self = Self::open(&self.folder, self.max)?;
+            let (fitting, rest) = ids.split_at(self.max.saturating_sub(self.len).clamp(1, ids.len()));
+            let records: Vec<_> = fitting.iter().copied().map(encode).collect();
+            // The next ids overwrite the part of a write that a full disk took.
+            self.file.write_all_at(records.as_flattened(), (MAGIC.len() + self.len * RECORD_LEN) as u64)?;
+            self.len += fitting.len();
+            ids = rest;
         }
-        // The next id overwrites the half of one that a full disk took.
-        self.file.write_all_at(&encode(id), (MAGIC.len() + self.len * RECORD_LEN) as u64)?;
-        self.len += 1;
+        Ok(())
+    }
+
+    fn begin_next_file(&mut self) -> io::Result<()> {
+        // The file is gone already if an earlier call failed after the rename.
+        if self.folder.join(FILE).exists() {
+            std::fs::rename(self.folder.join(FILE), self.folder.join(OLD))?;
+        }
+        *self = Self::open(&self.folder, self.max)?;
         Ok(())
     }
 }
@@ -141,6 +156,15 @@ mod tests {
         (1..=35).for_each(|sequence| seen.add(id(sequence)).unwrap());
         let kept = Seen::read(folder.path()).unwrap().unwrap();
         assert!((26..=35).all(|sequence| kept.contains(&id(sequence))) && kept.len() <= 20, "{}", kept.len());
+    }
+
+    #[test]
+    fn a_batch_continues_in_the_next_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut seen = Seen::open(folder.path(), 10).unwrap();
+        let ids: Vec<_> = (1..=35).map(id).collect();
+        ids.chunks(13).for_each(|batch| seen.add_all(batch).unwrap());
+        assert_eq!(Seen::read(folder.path()).unwrap(), Some((21..=35).map(id).collect()));
     }
 
     #[test]
