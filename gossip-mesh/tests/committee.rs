@@ -92,3 +92,25 @@ fn a_holder_that_is_cut_off_gets_time_to_stop() {
         Ok(())
     });
 }
+
+#[test]
+fn further_locks_extend_the_lease_of_a_holder_once_a_second() {
+    Network::run(1, async |net| {
+        let [a] = net.start(["a"]).await?;
+        a.found_committee(["a"]).await?;
+        let first = a.committee().lock("first").await?;
+        let mut others = Vec::new();
+        let mut lease_ends = Vec::new();
+        for number in 0..35 {
+            net.sleep(S / 10).await;
+            others.push(a.lock(&number.to_string()).await?);
+            lease_ends.push(first.valid_until());
+        }
+        lease_ends.dedup();
+        assert_eq!(lease_ends.len(), 4);
+
+        net.sleep(30 * S).await;
+        assert!(first.token().is_some() && others.iter().all(|lock| lock.is_held()));
+        Ok(())
+    });
+}

@@ -76,6 +76,7 @@ impl<P: Peer> CommitteeHandle<P> {
         match answer.await? {
             Answer::Machine(Reply::Done(_)) => {
                 claim.id = self.with_client(|client, _, _| client.claim_id(number));
+                self.shared.refresh_claim(number);
                 Ok(claim)
             }
             Answer::Machine(other) => Err(Error::Denied(other)),
@@ -97,7 +98,8 @@ impl<P: Peer> Claim<P> {
     }
 
     /// No other claim gets the lock or the role before that, whatever happens to the connection. The time grows while the
-    /// member reaches the committee. A suspend of the machine brings it closer, since [`Instant`] stands still then.
+    /// member reaches the committee, about once a second at most. A suspend of the machine brings it closer, since
+    /// [`Instant`] stands still then.
     pub fn valid_until(&self) -> Option<Instant> {
         self.state.borrow().valid_until(suspended())
     }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use gossip_committee::registry::{Client, ClientNews, Held, Reply};
+use gossip_committee::registry::{Client, ClientNews, Held, LEASE_MS, Reply};
 use gossip_committee::{Answer, Refused, Ticket};
 use gossip_core::{Instant, Node, NodeId, Peer};
 use tokio::sync::{oneshot, watch};
@@ -13,6 +13,10 @@ use crate::claim::{Lease, State};
 use crate::clock::LeaseClock;
 use crate::error::Error;
 use crate::suspended;
+
+/// While this much is left of the lease that all claims know, an extension waits for the next [`ClientNews::Holding`].
+/// Each claim and each release extends the lease, and would otherwise wake all holders.
+const AMPLE_LEASE: Duration = Duration::from_millis(LEASE_MS * 4 / 5);
 
 type Host<P> = dyn Fn(&mut dyn FnMut(&mut Client, &mut Node<P>, Instant)) + Send + Sync;
 type Outcome = Result<Answer<Reply>, Error>;
@@ -33,6 +37,8 @@ pub(crate) struct Shared<P: Peer> {
 pub(crate) struct Callers {
     answers: HashMap<Ticket, oneshot::Sender<Outcome>>,
     pub(crate) claims: HashMap<u64, watch::Sender<State>>,
+    /// The end of the lease when all claims were last told of it.
+    known_lease_end: Option<Instant>,
 }
 
 impl Callers {
@@ -81,9 +87,15 @@ impl<P: Peer> Shared<P> {
         let (ticket, outcome) = match news {
             ClientNews::Answer { ticket, answer } => (ticket, answer.ok_or(Error::Lost)),
             ClientNews::Refused { ticket, why } => (ticket, Err(why.into())),
-            ClientNews::Claim { .. } | ClientNews::Holding => return self.refresh(callers),
+            ClientNews::Claim { number, .. } => {
+                self.refresh(callers, &[number]);
+                return;
+            }
+            ClientNews::Holding => return self.refresh_all(callers),
             ClientNews::Changed => {
-                self.refresh(callers);
+                if !callers.claims.is_empty() && !self.is_known_lease_ample(callers) {
+                    self.refresh_all(callers);
+                }
                 self.changed.send_replace(true);
                 return;
             }
@@ -93,21 +105,39 @@ impl<P: Peer> Shared<P> {
         _ = callers.answers.remove(&ticket).map(|to| to.send(outcome));
     }
 
-    /// Tells each claim its state and its lease.
-    fn refresh(&self, callers: &Callers) {
-        if callers.claims.is_empty() {
-            return;
+    fn is_known_lease_ample(&self, callers: &Callers) -> bool {
+        // A suspend shortens the lease.
+        let is_ample = |end| self.with(|client, _, now| client.valid_until() >= Some(end) && end > now + AMPLE_LEASE);
+        callers.known_lease_end.is_some_and(is_ample)
+    }
+
+    fn refresh_all(&self, callers: &mut Callers) {
+        let numbers: Vec<u64> = callers.claims.keys().copied().collect();
+        callers.known_lease_end = self.refresh(callers, &numbers).map(|lease| lease.end);
+    }
+
+    /// Tells one claim its state and its lease.
+    pub(crate) fn refresh_claim(&self, number: u64) {
+        if let Some(callers) = lock(&self.callers).as_ref() {
+            self.refresh(callers, &[number]);
         }
+    }
+
+    /// Tells these claims their state and their lease, and returns the lease.
+    fn refresh(&self, callers: &Callers, numbers: &[u64]) -> Option<Lease> {
         // Read before the node's clock, so that the lease can only come out shorter.
         let before = self.clock.now();
         let suspended = suspended();
         let (held, lease): (Vec<Held>, _) = self.with(|client, _, now| {
             let lease = client.valid_until().map(|end| Lease { end, until: before + end.since(now), suspended });
-            (callers.claims.keys().map(|number| client.held(*number, now)).collect(), lease)
+            (numbers.iter().map(|number| client.held(*number, now)).collect(), lease)
         });
-        for (to, held) in callers.claims.values().zip(held) {
-            to.send_if_modified(|state| state.update(self.clock.now(), held, lease));
+        for (number, held) in numbers.iter().zip(held) {
+            if let Some(to) = callers.claims.get(number) {
+                to.send_if_modified(|state| state.update(self.clock.now(), held, lease));
+            }
         }
+        lease
     }
 
     /// Ends all waiting, because there will be no more news.

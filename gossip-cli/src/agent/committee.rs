@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use gossip_api::current::{self as api, Event};
-use gossip_committee::registry::{Kind, Outcome, Poll, Registry};
+use gossip_committee::registry::{Outcome, Poll, Registry};
 use gossip_committee::{Mode, Trouble};
 use gossip_core::{Members, NodeId};
 use gossip_mesh::committee::Committee;
@@ -51,7 +51,7 @@ struct Reporter {
 impl Reporter {
     /// Reports each role that has another leader than before.
     fn leaders(&mut self, registry: &Registry, members: &Members<'_, SocketAddr>) {
-        let roles = registry.locks.iter().filter(|(name, _)| name.kind == Kind::Role);
+        let roles = registry.locks.roles();
         let leader = |(name, lock): (&gossip_committee::registry::Name, &gossip_committee::registry::Lock)| {
             Some((name.text.clone(), (lock.claims.front()?.id.member, lock.token)))
         };

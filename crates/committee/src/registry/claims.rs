@@ -65,9 +65,6 @@ struct OpenClaim {
     name: Name,
     /// Whether the committee has decided the claim's command, which puts the claim into the lock's queue.
     is_in_lock_queue: bool,
-    /// The fencing token, once the claim is first in its queue. The application gets it when enough of the lease is
-    /// left.
-    fencing_token: Option<u64>,
     /// The state that the application sees.
     state: Held,
 }
@@ -147,6 +144,9 @@ pub(super) struct Claims {
     last_local_number: u64,
     /// The claims that the application has not released, by local number.
     open_claims: BTreeMap<u64, OpenClaim>,
+    /// The fencing tokens of claims that have become first in their queue, by local number. The application gets them
+    /// when enough of the lease is left.
+    pending_grants: BTreeMap<u64, u64>,
     /// Claims that are not submitted to the committee yet, oldest first.
     unsubmitted_claims: VecDeque<UnsubmittedClaim>,
     /// Restart markers that are not submitted yet, each with its registry number: see [`Self::adopt_session`].
@@ -184,6 +184,7 @@ impl Claims {
             session: None,
             last_local_number: 0,
             open_claims: BTreeMap::new(),
+            pending_grants: BTreeMap::new(),
             unsubmitted_claims: VecDeque::new(),
             unsubmitted_markers: Vec::new(),
             scheduled_releases: BTreeMap::new(),
@@ -291,10 +292,7 @@ impl Claims {
             withdrawn.insert(local_number);
             return local_number;
         }
-        self.open_claims.insert(
-            local_number,
-            OpenClaim { name, is_in_lock_queue: false, fencing_token: None, state: Held::Waiting },
-        );
+        self.open_claims.insert(local_number, OpenClaim { name, is_in_lock_queue: false, state: Held::Waiting });
         self.unsubmitted_claims.push_back(UnsubmittedClaim { call: ClaimCall { local_number, ticket }, note });
         local_number
     }
@@ -316,6 +314,7 @@ impl Claims {
             withdrawn.remove(&local_number);
         }
         let claim = self.open_claims.remove(&local_number)?;
+        self.pending_grants.remove(&local_number);
 
         if let Some(index) = self.unsubmitted_claims.iter().position(|claim| claim.call.local_number == local_number) {
             return self.unsubmitted_claims.remove(index).map(|claim| claim.call.ticket);
@@ -467,9 +466,9 @@ impl Claims {
         match change {
             Change::Granted { claim: id, token, .. } => {
                 if let Some(local_number) = self.local_number(id)
-                    && let Some(claim) = self.open_claims.get_mut(&local_number)
+                    && self.open_claims.contains_key(&local_number)
                 {
-                    claim.fencing_token = Some(*token);
+                    self.pending_grants.insert(local_number, *token);
                 }
             }
             Change::Ended { claim: id, .. } => {
@@ -487,11 +486,11 @@ impl Claims {
         let queued_claims: Vec<u64> = queued_claims.map(|(local_number, _)| *local_number).collect();
         for local_number in queued_claims {
             let id = self.registry_id(local_number);
-            let Some(claim) = self.open_claims.get_mut(&local_number) else { continue };
+            let Some(claim) = self.open_claims.get(&local_number) else { continue };
             let lock = locks.get(&claim.name);
             let queue_position = lock.and_then(|lock| lock.claims.iter().position(|queued| Some(queued.id) == id));
             match queue_position {
-                Some(0) => claim.fencing_token = lock.map(|lock| lock.token),
+                Some(0) => self.pending_grants.extend(lock.map(|lock| (local_number, lock.token))),
                 Some(_) => {}
                 None => self.end_claim(local_number),
             }
@@ -522,6 +521,7 @@ impl Claims {
 
     /// Removes a claim that is not in the registry, and reports its end unless that was reported before.
     fn end_claim(&mut self, local_number: u64) {
+        self.pending_grants.remove(&local_number);
         if self.open_claims.remove(&local_number).is_some_and(|claim| claim.state != Held::Ended) {
             self.unreported_changes.push(ClaimStateChange { local_number, state: Held::Ended });
         }
@@ -529,16 +529,21 @@ impl Claims {
 
     /// Ends granted claims if the lease is over. Grants claims that are first in their queue, if enough lease is left.
     pub(super) fn update_states(&mut self, now: Instant) {
-        let is_lease_valid = self.is_lease_valid_at(now);
+        if !self.is_lease_valid_at(now) {
+            let holders = self.open_claims.iter_mut().filter(|(_, claim)| matches!(claim.state, Held::Granted(_)));
+            for (local_number, claim) in holders {
+                claim.state = Held::Ended;
+                self.unreported_changes.push(ClaimStateChange { local_number: *local_number, state: claim.state });
+            }
+        }
+
         let may_grant =
             self.is_lease_valid_at(now + MIN_LEASE_TO_GRANT) && self.lease_end >= Some(self.min_lease_end_to_grant);
-        for (local_number, claim) in &mut self.open_claims {
-            claim.state = match (claim.state, claim.fencing_token) {
-                (Held::Granted(_), _) if !is_lease_valid => Held::Ended,
-                (Held::Waiting, Some(token)) if may_grant => Held::Granted(token),
-                _ => continue,
-            };
-            self.unreported_changes.push(ClaimStateChange { local_number: *local_number, state: claim.state });
+        while may_grant && let Some((local_number, token)) = self.pending_grants.pop_first() {
+            if let Some(claim) = self.open_claims.get_mut(&local_number).filter(|claim| claim.state == Held::Waiting) {
+                claim.state = Held::Granted(token);
+                self.unreported_changes.push(ClaimStateChange { local_number, state: claim.state });
+            }
         }
     }
 }

@@ -144,6 +144,11 @@ impl Locks {
         self.locks.iter()
     }
 
+    /// The roles that are held, ordered by name.
+    pub fn roles(&self) -> impl Iterator<Item = (&Name, &Lock)> {
+        self.locks.range(Name { kind: Kind::Role, text: String::new() }..)
+    }
+
     /// The lock or role of this name. `None` if it is free.
     pub fn get(&self, name: &Name) -> Option<&Lock> {
         self.locks.get(name)
