@@ -182,3 +182,21 @@ fn a_watch_ends_with_its_agent() {
     assert_eq!((key_and_value(&next(&lines)).0.as_str(), lines.ended()), ("k", 1));
     a.ended();
 }
+
+#[test]
+fn each_form_of_a_prefix_is_woken_by_its_key_and_lags_by_no_other() {
+    let site = Site::new();
+    site.file("gossip.toml", "preset = \"local\"\n[agent]\nwatch_history = 4\n");
+    let a = site.start("a", &[]);
+    let of_key = [a.stream(&["watch", "@a/lo"]), a.stream(&["watch", "--own", "lo"])];
+    of_key.iter().for_each(|lines| drop(started(lines)));
+    let many: BTreeMap<String, &str> = (0..50).map(|number| (format!("lo{number}"), "v")).collect();
+    a.run(&["import", &site.file("many.json", serde_json::to_string(&many).unwrap())]).ok();
+
+    let of_member = a.stream(&["watch", "@a"]);
+    started(&of_member);
+    a.run(&["set", "--own", "load", "1"]).ok();
+    for lines in of_key.iter().chain([&of_member]) {
+        assert_eq!(next(lines)["key"], "@a/load");
+    }
+}

@@ -4,21 +4,23 @@ use std::collections::{HashSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures_lite::future::{or, pending};
 use gossip_core::broadcast::MessageId;
-use gossip_core::reserved::topic::PREFIX;
+use gossip_core::event_queue::Kind;
 use gossip_core::{MemberChange, MemberEvent};
+use gossip_handle::EventFilter;
 use gossip_member::Placement;
 
 use crate::lock;
 use crate::members::Arrivals;
 use crate::mesh::{Mesh, Shared};
-use crate::messages::{Backlog, Message, Queue, QueueItem, Received, StoredMessage};
+use crate::messages::{Backlog, Batch, MAX_BATCH_MESSAGES, Message, Queue, QueueItem, Room, StoredMessage};
 use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
 
 /// Number of own messages after which the node's events get a turn. Without one, their reader would count as stuck.
-const MAX_OWN_IN_A_ROW: u32 = 4;
+const MAX_OWN_IN_A_ROW: usize = 4;
 
 /// An item of [`Mesh::events`].
 #[derive(Clone, Debug)]
@@ -32,17 +34,38 @@ pub enum Event<P = SocketAddr> {
     Node(gossip_core::Event<P>),
 }
 
+/// An item of [`Mesh::event_batches`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum EventBatch<P = SocketAddr> {
+    /// Consecutive messages from one run of one sender.
+    Messages {
+        /// The name of the sender.
+        from: String,
+        /// At least one message.
+        messages: Vec<StoredMessage>,
+    },
+    /// An event that is no message.
+    Other(Event<P>),
+}
+
 impl<P: Address> Mesh<P> {
     /// Subscribes to all events from now on, for logs and monitors.
     pub fn events(&self) -> Subscription<Event<P>> {
-        Subscription::new(Events::new(&self.shared, false))
+        Subscription::new(Events::new(&self.shared, EventFilter::default(), false, 1))
     }
 
     /// As [`Mesh::events`], and begins with the recent messages, the oldest first. They include those from before this
     /// member joined, and those that it received before a restart.
     #[doc(hidden)]
     pub fn events_with_history(&self) -> Subscription<Event<P>> {
-        Subscription::new(Events::new(&self.shared, true))
+        Subscription::new(Events::new(&self.shared, EventFilter::default(), true, 1))
+    }
+
+    /// As [`Mesh::events`] or [`Mesh::events_with_history`], for some kinds of events, and with messages in batches.
+    #[doc(hidden)]
+    pub fn event_batches(&self, filter: EventFilter, has_history: bool) -> Subscription<EventBatch<P>> {
+        Subscription::new(Batches(Events::new(&self.shared, filter, has_history, MAX_BATCH_MESSAGES)))
     }
 }
 
@@ -51,15 +74,20 @@ pub(crate) struct Events<P: Address> {
     node: gossip_handle::Events<P>,
     /// The messages of this member. `None` if they are not wanted, or have ended.
     own: Option<Queue>,
-    /// Number of own messages since the node's events last had a turn.
-    own_in_a_row: u32,
+    /// Number of own messages for which the node's events have not had their turns.
+    own_in_a_row: usize,
     arrivals: Arrivals<P>,
     /// Messages that wait for older ones. Only a subscription with history has a backlog.
     backlog: Option<Backlog<StoredMessage>>,
     /// Messages of the history, whose events are skipped.
     listed: HashSet<MessageId>,
-    ready: VecDeque<Event<P>>,
+    /// Maximum number of messages that are read at once. It is 1 for a reader of single events, because senders judge a
+    /// reader's pace by its queue.
+    max_batch: usize,
+    ready: VecDeque<EventBatch<P>>,
 }
+
+struct Batches<P: Address>(Events<P>);
 
 enum Woken<P> {
     Own(Option<QueueItem>),
@@ -77,22 +105,25 @@ impl<P: Address> Events<P> {
             arrivals: Arrivals::new(),
             backlog: None,
             listed: HashSet::new(),
+            max_batch: 1,
             ready: VecDeque::new(),
         }
     }
 
-    pub(crate) fn without_messages(shared: &Arc<Shared<P>>) -> Self {
-        Self::of(shared, shared.handle.events_without_messages())
+    pub(crate) fn of_members(shared: &Arc<Shared<P>>) -> Self {
+        Self::of(shared, shared.handle.filtered_events(EventFilter::only(&[Kind::Members])))
     }
 
-    fn new(shared: &Arc<Shared<P>>, has_history: bool) -> Self {
-        let mut events = Self::of(shared, shared.handle.events());
-        events.own = Some(shared.topics.subscribe_own());
+    fn new(shared: &Arc<Shared<P>>, filter: EventFilter, has_history: bool, max_batch: usize) -> Self {
+        let mut events = Self::of(shared, shared.handle.filtered_events(filter.clone()));
+        events.own = Some(shared.topics.subscribe_own(filter));
         events.backlog = has_history.then(Backlog::new);
+        events.max_batch = max_batch;
         if has_history {
-            let recent = lock(&shared.past).recent();
-            events.listed.extend(recent.iter().map(|kept| kept.id));
-            recent.into_iter().filter(|kept| !kept.topic.starts_with(PREFIX)).for_each(|kept| events.report(kept));
+            shared.intake.catch_up();
+            let recent = lock(&shared.intake.past).recent();
+            events.listed.extend(recent.iter().map(StoredMessage::id));
+            events.report(recent);
         }
         events
     }
@@ -124,43 +155,106 @@ impl<P: Address> Events<P> {
                 if row.is_some_and(|row| Placement::of(&row).is_draining) {
                     events.retain(|event| event.change != MemberChange::Updated);
                 }
-                ready.extend(events.into_iter().map(Event::Member));
+                ready.extend(events.into_iter().map(Event::Member).map(EventBatch::Other));
             }
         });
     }
 
-    fn take_own(&mut self, message: StoredMessage) {
-        self.own_in_a_row += 1;
-        if self.listed.is_empty() || !self.listed.remove(&message.id) {
-            self.report(message);
+    /// Takes an item of the queue of own messages, and the rest of its batch.
+    fn take_own(&mut self, first: QueueItem) {
+        let mut room = Room::new(self.max_batch);
+        let mut messages = Vec::new();
+        let mut next = Some(first);
+        while let Some(QueueItem::Message(message)) = next {
+            next = self.own.as_mut().filter(|_| room.take(message.payload())).and_then(Queue::try_recv);
+            messages.push(message);
+        }
+        self.own_in_a_row += messages.len();
+        self.skip_listed(&mut messages);
+        self.report(messages);
+
+        if let Some(QueueItem::Gap(missed)) = next {
+            self.take_event(gossip_core::Event::Lagged(missed));
         }
     }
 
-    fn take_message(&mut self, message: &gossip_core::broadcast::Message) {
-        if (!self.listed.is_empty() && self.listed.remove(&message.id)) || message.topic().starts_with(PREFIX) {
-            return;
+    fn take_event(&mut self, event: gossip_core::Event<P>) {
+        match event {
+            gossip_core::Event::Members(changes) => self.take_members(changes),
+            gossip_core::Event::Broadcast(first) => self.take_received(first),
+            other => self.ready.push_back(EventBatch::Other(Event::Node(other))),
         }
-        let Received { message: kept, is_new, at } = self.shared.receive(message);
-        let passed = match &mut self.backlog {
-            Some(backlog) => {
-                let joined = lock(&self.shared.past).joined;
-                backlog.take(at, joined, kept.sent, !is_new, kept)
+    }
+
+    /// Takes a message of another member, and the rest of its batch.
+    fn take_received(&mut self, first: gossip_core::broadcast::Message) {
+        let Batch { now, mut messages, following } =
+            Batch::read(&self.shared.handle, &mut self.node, first, Room::new(self.max_batch));
+        self.own_in_a_row = self.own_in_a_row.saturating_sub(messages.len() * MAX_OWN_IN_A_ROW);
+        self.skip_listed(&mut messages);
+
+        self.shared.intake.catch_up();
+        let past = lock(&self.shared.intake.past);
+        if let Some(backlog) = &mut self.backlog {
+            let pass = |kept: StoredMessage| backlog.take(now, past.joined, kept.sent, !past.is_new(&kept), kept);
+            messages = messages.into_iter().filter_map(pass).collect();
+        } else {
+            messages.retain(|message| past.is_new(message));
+        }
+        drop(past);
+        self.report(messages);
+
+        if let Some(event) = following {
+            self.take_event(event);
+        }
+    }
+
+    fn skip_listed(&mut self, messages: &mut Vec<StoredMessage>) {
+        if !self.listed.is_empty() {
+            messages.retain(|message| !self.listed.remove(&message.id()));
+        }
+    }
+
+    /// Splits messages into the batches that the reader gets.
+    fn report(&mut self, messages: Vec<StoredMessage>) {
+        let mut rest = messages.into_iter();
+        while let Some(first) = rest.as_slice().first().map(StoredMessage::id) {
+            let ids = rest.as_slice().iter().take(self.max_batch).map(StoredMessage::id);
+            let count = ids.take_while(|id| id.origin == first.origin && id.generation == first.generation).count();
+            let messages = if count == rest.len() {
+                std::mem::take(&mut rest).collect()
+            } else {
+                rest.by_ref().take(count).collect()
+            };
+            self.ready.push_back(EventBatch::Messages { from: self.shared.sender_name(first), messages });
+        }
+    }
+
+    async fn next_batch(&mut self) -> Option<EventBatch<P>> {
+        while self.ready.is_empty() {
+            match self.wait().await {
+                Woken::Own(Some(item)) => self.take_own(item),
+                Woken::Own(None) => self.own = None,
+                Woken::Node(event) => self.take_event(event?),
+                Woken::Due => {
+                    let now = self.shared.now();
+                    self.ready
+                        .extend(self.arrivals.take_due(now).into_iter().map(Event::Member).map(EventBatch::Other));
+                    let sorted = self.backlog.as_mut().map(|backlog| backlog.take_due(now));
+                    self.report(sorted.unwrap_or_default());
+                }
             }
-            None => is_new.then_some(kept),
-        };
-        passed.into_iter().for_each(|kept| self.report(kept));
-    }
-
-    fn report(&mut self, kept: StoredMessage) {
-        self.ready.push_back(Event::Message(self.shared.with_sender_name(kept)));
+        }
+        self.ready.pop_front()
     }
 
     async fn wait(&mut self) -> Woken<P> {
         if self.own_in_a_row >= MAX_OWN_IN_A_ROW {
-            self.own_in_a_row = 0;
             if let Some(event) = self.node.try_recv() {
+                self.own_in_a_row -= MAX_OWN_IN_A_ROW;
                 return Woken::Node(Some(event));
             }
+            self.own_in_a_row = 0;
         }
         let due = self.arrivals.due().into_iter().chain(self.backlog.as_ref().and_then(Backlog::due)).min();
         let Self { shared, node, own, .. } = self;
@@ -187,25 +281,21 @@ impl<P: Address> Source for Events<P> {
     type Item = Event<P>;
 
     async fn next(&mut self) -> Option<Event<P>> {
-        while self.ready.is_empty() {
-            match self.wait().await {
-                Woken::Own(Some(QueueItem::Message(message))) => self.take_own(message),
-                Woken::Own(Some(QueueItem::Gap(missed))) => {
-                    return Some(Event::Node(gossip_core::Event::Lagged(missed)));
-                }
-                Woken::Own(None) => self.own = None,
-                Woken::Node(None) => return None,
-                Woken::Node(Some(gossip_core::Event::Members(changes))) => self.take_members(changes),
-                Woken::Node(Some(gossip_core::Event::Broadcast(message))) => self.take_message(&message),
-                Woken::Node(Some(other)) => return Some(Event::Node(other)),
-                Woken::Due => {
-                    let now = self.shared.now();
-                    self.ready.extend(self.arrivals.take_due(now).into_iter().map(Event::Member));
-                    let sorted = self.backlog.as_mut().map(|backlog| backlog.take_due(now));
-                    sorted.into_iter().flatten().for_each(|kept| self.report(kept));
-                }
+        Some(match self.next_batch().await? {
+            EventBatch::Messages { from, messages } => {
+                debug_assert_eq!(messages.len(), 1, "`max_batch` is 1");
+                let message = messages.first()?;
+                Event::Message(Message::new(message, from, Bytes::copy_from_slice(message.topic())))
             }
-        }
-        self.ready.pop_front()
+            EventBatch::Other(event) => event,
+        })
+    }
+}
+
+impl<P: Address> Source for Batches<P> {
+    type Item = EventBatch<P>;
+
+    fn next(&mut self) -> impl Future<Output = Option<EventBatch<P>>> + Send {
+        self.0.next_batch()
     }
 }

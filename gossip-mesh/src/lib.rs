@@ -49,6 +49,8 @@ pub use builder::Builder;
 pub use bytes::Bytes;
 pub use error::{BoxError, Cause, Error, ErrorKind, Result};
 pub use events::Event;
+#[doc(hidden)]
+pub use events::EventBatch;
 pub use futures_lite::Stream;
 /// The node's own types, for [`Config`], [`Mesh::handle`] and [`Mesh::write`].
 pub use gossip_core as node;

@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::executor::Executor;
 use crate::gauges::Gauges;
 use crate::keys::ChangeLog;
-use crate::messages::{Past, Topics};
+use crate::messages::{Intake, Past, Topics};
 use crate::queries;
 use crate::transport::{Address, Link};
 
@@ -49,7 +49,7 @@ pub(crate) struct Shared<P: Address> {
     pub(crate) disk: Disk,
     pub(crate) gauges: Gauges,
     pub(crate) changes: OnceLock<Arc<ChangeLog<P>>>,
-    pub(crate) past: Mutex<Past>,
+    pub(crate) intake: Intake<P>,
     pub(crate) topics: Arc<Topics>,
     /// Notified when messages have come into the inbox.
     pub(crate) letters: watch::Sender<()>,
@@ -97,8 +97,9 @@ impl<P: Address> Shared<P> {
         let topics = Arc::new(Topics::new(share));
         let watched = Arc::clone(&topics);
         handle.watch_arrears(move |now| watched.take_arrears(now));
+        let past = Past::new(files.as_mut().and_then(Files::take_seen), history, share);
         Self {
-            past: Mutex::new(Past::new(files.as_mut().and_then(Files::take_seen), history, share)),
+            intake: Intake::new(handle.clone(), past, Arc::clone(&topics)),
             gauges: Gauges::default(),
             name,
             id,

@@ -2,7 +2,7 @@
 //!
 //! The *pump* polls the member's outputs. It starts a *job* for each disk write and each *name lookup*, which resolves
 //! a host name to addresses. It reports the job's result back to the member. It hands all other outputs to the callers
-//! that wait for them. A second task reads the node's events, and passes them to subscribers and to the log.
+//! that wait for them. A second task passes messages to their subscribers, and a third logs the node's other events.
 //!
 //! The *node* is the part of the member that runs the gossip protocols. A *contact* is a host through which it joins
 //! the cluster. The *inbox* holds the unread direct messages, which the code calls *letters*. `services` is the
@@ -21,7 +21,7 @@ use futures_lite::future::{self, or};
 use gossip_core::Event;
 use gossip_handle::Events;
 use gossip_member::{File, Letter, Output, Write};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
 use crate::disk::Files;
 use crate::error::{Error, ErrorKind, Result};
@@ -98,8 +98,10 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
     let shared = &mesh.shared;
     let runtime = &shared.runtime;
 
-    let (events_done_tx, events_done_rx) = oneshot::channel();
-    runtime.spawn(Box::pin(forward_events(Arc::clone(shared), mesh.local_addr(), events, events_done_tx)));
+    // The channel closes when both readers have handled the node's last event.
+    let (events_done_tx, mut events_done_rx) = mpsc::channel(1);
+    runtime.spawn(Box::pin(forward_messages(Arc::clone(shared), events_done_tx.clone())));
+    runtime.spawn(Box::pin(log_events(Arc::clone(shared), mesh.local_addr(), events, events_done_tx)));
 
     let (result_tx, result_rx) = mpsc::unbounded_channel();
     let pump = Pump {
@@ -113,7 +115,7 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
     let shutdown_guard = ShutdownGuard { shared: Arc::clone(shared) };
     runtime.spawn(Box::pin(async move {
         pump.run(result_rx).await;
-        _ = events_done_rx.await;
+        events_done_rx.recv().await;
         drop(shutdown_guard);
     }));
 
@@ -134,22 +136,32 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
     runtime.spawn(Box::pin(crate::secrets::remind(Arc::clone(shared))));
 }
 
-/// Passes each event of the node to its subscribers and to the log, until the node stops. Dropping `_done_tx` then
-/// signals that the last event has been delivered.
-async fn forward_events<P: Address>(
+async fn forward_messages<P: Address>(shared: Arc<Shared<P>>, _done_tx: mpsc::Sender<()>) {
+    shared.intake.run().await;
+}
+
+/// Logs the node's events until it stops. Also notes when this member has joined, and where the others see it.
+async fn log_events<P: Address>(
     shared: Arc<Shared<P>>,
     bound: SocketAddr,
     mut events: Events<P>,
-    _done_tx: oneshot::Sender<()>,
+    _done_tx: mpsc::Sender<()>,
 ) {
     let mut log = Log::new(&shared, bound);
     let mut event_count = 0_u32;
     while let Some(event) = events.recv().await {
-        if matches!(event, Event::Lagged(_)) {
-            let loss = events.last_loss();
-            shared.topics.report_gap(|topic| loss.of_topic(topic));
+        match &event {
+            Event::Members(_) => {
+                let (live_count, now) = shared.handle.inspect(|node, now| (node.members().live(), now));
+                if live_count >= 2 {
+                    lock(&shared.intake.past).mark_joined(now);
+                }
+            }
+            Event::SeenAt { observed, advertised } => {
+                *lock(&shared.seen_at) = (observed != advertised).then(|| observed.clone());
+            }
+            _ => {}
         }
-        shared.on_node_event(&event);
         log.event(&event);
 
         event_count = event_count.wrapping_add(1);
@@ -157,7 +169,6 @@ async fn forward_events<P: Address>(
             future::yield_now().await;
         }
     }
-    shared.topics.close();
 }
 
 impl<P: Address> Pump<P> {

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use gossip_core::event_queue::Kind;
 use gossip_core::{Instant, Node, NodeId};
-use gossip_handle::{Events, Handle};
+use gossip_handle::{EventFilter, Events, Handle};
 use gossip_member::{Letter, Member, OpenError, Profile, Services, Settings, Stored};
 use tracing::Span;
 
@@ -156,7 +157,7 @@ impl<P: Address> Layers<P> {
         }
         let services = handle.attach(self.services).expect("a new node has no layers");
         Ready {
-            events: handle.events(),
+            events: handle.filtered_events(EventFilter::only(&[Kind::Members, Kind::Other])),
             shared: Shared::new(
                 self.name,
                 handle.clone(),

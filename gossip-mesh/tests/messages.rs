@@ -1,9 +1,11 @@
 //! Topics, also across restarts.
 
+use gossip_core::event_queue::Kind;
 use gossip_core::kv::Scope;
+use gossip_handle::EventFilter;
 use gossip_mesh::messages::{Message, SendOptions};
 use gossip_mesh::testing::Network;
-use gossip_mesh::{Bytes, Config, ErrorKind, Event, ExtraConfig, Result, Subscription};
+use gossip_mesh::{Bytes, Config, ErrorKind, Event, EventBatch, ExtraConfig, Result, Subscription};
 
 use crate::S;
 
@@ -168,6 +170,62 @@ fn lost_changes_of_keys_are_no_gap_in_a_topic() {
 
         a.topic("t").publish("x").await?;
         assert_eq!(drain(&mut messages).await, ["a:x"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_batch_has_one_sender_and_keeps_its_place_among_other_events() {
+    Network::run(8, async |net| {
+        let [a, b, c] = net.start(["a", "b", "c"]).await?;
+        net.sleep(5 * S).await;
+        let filter = EventFilter::only(&[]);
+        let mut batches = c.event_batches(filter.clone(), false);
+        a.topic("t").publish("unwanted").await?;
+        c.topic("t").publish("unwanted").await?;
+        net.sleep(S).await;
+
+        filter.set(Kind::Messages, true);
+        filter.set(Kind::Keys, true);
+        for (sender, count) in [(&c, 300), (&a, 5), (&b, 4), (&a, 3)] {
+            sender.topic("t").publish_many(SendOptions::new(), vec!["x"; count]).await?;
+            net.sleep(S).await;
+        }
+        c.handle().set(Scope::Shared, b"k", b"v")?;
+        a.topic("t").publish("x").await?;
+        net.sleep(S).await;
+
+        let mut read = Vec::new();
+        while let Ok(Some(batch)) = tokio::time::timeout(S, batches.next()).await {
+            read.push(match batch {
+                EventBatch::Messages { from, messages } => format!("{from}:{}", messages.len()),
+                _ => "key".into(),
+            });
+        }
+        assert_eq!(read, ["c:256", "a:5", "b:4", "a:3", "key", "a:1", "c:44"]);
+        Ok(())
+    });
+}
+
+#[cfg(unix)]
+#[test]
+fn a_reader_of_events_gets_a_message_only_once_its_id_is_on_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(9, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let b = net.member("b").data_dir(folder.path()).start().await?;
+        net.sleep(5 * S).await;
+        let mut batches = b.event_batches(EventFilter::only(&[Kind::Messages]), false);
+
+        // The packets are carried here, so that no task of the member runs before the reader.
+        let ids = a.try_publish_many(SendOptions::new(), "t".into(), &["1".into(), "2".into()])?;
+        let lane = gossip_core::Lane::Datagram;
+        let mut buffer = [0; 1500];
+        while let Some(sent) = a.handle().with(|node, now| node.poll_transmit(now, lane, &mut buffer)) {
+            b.handle().with(|node, now| node.handle_packet(now, lane, &a.local_addr(), &mut buffer[..sent.len]))?;
+        }
+        assert!(futures_lite::future::poll_once(batches.next()).await.is_some());
+        assert_eq!(gossip_store::Seen::read(folder.path())?, Some(ids.into_iter().collect()));
         Ok(())
     });
 }

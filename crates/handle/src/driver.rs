@@ -32,6 +32,8 @@ pub struct Turn<'a, P: Peer> {
     state: &'a mut State<P>,
     clock: &'a Clock,
     now: Instant,
+    /// Whether attached protocols have got events since the adapter last asked for a packet.
+    may_have_output: bool,
 }
 
 impl<P: Peer> Driver<P> {
@@ -51,7 +53,14 @@ impl<P: Peer> Driver<P> {
     /// Locks the node for `f`, for example for a whole batch of packets, then passes its events to the subscribers.
     pub fn turn<R>(&mut self, f: impl FnOnce(&mut Turn<'_, P>) -> R) -> R {
         let clock = self.shared.clock();
-        self.shared.run(|state, now| f(&mut Turn { state, clock, now }))
+        let (result, needs_another_turn) = self.shared.run(|state, now| {
+            let mut turn = Turn { state, clock, now, may_have_output: false };
+            (f(&mut turn), turn.may_have_output)
+        });
+        if needs_another_turn {
+            self.shared.wake_driver();
+        }
+        result
     }
 
     /// Ready when a handle has used the node since the last call: it may have packets to send, or a new deadline.
@@ -120,8 +129,10 @@ impl<P: Peer> Turn<'_, P> {
         self.state.node.handle_too_large(self.now, peer, len);
     }
 
-    /// Runs the timers that are due.
+    /// Runs the timers that are due. Attached protocols get their events first, so that their responses leave in this
+    /// turn.
     pub fn handle_timeout(&mut self) {
+        self.may_have_output |= self.state.fan_out(self.now);
         if self.state.node.poll_timeout().is_some_and(|deadline| deadline <= self.now) {
             self.state.node.handle_timeout(self.now);
         }
@@ -138,6 +149,7 @@ impl<P: Peer> Turn<'_, P> {
     /// Writes the next datagram to the front of `buf`, which must hold `transport.datagram_mtu` bytes. None if there is
     /// nothing to send until the next packet, command or deadline.
     pub fn next_transmit(&mut self, buf: &mut [u8]) -> Option<Transmit<P>> {
+        self.may_have_output = false;
         self.state.node.poll_transmit(self.now, Lane::Datagram, buf)
     }
 

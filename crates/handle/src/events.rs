@@ -39,6 +39,13 @@ impl<P> Events<P> {
         self.queue.try_next()
     }
 
+    /// Passes the waiting events to `take` until it returns false. The queue is locked meanwhile, so `take` must be
+    /// quick, and must not use the node's handle.
+    #[doc(hidden)]
+    pub fn try_recv_while(&mut self, take: impl FnMut(Event<P>) -> bool) {
+        self.queue.take_while(take);
+    }
+
     /// The loss behind the last [`Event::Lagged`] that was read.
     #[doc(hidden)]
     pub fn last_loss(&self) -> Loss {

@@ -11,6 +11,8 @@ use gossip_core::{Bytes, CommandError, Event, Instant, Node, NodeId, Peer, Stats
 
 use crate::awaited::Awaited;
 use crate::events::Events;
+use crate::filter::EventFilter;
+use crate::recorder::KeyRecorder;
 use crate::sending::{SendFailure, Sending};
 use crate::shared::{Shared, State};
 use crate::transport::TransportStats;
@@ -114,10 +116,7 @@ impl<P: Peer> Handle<P> {
     /// Subscribes to all events from now on, except direct messages and their outcomes, which only [`Handle::inbox`]
     /// and [`Handle::send_to`] provide. On a closed node, the subscription ends at once.
     pub fn events(&self) -> Events<P> {
-        self.run(|state, _| {
-            let capacity = state.node.node().config().max_events;
-            Events::new(state.hub.subscribe(capacity, |_| true))
-        })
+        self.filtered_events(EventFilter::default())
     }
 
     /// Writes a key. A node may write any key in [`Scope::Shared`], but only its own in [`Scope::Own`].
@@ -379,13 +378,24 @@ impl<P: Peer> Handle<P> {
         self.run(|state, _| state.readers.outer = Some(Box::new(read)));
     }
 
-    /// Like [`Handle::events`], without broadcast messages. So its reader never slows a sender down.
+    /// Like [`Handle::events`], for some kinds of events. A reader without messages never slows a sender down.
     #[doc(hidden)]
-    pub fn events_without_messages(&self) -> Events<P> {
+    pub fn filtered_events(&self, filter: EventFilter) -> Events<P> {
         self.run(|state, _| {
             let capacity = state.node.node().config().max_events;
-            Events::new(state.hub.subscribe(capacity, |event| !matches!(event, Event::Broadcast(_))))
+            Events::new(state.hub.subscribe_kinds(capacity, filter))
         })
+    }
+
+    /// Passes all changes of keys from now on to `recorder`.
+    #[doc(hidden)]
+    pub fn record_keys(&self, recorder: Arc<dyn KeyRecorder>) {
+        self.run(|state, _| {
+            if state.closed {
+                recorder.handle_close(&mut state.woken);
+            }
+            state.recorders.push(recorder);
+        });
     }
 }
 

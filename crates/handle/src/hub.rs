@@ -4,9 +4,11 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use gossip_core::event_queue::{EventQueue, Limits, Loss};
+use gossip_core::event_queue::{EventQueue, Kind, Limits, Loss};
 use gossip_core::unread::Arrears;
 use gossip_core::{Event, Instant};
+
+use crate::filter::EventFilter;
 
 /// All subscriptions to one node.
 pub(crate) struct Hub<P> {
@@ -17,8 +19,29 @@ pub(crate) struct Hub<P> {
 
 /// The unread events of one subscription. It has its own lock, so that reading never waits for the node.
 pub(crate) struct Queue<P> {
-    wants: fn(&Event<P>) -> bool,
+    selection: Selection<P>,
     inner: Mutex<Inner<P>>,
+}
+
+enum Selection<P> {
+    Events(fn(&Event<P>) -> bool),
+    Kinds(EventFilter),
+}
+
+impl<P> Selection<P> {
+    fn wants(&self, kind: Kind, event: &Event<P>) -> bool {
+        match self {
+            Self::Events(wants) => wants(event),
+            Self::Kinds(filter) => filter.wants(kind),
+        }
+    }
+
+    fn may_want(&self, kind: Kind) -> bool {
+        match self {
+            Self::Events(_) => true,
+            Self::Kinds(filter) => filter.wants(kind),
+        }
+    }
 }
 
 struct Inner<P> {
@@ -34,11 +57,20 @@ impl<P: Clone> Hub<P> {
 
     /// Subscribes to future events that `wants` selects. [`Event::Lagged`] is always included.
     pub(crate) fn subscribe(&mut self, capacity: usize, wants: fn(&Event<P>) -> bool) -> Arc<Queue<P>> {
+        self.add_queue(capacity, Selection::Events(wants))
+    }
+
+    /// Subscribes to future events of some kinds, and to their losses.
+    pub(crate) fn subscribe_kinds(&mut self, capacity: usize, filter: EventFilter) -> Arc<Queue<P>> {
+        self.add_queue(capacity, Selection::Kinds(filter))
+    }
+
+    fn add_queue(&mut self, capacity: usize, selection: Selection<P>) -> Arc<Queue<P>> {
         self.forget_abandoned();
         let mut limits = self.limits;
         limits.events = capacity;
         let inner = Inner { waiting: EventQueue::new(limits), closed: self.closed, reader: None };
-        let queue = Arc::new(Queue { wants, inner: Mutex::new(inner) });
+        let queue = Arc::new(Queue { selection, inner: Mutex::new(inner) });
         if !self.closed {
             self.queues.push(Arc::clone(&queue));
         }
@@ -48,19 +80,21 @@ impl<P: Clone> Hub<P> {
     /// Queues `event` for each subscriber and collects the wakers of waiting readers.
     pub(crate) fn publish(&mut self, now: Instant, event: Event<P>, woken: &mut Vec<Waker>) {
         self.forget_abandoned();
-        let Some((last, others)) = self.queues.split_last() else { return };
-        for queue in others.iter().filter(|queue| (queue.wants)(&event)) {
-            woken.extend(queue.add(now, |waiting| waiting.push(event.clone())));
+        let (kind, _) = Kind::of(&event);
+        let mut wanting = self.queues.iter().filter(|queue| queue.selection.wants(kind, &event));
+        let Some(last) = wanting.next_back() else { return };
+        for queue in wanting {
+            queue.add(now, woken, |waiting| waiting.push(event.clone()));
         }
-        if (last.wants)(&event) {
-            woken.extend(last.add(now, |waiting| waiting.push(event)));
-        }
+        last.add(now, woken, |waiting| waiting.push(event));
     }
 
-    /// Tells each subscriber that the node has dropped events.
+    /// Tells each subscriber that the node has dropped events which it may want.
     pub(crate) fn publish_loss(&mut self, now: Instant, loss: &Loss, woken: &mut Vec<Waker>) {
         self.forget_abandoned();
-        woken.extend(self.queues.iter().filter_map(|queue| queue.add(now, |waiting| waiting.push_loss(loss))));
+        for queue in self.queues.iter().filter(|queue| queue.selection.may_want(loss.kind())) {
+            queue.add(now, woken, |waiting| waiting.push_loss(loss));
+        }
     }
 
     /// Returns how far the slowest reader of messages is behind.
@@ -112,17 +146,24 @@ impl<P> Queue<P> {
         self.lock().waiting.pop()
     }
 
+    pub(crate) fn take_while(&self, mut take: impl FnMut(Event<P>) -> bool) {
+        let mut inner = self.lock();
+        while inner.waiting.pop().is_some_and(&mut take) {}
+    }
+
     /// The loss behind the last [`Event::Lagged`] that was read.
     pub(crate) fn last_loss(&self) -> Loss {
         self.lock().waiting.last_loss().clone()
     }
 
-    /// Lets `push` add to the queue. Returns the waker of a waiting reader.
-    fn add(&self, now: Instant, push: impl FnOnce(&mut EventQueue<P>)) -> Option<Waker> {
+    /// Lets `push` add to the queue, and collects the waker of a waiting reader.
+    fn add(&self, now: Instant, woken: &mut Vec<Waker>, push: impl FnOnce(&mut EventQueue<P>)) {
         let mut inner = self.lock();
         inner.waiting.advance(now);
         push(&mut inner.waiting);
-        inner.reader.take()
+        if let Some(reader) = inner.reader.take() {
+            woken.push(reader);
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner<P>> {
@@ -142,7 +183,6 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::task::Wake;
 
-    use gossip_core::event_queue::Kind;
     use gossip_core::{Config, JoinError};
 
     use super::*;
@@ -230,6 +270,19 @@ mod tests {
             publish(&mut hub, event, &mut Vec::new());
         }
         assert_eq!(read_all(&queue), [Event::Left, Event::Lagged(2)]);
+    }
+
+    #[test]
+    fn a_filter_applies_to_events_and_losses_and_can_change() {
+        let mut hub = hub();
+        let filter = EventFilter::without(&[Kind::Other]);
+        let queue = hub.subscribe_kinds(8, filter.clone());
+        for number in 1..=3 {
+            publish(&mut hub, join_of(number), &mut Vec::new());
+            publish(&mut hub, Event::Lagged(number), &mut Vec::new());
+            filter.set(Kind::Other, number == 1);
+        }
+        assert_eq!(read_all(&queue), [join_of(2), Event::Lagged(2)]);
     }
 
     #[test]

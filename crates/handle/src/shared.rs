@@ -7,6 +7,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use atomic_waker::AtomicWaker;
+use gossip_core::event_queue::Kind;
 use gossip_core::{Clock, Event, Instant, Node, Peer};
 
 use crate::attached::Layers;
@@ -14,6 +15,7 @@ use crate::calls::Calls;
 use crate::hub::Hub;
 use crate::inbox::Inboxes;
 use crate::readers::Readers;
+use crate::recorder::KeyRecorder;
 use crate::sending::Waiters;
 use crate::startup::Startup;
 use crate::topics::Topics;
@@ -49,6 +51,9 @@ pub(crate) struct State<P: Peer> {
     pub(crate) layers: Layers<P>,
     pub(crate) startup: Startup<P>,
     pub(crate) watchers: Watchers,
+    pub(crate) recorders: Vec<Arc<dyn KeyRecorder>>,
+    /// The tasks to wake when the lock is released.
+    pub(crate) woken: Vec<Waker>,
     /// The node has left: [`Event::Left`] was published.
     pub(crate) left: bool,
     /// The driver is gone. Nothing is sent or received any more.
@@ -65,6 +70,8 @@ impl<P: Peer> Shared<P> {
         let state = State {
             startup: Startup::new(&node, now),
             watchers: Watchers::default(),
+            recorders: Vec::new(),
+            woken: Vec::new(),
             node: Box::new(node),
             hub: Hub::new(limits),
             topics: Topics::new(),
@@ -113,8 +120,8 @@ impl<P: Peer> Shared<P> {
 
     /// The part of [`Shared::run`] after the call. Returns whether the driver needs another turn.
     fn end(mut state: MutexGuard<'_, State<P>>, now: Instant) -> bool {
-        let mut woken = Vec::new();
-        let used = state.fan_out(now, &mut woken);
+        let used = state.fan_out(now);
+        let woken = state.take_woken();
         drop(state);
         woken.into_iter().for_each(Waker::wake);
         used
@@ -130,8 +137,8 @@ impl<P: Peer> Shared<P> {
     }
 
     pub(crate) fn close(&self) {
-        let mut woken = Vec::new();
         let mut state = self.lock();
+        let mut woken = std::mem::take(&mut state.woken);
         state.closed = true;
         state.hub.close(&mut woken);
         state.topics.close(&mut woken);
@@ -139,6 +146,7 @@ impl<P: Peer> Shared<P> {
         state.sending.close(&mut woken);
         state.layers.close(&mut woken);
         state.watchers.wake_all(&mut woken);
+        state.recorders.iter().for_each(|recorder| recorder.handle_close(&mut woken));
         drop(state);
         woken.into_iter().for_each(Waker::wake);
     }
@@ -201,11 +209,11 @@ impl<P: Peer> State<P> {
     }
 
     /// Passes the node's events on. Returns whether they may have given the driver work.
-    fn fan_out(&mut self, now: Instant, woken: &mut Vec<Waker>) -> bool {
-        let mut seen = false;
-        let startup_due = self.startup.poll_timeout();
+    pub(crate) fn fan_out(&mut self, now: Instant) -> bool {
+        let woken = &mut self.woken;
+        let mut startup_due = None;
         while let Some(event) = self.node.poll_event() {
-            seen = !self.layers.is_empty();
+            startup_due.get_or_insert_with(|| self.startup.poll_timeout());
             self.startup.handle_event(self.node.node(), now, &event);
             self.watchers.handle_event(&event, woken);
             if self.layers.handle_event(self.node.node_mut(), now, &event) {
@@ -232,9 +240,15 @@ impl<P: Peer> State<P> {
                     }
                     continue;
                 }
-                Event::Lagged(_) => {
+                Event::Kv(ref change) => {
+                    self.recorders.iter().for_each(|recorder| recorder.handle_change(change, woken));
+                }
+                Event::Lagged(missed) => {
                     self.sending.settle_missed(self.node.node(), woken);
                     let loss = self.node.node().last_loss();
+                    if loss.kind() == Kind::Keys {
+                        self.recorders.iter().for_each(|recorder| recorder.handle_loss(missed, woken));
+                    }
                     self.topics.lag(now, loss, woken);
                     self.hub.publish_loss(now, loss, woken);
                     continue;
@@ -243,10 +257,16 @@ impl<P: Peer> State<P> {
             }
             self.hub.publish(now, event, woken);
         }
+        startup_due.is_some_and(|before| !self.layers.is_empty() || self.startup.poll_timeout() != before)
+    }
+
+    /// Returns the tasks that have got an event, or whose awaited state has changed.
+    fn take_woken(&mut self) -> Vec<Waker> {
+        let woken = &mut self.woken;
         self.layers.wake(woken);
         let node = self.node.node();
         self.watchers.members.update(node.members().revision(), woken);
         self.watchers.progress.update(self.startup.progress(node), woken);
-        seen || self.startup.poll_timeout() != startup_due
+        std::mem::take(woken)
     }
 }

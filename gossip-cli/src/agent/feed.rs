@@ -3,14 +3,17 @@
 use std::net::SocketAddr;
 
 use gossip_api::current::{self as api, Divergence, EventKind, KeyChange, Split};
+use gossip_core::event_queue::Kind;
 use gossip_core::kv::KvEvent;
 use gossip_core::{Event, MemberChange, MemberEvent, NodeId};
-use gossip_mesh::Mesh;
+use gossip_handle::EventFilter;
+use gossip_mesh::messages::StoredMessage;
+use gossip_mesh::{EventBatch, Mesh};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::broadcast::{Receiver, Sender, channel};
 
 use super::keyname::Shown;
-use super::line::{Line, key_change, message_id, message_line};
+use super::line::{Line, key_change, message_id};
 use crate::profile::Profile;
 
 /// Maximum number of local lines queued for a slow reader.
@@ -24,17 +27,23 @@ pub(super) struct Feed {
     local: Sender<Line>,
 }
 
-/// All events from the start of the subscription on, in order. A reader that is too slow gets a `lagged` line.
+/// The events from the start of the subscription on, in order. A reader that is too slow gets a `lagged` line.
 pub(super) struct Subscription {
     handle: gossip_handle::Handle<SocketAddr>,
-    events: gossip_mesh::Subscription<gossip_mesh::Event>,
+    events: gossip_mesh::Subscription<EventBatch>,
     local: Receiver<Line>,
 }
 
-/// An event. A message is not yet JSON, because streams have a faster way to write it.
+/// An event, or messages from one run of a sender. Those are not yet JSON, because streams have a faster way to write them.
 pub(super) enum Item {
-    Message(gossip_mesh::messages::Message),
+    Messages { from: String, messages: Vec<StoredMessage> },
     Line(Line),
+}
+
+/// Lets keys and messages pass a filter only if they are `wanted`. The other kinds are rare, and readers skip them.
+pub(super) fn set_filter(filter: &EventFilter, wanted: impl Fn(EventKind) -> bool) {
+    filter.set(Kind::Keys, wanted(EventKind::Key));
+    filter.set(Kind::Messages, wanted(EventKind::Message));
 }
 
 impl Feed {
@@ -42,9 +51,9 @@ impl Feed {
         Self { mesh: mesh.clone(), local: channel(LOCAL).0 }
     }
 
-    /// Subscribes to all events from now on. With `history` it begins with the recent messages.
-    pub(super) fn subscribe(&self, history: bool) -> Subscription {
-        let events = if history { self.mesh.events_with_history() } else { self.mesh.events() };
+    /// Subscribes to the events from now on. With `history` it begins with the recent messages.
+    pub(super) fn subscribe(&self, filter: EventFilter, history: bool) -> Subscription {
+        let events = self.mesh.event_batches(filter, history);
         Subscription { handle: self.mesh.handle().clone(), events, local: self.local.subscribe() }
     }
 
@@ -57,15 +66,7 @@ impl Feed {
 
 impl Subscription {
     /// Waits for the next event of a `wanted` kind. `None` means that the node has ended. Cancel safe.
-    pub(super) async fn next(&mut self, wanted: impl Fn(EventKind) -> bool) -> Option<Line> {
-        Some(match self.next_item(wanted).await? {
-            Item::Message(message) => message_line(&message),
-            Item::Line(line) => line,
-        })
-    }
-
-    /// As [`Self::next`], without converting messages.
-    pub(super) async fn next_item(&mut self, wanted: impl Fn(EventKind) -> bool) -> Option<Item> {
+    pub(super) async fn next(&mut self, wanted: impl Fn(EventKind) -> bool) -> Option<Item> {
         loop {
             let line = tokio::select! {
                 // Local lines come first, so that those from before the node's end are not lost.
@@ -76,13 +77,11 @@ impl Subscription {
                     Err(RecvError::Closed) => return None,
                 },
                 event = self.events.next() => match event? {
-                    gossip_mesh::Event::Member(event) => Some(self.member(&event)),
-                    gossip_mesh::Event::Message(message) if wanted(EventKind::Message) => {
-                        return Some(Item::Message(message));
+                    EventBatch::Messages { from, messages } if wanted(EventKind::Message) => {
+                        return Some(Item::Messages { from, messages });
                     }
-                    // Keys are many, so their lines are only made for a reader.
-                    gossip_mesh::Event::Node(Event::Kv(_)) if !wanted(EventKind::Key) => None,
-                    gossip_mesh::Event::Node(event) => self.line(&event),
+                    EventBatch::Other(gossip_mesh::Event::Member(event)) => Some(self.member(&event)),
+                    EventBatch::Other(gossip_mesh::Event::Node(event)) => self.line(&event),
                     _ => None,
                 },
             };

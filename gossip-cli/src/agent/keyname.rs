@@ -22,7 +22,7 @@ pub(super) fn parse(text: &str, own: bool, me: NodeId) -> Result<(Scope, &str), 
 }
 
 /// The id of a key's owner. An agent's id is the hash of its name. Other members are named by their ids.
-fn owner_named(owner: &str) -> NodeId {
+pub(super) fn owner_named(owner: &str) -> NodeId {
     owner.parse().unwrap_or_else(|_| NodeId::from_name(owner))
 }
 
@@ -53,7 +53,8 @@ impl Shown {
                 let owner = self.owners.entry(owner).or_insert_with(|| {
                     // A member can claim any name, so the name is shown only if it gives the owner's id.
                     let name = members.get(owner).map(|member| Profile::decode(owner, member.metadata).name);
-                    name.filter(|name| owner_named(name) == owner).unwrap_or_else(|| owner.to_string())
+                    name.filter(|name| owner_named(name) == owner && !name.contains('/'))
+                        .unwrap_or_else(|| owner.to_string())
                 });
                 format!("@{owner}/{key}")
             }

@@ -3,6 +3,7 @@
 use gossip_api::current::{Event, EventKind, Json as _, KeyChange, Message};
 use gossip_core::broadcast::MessageId;
 use gossip_core::kv::{Holding, Version};
+use gossip_mesh::messages::StoredMessage;
 use serde_json::Value;
 
 use super::content::content;
@@ -27,9 +28,10 @@ pub(super) fn key_change(key: String, version: Version, held: Option<Holding<'_>
 }
 
 /// The line of a message, received or sent here.
-pub(super) fn message_line(message: &gossip_mesh::messages::Message) -> Line {
-    let ((topic, topic_hex), (payload, payload_hex)) = (digits::split(&message.topic), digits::split(&message.payload));
-    let (from, version) = (message.from.clone(), message_id(message.id));
+pub(super) fn message_line(from: String, message: &StoredMessage) -> Line {
+    let (topic, topic_hex) = digits::split(message.topic());
+    let (payload, payload_hex) = digits::split(message.payload());
+    let version = message_id(message.id());
     Event::Message(Message { from, version, topic, topic_hex, payload, payload_hex }).into()
 }
 

@@ -79,7 +79,8 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     task::spawn(committee::report(mesh.committee(), state.feed.clone()));
     let mut reloader = Reloader::start(args, Arc::clone(&state), settings, log, http);
     let context = hooks::Context { name: state.name.clone(), socket: state.socket.clone() };
-    let handlers = hooks::spawn(state.feed.subscribe(on_history), reloader.hooks(), context, Arc::clone(&state.hooks));
+    let events = state.feed.subscribe(reloader.event_filter.clone(), on_history);
+    let handlers = hooks::spawn(events, reloader.hooks(), context, Arc::clone(&state.hooks));
     let mut servers = vec![listener.serve(Arc::clone(&state))];
     servers.extend(app_listener.map(|listener| listener.serve_applications(Arc::clone(&state))));
     if let Err(failure) = announce(&state, json) {

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use gossip_api::current::{Event, Reloaded};
+use gossip_handle::EventFilter;
 use gossip_mesh::secrets::key_names;
 use tokio::sync::watch;
 
@@ -12,7 +13,7 @@ use super::api::{HttpListeners, HttpServers, State};
 use super::hooks::{Context, Hooks};
 use super::settings::Settings;
 use super::setup::read_keyring;
-use super::{logs, query};
+use super::{feed, logs, query};
 use crate::args::AgentArgs;
 use crate::config::{self, Change};
 use crate::exit::Failure;
@@ -26,6 +27,8 @@ pub(super) struct Reloader {
     current: Settings,
     log: logs::Control,
     hooks: watch::Sender<Hooks>,
+    /// Selects the events that the handlers want.
+    pub(super) event_filter: EventFilter,
     http: HttpServers,
 }
 
@@ -40,7 +43,15 @@ impl Reloader {
     ) -> Self {
         let hooks = watch::Sender::new(settings.hooks.clone());
         state.set_config(settings.in_effect());
-        let mut reloader = Self { args, state, current: settings, log, hooks, http: HttpServers::default() };
+        let mut reloader = Self {
+            args,
+            state,
+            current: settings,
+            log,
+            hooks,
+            event_filter: EventFilter::default(),
+            http: HttpServers::default(),
+        };
         reloader.follow(&Hooks::default());
         reloader.http.apply(http, &reloader.state);
         reloader
@@ -121,6 +132,7 @@ impl Reloader {
         let State { mesh, name, socket, queries, .. } = &*self.state;
         let context = Arc::new(Context { name: name.clone(), socket: socket.clone() });
         query::serve(mesh, former, &self.current.hooks, &context, queries);
+        feed::set_filter(&self.event_filter, |kind| self.current.hooks.want(kind));
         if self.current.hooks.need_committee() {
             self.state.committee.follow();
         }

@@ -156,14 +156,14 @@ impl SeenFile {
         Some(self.before.as_ref()?.contains(&id))
     }
 
-    /// Writes an id, and keeps at least the last `max`. Without an id it only creates the file.
-    pub(crate) fn record(&mut self, id: Option<MessageId>, max: usize) {
+    /// Writes ids, and keeps at least the last `max`. Without ids it only creates the file.
+    pub(crate) fn record(&mut self, ids: &[MessageId], max: usize) {
         let mut write = || {
             let file = match &mut self.file {
                 Some(file) => file,
                 None => self.file.insert(Seen::open(&self.folder, max)?),
             };
-            id.map_or(Ok(()), |id| file.add(id))
+            file.add_all(ids)
         };
         let written = write();
         if let (false, Err(error)) = (std::mem::replace(&mut self.has_failed, written.is_err()), written) {

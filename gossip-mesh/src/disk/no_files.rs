@@ -63,7 +63,7 @@ impl SeenFile {
         match *self {}
     }
 
-    pub(crate) fn record(&mut self, _: Option<MessageId>, _: usize) {
+    pub(crate) fn record(&mut self, _: &[MessageId], _: usize) {
         match *self {}
     }
 }

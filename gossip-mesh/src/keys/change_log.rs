@@ -4,30 +4,26 @@
 //! that order. After a pause it gets each changed key once, with its present value. Above a limit the keys that changed
 //! longest ago are forgotten, and a reader that had not reached them learns how many changes it may have missed.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::hash::{BuildHasher as _, RandomState};
-use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::task::{Context, Poll};
+use std::marker::PhantomData;
+use std::sync::{Arc, Mutex};
+use std::task::{Wake, Waker};
 
-use gossip_core::kv::KvEvent;
-use gossip_core::{Event, Node, Peer};
-use gossip_handle::{Events, Handle};
-use hashbrown::HashTable;
+use gossip_core::kv::{KvEvent, Scope};
+use gossip_core::{Node, Peer};
+use gossip_handle::{Handle, KeyRecorder};
 use tokio::sync::watch;
 
-use crate::transport::Runtime;
-
-/// Maximum number of changes read under one lock of the node.
-const PAGE: usize = 512;
+use super::revisions::{Log, Page};
+use super::waiters::Waiters;
+use crate::lock;
 
 /// The last change of each key, numbered from the creation of the log on. A reader that remembers its revision can
 /// continue there. [`Map::watch`](super::Map::watch) is the simple way to read it.
 #[derive(Debug)]
 pub struct ChangeLog<P> {
-    inner: Mutex<Inner<P>>,
-    tip: watch::Sender<Tip>,
+    recorder: Arc<Recorder>,
+    peer: PhantomData<fn() -> P>,
 }
 
 /// The newest revision of the log.
@@ -39,284 +35,186 @@ pub struct Tip {
 }
 
 #[derive(Debug)]
-struct Inner<P> {
+struct Recorder(Mutex<State>);
+
+#[derive(Debug)]
+struct State {
     log: Log,
-    events: Events<P>,
+    has_ended: bool,
+    waiters: Waiters,
+    /// `None` until a reader asks for the tip.
+    tip: Option<Arc<TipSender>>,
 }
 
-/// Tells the readers when the task that follows the node ends, also if its runtime drops it.
-struct Follower<P: Peer>(Arc<ChangeLog<P>>);
+/// Sends the tip when it is woken. So the readers of the tip are woken after the node's lock is released.
+#[derive(Debug)]
+struct TipSender {
+    newest: Mutex<Tip>,
+    sender: watch::Sender<Tip>,
+}
 
-impl<P: Peer> Drop for Follower<P> {
-    fn drop(&mut self) {
-        self.0.tip.send_modify(|tip| tip.ended = true);
-    }
+/// A reader's place among the waiters, which it gives up when it is dropped.
+struct Wait<'a> {
+    state: &'a Mutex<State>,
+    id: u64,
+    prefix: &'a [u8],
 }
 
 impl<P: Peer> ChangeLog<P> {
     /// Starts at revision 0 and keeps the last changes of at most `max` keys.
-    pub(crate) fn spawn(runtime: &dyn Runtime, handle: &Handle<P>, max: usize) -> Arc<Self> {
-        let inner = Mutex::new(Inner { log: Log::new(max), events: handle.events_without_messages() });
-        let changes = Arc::new(Self { inner, tip: watch::Sender::default() });
-        let follow = Follower(Arc::clone(&changes));
-        runtime.spawn(Box::pin(async move { while poll_fn(|cx| follow.0.poll_follow(cx)).await {} }));
-        changes
+    pub(crate) fn start(handle: &Handle<P>, max: usize) -> Arc<Self> {
+        let state = State { log: Log::new(max), has_ended: false, waiters: Waiters::default(), tip: None };
+        let recorder = Arc::new(Recorder(Mutex::new(state)));
+        handle.record_keys(Arc::clone(&recorder) as _);
+        Arc::new(Self { recorder, peer: PhantomData })
     }
 
     /// Sets the maximum number of keys that are kept. Default 16 384.
     pub fn set_max(&self, max: usize) {
-        self.lock().log.set_max(max);
+        lock(&self.recorder.0).log.set_max(max);
     }
 
-    /// Notifies a reader of new changes.
+    /// Notifies a reader of all new changes. [`Self::changed`] waits for those of some keys.
     pub fn tip(&self) -> watch::Receiver<Tip> {
-        self.tip.subscribe()
+        let mut state = lock(&self.recorder.0);
+        let tip = state.tip();
+        let create = || Arc::new(TipSender { newest: Mutex::new(tip), sender: watch::Sender::new(tip) });
+        state.tip.get_or_insert_with(create).sender.subscribe()
+    }
+
+    /// Waits until a key with this prefix may have changed after a revision. The scope `None` stands for all scopes.
+    ///
+    /// Returns the revision after which to read on, so that the changes of other keys do not count as missed. Returns
+    /// `None` if the node has ended without a later change.
+    pub async fn changed(&self, scope: Option<Scope>, prefix: &[u8], after: u64) -> Option<u64> {
+        let wait = {
+            let mut state = lock(&self.recorder.0);
+            if state.log.revision > after {
+                return Some(after);
+            }
+            if state.has_ended {
+                return None;
+            }
+            Wait { state: &self.recorder.0, id: state.waiters.add(scope, prefix), prefix }
+        };
+        Some(poll_fn(|cx| lock(wait.state).waiters.poll(wait.id, cx.waker())).await)
     }
 
     /// The store's present revision. `_node` proves that the node is locked, so that nothing changes meanwhile.
     pub fn revision(&self, _node: &Node<P>) -> u64 {
-        self.caught_up().log.revision
+        lock(&self.recorder.0).log.revision
     }
 
     /// The oldest revision that a reader may continue from.
     pub fn floor(&self) -> u64 {
-        self.lock().log.floor
+        lock(&self.recorder.0).log.floor
     }
 
     /// The changes after a revision. `_node` proves that the node is locked, so that they match the store.
     pub fn page(&self, _node: &Node<P>, after: u64) -> Page {
-        self.caught_up().log.page(after)
+        lock(&self.recorder.0).log.page(after)
+    }
+}
+
+impl KeyRecorder for Recorder {
+    fn handle_change(&self, change: &KvEvent, woken: &mut Vec<Waker>) {
+        let state = &mut *lock(&self.0);
+        state.waiters.wake(change.scope, &change.key, state.log.revision, woken);
+        state.log.record(change.clone());
+        state.announce_tip(woken);
     }
 
-    /// Records the events that the node has sent. It sends them under its lock, so a caller that holds it misses none.
-    fn caught_up(&self) -> MutexGuard<'_, Inner<P>> {
-        let mut guard = self.lock();
-        let Inner { log, events } = &mut *guard;
-        while let Some(event) = events.try_recv() {
-            log.record(event);
+    fn handle_loss(&self, missed: u64, woken: &mut Vec<Waker>) {
+        let state = &mut *lock(&self.0);
+        state.waiters.wake_all(state.log.revision, woken);
+        state.log.record_loss(missed);
+        state.announce_tip(woken);
+    }
+
+    fn handle_close(&self, woken: &mut Vec<Waker>) {
+        let state = &mut *lock(&self.0);
+        state.waiters.wake_all(state.log.revision, woken);
+        state.has_ended = true;
+        state.announce_tip(woken);
+    }
+}
+
+impl State {
+    fn tip(&self) -> Tip {
+        Tip { revision: self.log.revision, ended: self.has_ended }
+    }
+
+    fn announce_tip(&self, woken: &mut Vec<Waker>) {
+        if let Some(sender) = &self.tip {
+            *lock(&sender.newest) = self.tip();
+            woken.push(Arc::clone(sender).into());
         }
-        guard
     }
+}
 
-    /// Records the node's events as they come. `false` means that the node has ended.
-    fn poll_follow(&self, cx: &mut Context<'_>) -> Poll<bool> {
-        let mut guard = self.lock();
-        let Inner { log, events } = &mut *guard;
-        let polled = pin!(events.recv()).poll(cx);
-        let goes_on = polled.map(|event| {
-            let next = std::iter::from_fn(|| events.try_recv());
-            let goes_on = event.is_some();
-            event.into_iter().chain(next).for_each(|event| log.record(event));
-            goes_on
+impl Wake for TipSender {
+    fn wake(self: Arc<Self>) {
+        self.sender.send_if_modified(|tip| {
+            let newest = *lock(&self.newest);
+            std::mem::replace(tip, newest) != newest
         });
-        let revision = log.revision;
-        drop(guard);
-        self.tip.send_if_modified(|tip| std::mem::replace(&mut tip.revision, revision) != revision);
-        goes_on
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner<P>> {
-        crate::lock(&self.inner)
     }
 }
 
-/// The next changes for a reader.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Page {
-    /// Number of earlier changes that are not kept, and that the reader may have missed.
-    pub missed: u64,
-    /// The revision up to which changes may have been missed.
-    pub floor: u64,
-    /// The changes with their revisions, ascending.
-    pub changes: Vec<(u64, KvEvent)>,
-    /// The revision after which the next page begins.
-    pub through: u64,
-    /// Whether the next page has changes already.
-    pub more: bool,
-}
-
-/// The last change of each key, for a limited number of keys.
-#[derive(Debug)]
-struct Log {
-    max: usize,
-    revision: u64,
-    /// No change after this revision was forgotten.
-    floor: u64,
-    /// Each change with the hash of its key, so that it is forgotten without a look at the key.
-    by_revision: BTreeMap<u64, (u64, KvEvent)>,
-    /// The hash and the revision of each key.
-    by_key: HashTable<(u64, u64)>,
-    hasher: RandomState,
-}
-
-impl Log {
-    fn new(max: usize) -> Self {
-        Self {
-            max,
-            revision: 0,
-            floor: 0,
-            by_revision: BTreeMap::new(),
-            by_key: HashTable::new(),
-            hasher: RandomState::new(),
-        }
-    }
-
-    fn set_max(&mut self, max: usize) {
-        self.max = max;
-        self.forget();
-    }
-
-    fn record<P>(&mut self, event: Event<P>) {
-        match event {
-            Event::Kv(change) => {
-                self.revision += 1;
-                self.insert(change);
-                self.forget();
-            }
-            // Each missing event may have been a change of any key.
-            Event::Lagged(missed) => {
-                self.revision = self.revision.saturating_add(missed);
-                self.floor = self.revision;
-                self.by_revision.clear();
-                self.by_key.clear();
-            }
-            _ => {}
-        }
-    }
-
-    /// Adds a change at the present revision, in place of the last change of its key.
-    fn insert(&mut self, change: KvEvent) {
-        let hash = self.hasher.hash_one((change.scope, &change.key));
-        let is_of_key = |(_, last): &(u64, KvEvent)| last.scope == change.scope && last.key == change.key;
-        let last = |(of, revision): &(u64, u64)| *of == hash && self.by_revision.get(revision).is_some_and(is_of_key);
-        if let Ok(entry) = self.by_key.find_entry(hash, last) {
-            let ((_, revision), _) = entry.remove();
-            self.by_revision.remove(&revision);
-        }
-        self.by_key.insert_unique(hash, (hash, self.revision), |(hash, _)| *hash);
-        self.by_revision.insert(self.revision, (hash, change));
-    }
-
-    fn forget(&mut self) {
-        while self.by_revision.len() > self.max {
-            let Some((revision, (hash, _))) = self.by_revision.pop_first() else { return };
-            if let Ok(entry) = self.by_key.find_entry(hash, |entry| *entry == (hash, revision)) {
-                entry.remove();
-            }
-            self.floor = revision;
-        }
-    }
-
-    fn page(&self, after: u64) -> Page {
-        let floor = self.floor.max(after);
-        let mut following = self.by_revision.range(floor + 1..);
-        let changes: Vec<_> = following.by_ref().take(PAGE).map(|(at, (_, change))| (*at, change.clone())).collect();
-        let more = following.next().is_some();
-        let through = if more { changes.last().map_or(floor, |(at, _)| *at) } else { self.revision.max(floor) };
-        Page { missed: floor - after, floor, changes, through, more }
+impl Drop for Wait<'_> {
+    fn drop(&mut self) {
+        lock(self.state).waiters.remove(self.id, self.prefix);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use gossip_core::kv::{Scope, Version};
+    use std::pin::pin;
+    use std::task::{Context, Poll};
+
     use gossip_core::{Clock, Config, Identity, NodeId};
     use gossip_handle::Driver;
 
     use super::*;
 
-    fn change(log: &mut Log, key: &str) {
-        let version = Version { node: NodeId::from_name("a"), life: 1 << 16, counter: log.revision + 1 };
-        log.record::<u64>(Event::Kv(KvEvent {
-            scope: Scope::Shared,
-            key: key.as_bytes().into(),
-            version,
-            deleted: false,
-        }));
+    fn node() -> (Driver<u64>, Handle<u64>) {
+        let clock = Clock::new();
+        let me = Identity::new(NodeId::from_name("a"), 1);
+        Driver::new(Node::new(me, 1, Config::local(), [1; 32], clock.now()).unwrap(), clock)
     }
 
-    fn log_of(max: usize, keys: &[&str]) -> Log {
-        let mut log = Log::new(max);
-        keys.iter().for_each(|key| change(&mut log, key));
-        log
-    }
-
-    fn keys(page: &Page) -> Vec<(u64, &str)> {
-        page.changes.iter().map(|(at, change)| (*at, std::str::from_utf8(&change.key).unwrap())).collect()
+    fn poll<F: Future>(future: F) -> Poll<F::Output> {
+        pin!(future).poll(&mut Context::from_waker(Waker::noop()))
     }
 
     #[test]
-    fn each_key_comes_once_at_its_last_change() {
-        let log = log_of(9, &["x", "y", "x", "z"]);
-        let page = log.page(0);
-        assert_eq!(keys(&page), [(2, "y"), (3, "x"), (4, "z")]);
-        assert_eq!((page.missed, page.through, page.more), (0, 4, false));
-        assert_eq!(keys(&log.page(2)), [(3, "x"), (4, "z")]);
-        assert_eq!(keys(&log.page(4)), []);
-    }
-
-    #[test]
-    fn what_is_forgotten_is_counted_as_missed() {
-        let log = log_of(2, &["a", "b", "c", "d", "e"]);
-        let page = log.page(1);
-        assert_eq!((keys(&page), page.missed, page.floor), (vec![(4, "d"), (5, "e")], 2, 3));
-        assert_eq!(log.page(3).missed, 0);
-        assert_eq!((log.by_key.len(), log.by_revision.len()), (2, 2));
-    }
-
-    #[test]
-    fn a_key_that_changes_again_and_again_pushes_nothing_out() {
-        let log = log_of(2, &["a", "b", "b", "b", "b"]);
-        assert_eq!((keys(&log.page(0)), log.floor), (vec![(1, "a"), (5, "b")], 0));
-    }
-
-    #[test]
-    fn what_the_node_could_not_tell_is_missing_for_all() {
-        let mut log = log_of(9, &["a", "b"]);
-        log.record::<u64>(Event::Lagged(7));
-        change(&mut log, "c");
-        let page = log.page(1);
-        assert_eq!((keys(&page), page.missed), (vec![(10, "c")], 8));
-    }
-
-    #[test]
-    fn pages_follow_each_other_without_gap_or_repetition() {
-        let names: Vec<String> = (0..PAGE * 2 + 3).map(|number| number.to_string()).collect();
-        let log = log_of(usize::MAX, &names.iter().map(String::as_str).collect::<Vec<_>>());
-        let (mut at, mut read, mut more) = (0, Vec::new(), true);
-        while more {
-            let page = log.page(at);
-            read.extend(page.changes.iter().map(|(at, _)| *at));
-            (at, more) = (page.through, page.more);
-        }
-        assert_eq!(read, (1..=names.len() as u64).collect::<Vec<_>>());
-    }
-
-    #[tokio::test]
-    async fn under_the_nodes_lock_the_log_has_all_that_the_map_has() {
-        let (clock, me) = (Clock::new(), Identity::new(NodeId::from_name("a"), 1));
-        let addr = 1_u64;
-        let (driver, handle) = Driver::new(Node::new(me, addr, Config::local(), [1; 32], clock.now()).unwrap(), clock);
-        let changes = ChangeLog::spawn(&crate::transport::Tokio::current().unwrap(), &handle, 9);
-        let mut tip = changes.tip();
+    fn the_log_and_its_tip_follow_the_store_until_the_node_ends() {
+        let (driver, handle) = node();
+        let changes = ChangeLog::start(&handle, 9);
+        let tip = changes.tip();
         handle.set(Scope::Shared, b"k", b"v").unwrap();
-        // The recording task has not run yet.
-        handle.with(|node, _| {
-            assert_eq!(changes.revision(node), 1);
-            assert_eq!(keys(&changes.page(node, 0)), [(1, "k")]);
-        });
-        assert!(!tip.has_changed().unwrap());
-        tip.changed().await.unwrap();
+        assert_eq!(handle.inspect(|node, _| (changes.revision(node), changes.page(node, 0).changes.len())), (1, 1));
+        assert!(tip.has_changed().unwrap());
+
+        let mut waiting = pin!(changes.changed(None, b"", 1));
+        assert!(poll(&mut waiting).is_pending());
         drop(driver);
-        while !tip.borrow_and_update().ended {
-            tip.changed().await.unwrap();
-        }
+        assert!(tip.borrow().ended && poll(waiting).is_ready());
+        assert_eq!(poll(changes.changed(None, b"", 0)), Poll::Ready(Some(0)));
+        assert_eq!(poll(changes.changed(None, b"", 1)), Poll::Ready(None));
+        assert!(ChangeLog::start(&handle, 9).tip().borrow().ended);
     }
 
     #[test]
-    fn a_smaller_limit_holds_at_once() {
-        let mut log = log_of(5, &["a", "b", "c"]);
-        log.set_max(1);
-        assert_eq!((keys(&log.page(2)), log.floor), (vec![(3, "c")], 2));
+    fn a_flood_of_other_keys_neither_wakes_a_reader_nor_counts_as_missed() {
+        let (_driver, handle) = node();
+        let changes = ChangeLog::start(&handle, 3);
+        let mut waiting = pin!(changes.changed(None, b"mine/", 0));
+        for number in 0..10 {
+            assert!(poll(&mut waiting).is_pending());
+            handle.set(Scope::Shared, format!("other/{number}").as_bytes(), b"v").unwrap();
+        }
+        handle.set(Scope::Shared, b"mine/k", b"v").unwrap();
+        assert_eq!(poll(waiting), Poll::Ready(Some(10)));
     }
 }

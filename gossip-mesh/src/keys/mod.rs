@@ -1,6 +1,8 @@
 //! The key-value store, of which every member has a replica. Reads are local, and writes reach the others soon after.
 
 mod change_log;
+mod revisions;
+mod waiters;
 mod watch;
 mod write;
 
@@ -22,7 +24,9 @@ use crate::mesh::Mesh;
 use crate::subscription::Subscription;
 use crate::transport::Address;
 #[doc(hidden)]
-pub use change_log::{ChangeLog, Page, Tip};
+pub use change_log::{ChangeLog, Tip};
+#[doc(hidden)]
+pub use revisions::Page;
 pub use watch::Change;
 pub use write::Written;
 
@@ -119,7 +123,7 @@ impl<P: Address> Mesh<P> {
     /// The log of changes, which begins with the first call or the first watch.
     #[doc(hidden)]
     pub fn change_log(&self) -> &Arc<ChangeLog<P>> {
-        self.shared.changes.get_or_init(|| ChangeLog::spawn(&*self.shared.runtime, self.handle(), LOGGED_KEYS))
+        self.shared.changes.get_or_init(|| ChangeLog::start(self.handle(), LOGGED_KEYS))
     }
 }
 

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use gossip_core::kv::Version;
 use gossip_handle::Handle;
-use tokio::sync::watch::Receiver;
 
-use super::{ChangeLog, Tip, View};
+use super::{ChangeLog, View};
 use crate::error::Result;
 use crate::mesh::Mesh;
 use crate::subscription::Source;
@@ -26,7 +25,6 @@ pub(super) struct Watch<T, P: Address> {
     handle: Handle<P>,
     view: View<T>,
     log: Arc<ChangeLog<P>>,
-    tip: Receiver<Tip>,
     /// The revision up to which the log is read. None before the first list.
     after: Option<u64>,
     /// The keys that the reader has, with the write of their value.
@@ -38,27 +36,26 @@ pub(super) struct Watch<T, P: Address> {
 impl<T, P: Address> Watch<T, P> {
     pub(super) fn new(mesh: &Mesh<P>, view: View<T>) -> Self {
         let (handle, log) = (mesh.handle().clone(), Arc::clone(mesh.change_log()));
-        Self { handle, view, tip: log.tip(), log, after: None, known: BTreeMap::new(), unsure: VecDeque::new() }
+        Self { handle, view, log, after: None, known: BTreeMap::new(), unsure: VecDeque::new() }
     }
 
-    /// Reads the next page of the log, or all keys if the log lacks changes. Returns whether more is there.
-    fn read_log(&mut self) -> bool {
+    /// Reads the next page of the log, or all keys if the log lacks changes.
+    fn read_log(&mut self) {
         let Self { handle, view, log, after, known, unsure, .. } = self;
-        handle.with(|node, _| {
+        handle.inspect(|node, _| {
             if let Some(page) = after.map(|after| log.page(node, after)).filter(|page| page.missed == 0) {
                 let keys = page.changes.iter().filter_map(|(_, change)| view.strip(change.scope, &change.key));
                 unsure.extend(keys.map(String::from));
                 *after = Some(page.through);
-                return page.more;
+                return;
             }
             unsure.extend(view.keys(node.kv()).chain(known.keys().cloned()).collect::<BTreeSet<_>>());
             *after = Some(log.revision(node));
-            false
-        })
+        });
     }
 
     fn compare(&mut self, key: String) -> Option<Result<Change<T>>> {
-        let Some((version, value)) = self.handle.with(|node, _| self.view.read(node.kv(), &key)) else {
+        let Some((version, value)) = self.handle.inspect(|node, _| self.view.read(node.kv(), &key)) else {
             return self.known.remove(&key).map(|_| Ok(Change::Deleted(key)));
         };
         let is_new = self.known.insert(key.clone(), version) != Some(version);
@@ -76,10 +73,10 @@ impl<T: 'static, P: Address> Source for Watch<T, P> {
                     return Some(change);
                 }
             }
-            let has_ended = self.tip.borrow_and_update().ended;
-            if !self.read_log() && self.unsure.is_empty() && (has_ended || self.tip.changed().await.is_err()) {
-                return None;
+            if let Some(after) = &mut self.after {
+                *after = self.log.changed(Some(self.view.scope), self.view.prefix.as_bytes(), *after).await?;
             }
+            self.read_log();
         }
     }
 }

@@ -185,7 +185,7 @@ impl<P: Address> Members<P> {
     /// # Ok(()) });
     /// ```
     pub fn watch(&self) -> Subscription<MemberChange<P>> {
-        let mut events = Events::without_messages(&self.0.shared);
+        let mut events = Events::of_members(&self.0.shared);
         events.repeat_members();
         Subscription::new(Watch { events, live: BTreeMap::new(), unsure: VecDeque::new() })
     }

@@ -3,10 +3,12 @@
 //! [`Topic::publish`] hands a message to the node, the protocol state machine, and waits while the node's queues are
 //! full. The node does not report its own messages back, so they go to the local subscribers from here.
 //!
-//! Messages of other members arrive as events of the node. The module `past` drops those that are not new to the
-//! application. The module `topics` puts the others into the queue of each subscriber.
+//! Messages of other members arrive as events of the node, which the module `intake` reads. The module `past` drops
+//! those that are not new to the application. The module `topics` puts the others into the queue of each subscriber.
 
 mod backlog;
+mod batch;
+mod intake;
 mod past;
 mod queue;
 mod stored;
@@ -17,10 +19,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use gossip_core::broadcast::{self, BroadcastError};
+use gossip_core::broadcast::BroadcastError;
 pub use gossip_core::broadcast::{Class, MessageId, SendOptions};
 use gossip_core::reserved::topic::PREFIX;
-use gossip_core::{Event, Instant};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock;
@@ -29,17 +30,17 @@ use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
 
 pub(crate) use backlog::Backlog;
+pub(crate) use batch::{Batch, MAX_BATCH_MESSAGES, Room};
+pub(crate) use intake::Intake;
 pub(crate) use past::Past;
 pub(crate) use queue::{Queue, QueueItem};
-pub(crate) use stored::StoredMessage;
+#[doc(hidden)]
+pub use stored::StoredMessage;
 pub(crate) use topics::{SUBSCRIPTION_GRACE_PERIOD, Topics};
 
 /// Time to wait before publishing again when the node's send queues are full.
 const BUSY_RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// Maximum number of messages in a batch. A batch is published under one lock of the node, so this limits how long
-/// other callers wait for that lock.
-const MAX_BATCH_MESSAGES: usize = 256;
-/// A batch of messages also ends once its payloads reach this many bytes.
+/// A batch of published messages ends once its payloads reach this many bytes.
 const MAX_BATCH_BYTES: usize = 1 << 20;
 /// Maximum number of entries in the cache of senders' names. A full cache is cleared.
 const MAX_CACHED_SENDER_NAMES: usize = 1024;
@@ -56,6 +57,12 @@ pub struct Message<T = Bytes> {
     pub topic: Bytes,
     /// The content.
     pub payload: T,
+}
+
+impl Message {
+    pub(crate) fn new(stored: &StoredMessage, from: String, topic: Bytes) -> Self {
+        Self { id: stored.id(), from, topic, payload: stored.payload_bytes() }
+    }
 }
 
 /// A topic, from [`Mesh::topic`].
@@ -117,14 +124,10 @@ impl<P: Address> Mesh<P> {
         }
         let ids = self.handle().publish_many(options, &topic, first_batch(payloads))?;
 
-        let to_stored = |(id, payload): (&MessageId, &Bytes)| StoredMessage {
-            id: *id,
-            sent: sent_at,
-            topic: topic.clone(),
-            payload: payload.clone(),
-        };
+        let to_stored =
+            |(id, payload): (&MessageId, &Bytes)| StoredMessage::own(sent_at, *id, topic.clone(), payload.clone());
         let messages: Vec<StoredMessage> = ids.iter().zip(payloads).map(to_stored).collect();
-        let mut past = lock(&self.shared.past);
+        let mut past = lock(&self.shared.intake.past);
         for message in &messages {
             past.store(message.clone());
         }
@@ -231,7 +234,7 @@ impl<P: Address> Topic<P> {
             Ok(()) => ReaderState::Subscribed(queue),
             Err(error) => ReaderState::Refused(Some(self.error_with_topic(error))),
         };
-        Subscription::new(Reader { shared: Arc::clone(&self.mesh.shared), state })
+        Subscription::new(Reader { shared: Arc::clone(&self.mesh.shared), topic: self.name.clone(), state })
     }
 
     fn error_with_topic(&self, error: BroadcastError) -> Error {
@@ -242,6 +245,7 @@ impl<P: Address> Topic<P> {
 /// The source of the items of a subscription to one topic.
 struct Reader<P: Address> {
     shared: Arc<Shared<P>>,
+    topic: Bytes,
     state: ReaderState,
 }
 
@@ -260,7 +264,9 @@ impl<P: Address> Source for Reader<P> {
             ReaderState::Refused(error) => return error.take().map(Err),
         };
         Some(match queue.recv().await? {
-            QueueItem::Message(message) => Ok(self.shared.with_sender_name(message)),
+            QueueItem::Message(message) => {
+                Ok(Message::new(&message, self.shared.sender_name(message.id()), self.topic.clone()))
+            }
             QueueItem::Gap(missed) => Err(Error::new(
                 ErrorKind::Lagged,
                 format!("up to {missed} messages of this topic may have been missed"),
@@ -269,56 +275,9 @@ impl<P: Address> Source for Reader<P> {
     }
 }
 
-/// A message of another member.
-pub(crate) struct Received {
-    pub(crate) message: StoredMessage,
-    pub(crate) is_new: bool,
-    pub(crate) at: Instant,
-}
-
 impl<P: Address> Shared<P> {
-    /// Handles an event of the node. Call it exactly once for each event, because it delivers messages to subscribers.
-    pub(crate) fn on_node_event(&self, event: &Event<P>) {
-        match event {
-            Event::Members(_) => {
-                let (live_count, now) = self.handle.with(|node, now| (node.members().live(), now));
-                if live_count >= 2 {
-                    lock(&self.past).mark_joined(now);
-                }
-            }
-            Event::SeenAt { observed, advertised } => {
-                *lock(&self.seen_at) = (observed != advertised).then(|| observed.clone());
-            }
-            Event::Broadcast(message) => {
-                let Received { message, is_new, at } = self.receive(message);
-                if is_new && !message.topic.starts_with(PREFIX) {
-                    self.topics.deliver(at, message);
-                }
-            }
-            // These messages have never arrived, so they may be of any topic.
-            Event::Gap { first, last, .. } => self.topics.report_gap(|_| last.saturating_sub(*first).saturating_add(1)),
-            _ => {}
-        }
-    }
-
-    /// Stores a received message. Returns it, and whether it is new to the application. A message is not new if it was
-    /// sent before this member joined, or if this member received it before a restart.
-    pub(crate) fn receive(&self, message: &broadcast::Message) -> Received {
-        let (sent, now) = self.handle.inspect(|node, now| (node.broadcasts().sent_at(message.id).unwrap_or(now), now));
-        let topic = Bytes::copy_from_slice(message.topic());
-        let payload = message.payload_bytes();
-        let stored = StoredMessage { id: message.id, sent, topic, payload };
-        let is_new = lock(&self.past).receive(now, &stored);
-        Received { message: stored, is_new, at: now }
-    }
-
-    /// Converts a stored message to the form that the application gets, which has the name of the sender.
-    pub(crate) fn with_sender_name(&self, StoredMessage { id, topic, payload, .. }: StoredMessage) -> Message {
-        Message { id, from: self.sender_name(id), topic, payload }
-    }
-
     /// Returns the name of a message's sender. Names are cached, because each look-up decodes the member's metadata.
-    fn sender_name(&self, id: MessageId) -> String {
+    pub(crate) fn sender_name(&self, id: MessageId) -> String {
         let sender = (id.origin, id.generation);
         if let Some(name) = lock(&self.topics.sender_names).get(&sender) {
             return name.clone();

@@ -8,7 +8,7 @@ use gossip_core::Instant;
 use gossip_core::unread::{Arrears, Unread};
 use tokio::sync::mpsc;
 
-use super::StoredMessage;
+use super::stored::StoredMessage;
 use crate::lock;
 
 /// Number of unread bytes at which a queue is full. The last message may take the queue past this size.
@@ -63,7 +63,7 @@ impl Subscriber {
         }
         let mut account = lock(&self.account);
         let has_room = account.unread.bytes() < self.max_bytes;
-        let is_admitted = account.unread.admit(now, content_len(message), has_room, self.max_bytes / 2 * 3);
+        let is_admitted = account.unread.admit(now, message.content_len(), has_room, self.max_bytes / 2 * 3);
         drop(account);
 
         if is_admitted {
@@ -104,13 +104,19 @@ impl Queue {
     /// Waits for the next item. Returns `None` once the node has stopped and the queue is empty.
     pub(crate) async fn recv(&mut self) -> Option<QueueItem> {
         let item = self.receiver.recv().await?;
+        self.on_read(item)
+    }
+
+    /// Returns the next item if one is waiting.
+    pub(crate) fn try_recv(&mut self) -> Option<QueueItem> {
+        let item = self.receiver.try_recv().ok()?;
+        self.on_read(item)
+    }
+
+    fn on_read(&self, item: Option<StoredMessage>) -> Option<QueueItem> {
         let mut account = lock(&self.account);
         let Some(message) = item else { return account.gaps.pop_front().map(QueueItem::Gap) };
-        account.unread.on_read(content_len(&message));
+        account.unread.on_read(message.content_len());
         Some(QueueItem::Message(message))
     }
-}
-
-fn content_len(message: &StoredMessage) -> usize {
-    message.topic.len() + message.payload.len()
 }

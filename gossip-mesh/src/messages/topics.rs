@@ -13,11 +13,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use gossip_core::event_queue::Kind;
 use gossip_core::unread::Arrears;
 use gossip_core::{Instant, NodeId};
+use gossip_handle::EventFilter;
 
-use super::StoredMessage;
 use super::queue::{MAX_UNREAD_BYTES, Queue, Subscriber, channel};
+use super::stored::StoredMessage;
 use crate::lock;
 
 /// Time after the start in which messages wait for the first subscription to their topic.
@@ -37,12 +39,13 @@ struct State {
     subscribers: BTreeMap<Bytes, Vec<Subscriber>>,
     /// `None` once [`SUBSCRIPTION_GRACE_PERIOD`] is over.
     unclaimed: Option<Unclaimed>,
-    event_subscribers: Vec<Subscriber>,
+    event_subscribers: Vec<(EventFilter, Subscriber)>,
 }
 
 impl State {
     fn readers_of_own(&mut self, topic: &[u8]) -> impl Iterator<Item = &mut Subscriber> {
-        self.subscribers.get_mut(topic).into_iter().flatten().chain(&mut self.event_subscribers)
+        let wanting = self.event_subscribers.iter_mut().filter(|(filter, _)| filter.wants(Kind::Messages));
+        self.subscribers.get_mut(topic).into_iter().flatten().chain(wanting.map(|(_, subscriber)| subscriber))
     }
 }
 
@@ -71,10 +74,10 @@ impl Topics {
 
         if let Some(state) = lock(&self.state).as_mut() {
             if let Some(unclaimed) = &mut state.unclaimed {
-                for message in unclaimed.messages.iter().filter(|message| message.topic == topic) {
+                for message in unclaimed.messages.iter().filter(|message| message.topic() == topic) {
                     subscriber.push(now, message);
                 }
-                unclaimed.messages.retain(|message| message.topic != topic);
+                unclaimed.messages.retain(|message| message.topic() != topic);
             }
 
             // Forget the subscriptions that have been dropped, on all topics.
@@ -87,12 +90,12 @@ impl Topics {
         queue
     }
 
-    /// Adds an event subscriber, which gets the own messages of all topics.
-    pub(crate) fn subscribe_own(&self) -> Queue {
+    /// Adds an event subscriber, which gets the own messages of all topics while its filter wants messages.
+    pub(crate) fn subscribe_own(&self, filter: EventFilter) -> Queue {
         let (subscriber, queue) = channel(self.max_bytes);
         if let Some(state) = lock(&self.state).as_mut() {
-            state.event_subscribers.retain(Subscriber::is_open);
-            state.event_subscribers.push(subscriber);
+            state.event_subscribers.retain(|(_, subscriber)| subscriber.is_open());
+            state.event_subscribers.push((filter, subscriber));
         }
         queue
     }
@@ -107,7 +110,8 @@ impl Topics {
         let state = lock(&self.state);
         let Some(state) = state.as_ref() else { return Arrears::default() };
         let take = |subscriber: &Subscriber| subscriber.is_open().then(|| subscriber.take_arrears(now));
-        let mut of_own = state.event_subscribers.iter().filter_map(take).fold(Arrears::default(), Arrears::worst);
+        let event_subscribers = state.event_subscribers.iter().map(|(_, subscriber)| subscriber);
+        let mut of_own = event_subscribers.filter_map(take).fold(Arrears::default(), Arrears::worst);
         // Other members cannot shorten a queue of own messages.
         of_own.unread = 0;
         state.subscribers.values().flatten().filter_map(take).fold(of_own, Arrears::worst)
@@ -124,20 +128,23 @@ impl Topics {
         }
     }
 
-    /// Delivers a message of another member. If its topic has no subscriber, it is kept as unclaimed during the grace
+    /// Delivers messages of other members. A message whose topic has no subscriber is kept as unclaimed during the grace
     /// period, and dropped after that.
-    pub(super) fn deliver(&self, now: Instant, message: StoredMessage) {
+    pub(super) fn deliver<'a>(&self, now: Instant, messages: impl Iterator<Item = &'a StoredMessage>) {
         let mut state = lock(&self.state);
-        let Some(state) = state.as_mut() else { return };
-        if let Some(subscribers) = state.subscribers.get_mut(&message.topic) {
-            for subscriber in subscribers {
-                subscriber.push(now, &message);
+        let is_read = |state: &&mut State| !state.subscribers.is_empty() || state.unclaimed.is_some();
+        let Some(state) = state.as_mut().filter(is_read) else { return };
+        for message in messages {
+            if let Some(subscribers) = state.subscribers.get_mut(message.topic()) {
+                for subscriber in subscribers {
+                    subscriber.push(now, message);
+                }
+            } else if let Some(unclaimed) = &mut state.unclaimed
+                && unclaimed.added_bytes < self.max_bytes
+            {
+                unclaimed.added_bytes += message.size();
+                unclaimed.messages.push_back(message.clone());
             }
-        } else if let Some(unclaimed) = &mut state.unclaimed
-            && unclaimed.added_bytes < self.max_bytes
-        {
-            unclaimed.added_bytes += message.size();
-            unclaimed.messages.push_back(message);
         }
     }
 

@@ -118,7 +118,7 @@ impl<P: Address> Shared<P> {
             }
             // The history that comes with a join has questions that an earlier generation has answered.
             News::Question(question)
-                if question.message.as_ref().is_none_or(|message| self.receive(message).is_new) =>
+                if question.message.as_ref().is_none_or(|message| self.intake.receive_question(message)) =>
             {
                 self.offer(question);
             }

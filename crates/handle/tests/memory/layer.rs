@@ -1,8 +1,9 @@
 //! A protocol above the node: it returns each message that it gets, and counts the time.
 
+use std::task::{Context, Waker};
 use std::time::Duration;
 
-use gossip_core::{Event, Instant, Layer, Node, NodeId};
+use gossip_core::{Event, Instant, Lane, Layer, Node, NodeId};
 use gossip_handle::PortError;
 
 use crate::network::{Network, live};
@@ -76,4 +77,31 @@ fn a_closed_node_ends_the_wait_for_news() {
     let layer = a.attach(PingPong::default()).unwrap();
     network.close(1);
     assert!(!network.run(layer.news()));
+}
+
+#[test]
+fn a_message_needs_a_second_turn_only_if_the_first_took_no_packets() {
+    for takes_packets in [true, false] {
+        let mut network = Network::default();
+        let [a, b] = [network.add(1), network.add(2)];
+        network.run(b.join(1)).unwrap();
+        network.run_until(|| live(&a) == 2 && live(&b) == 2);
+        let layer = b.attach(PingPong::default()).unwrap();
+        drop(a.send_to(b.id(), PORT, b"a").unwrap());
+
+        let mut cx = Context::from_waker(Waker::noop());
+        let mut buffer = [0; 1200];
+        let driver = network.driver(2);
+        assert!(driver.poll_wake(&mut cx).is_ready());
+        let deadline = driver.turn(|turn| {
+            while let Some(sent) = a.with(|node, now| node.poll_transmit(now, Lane::Datagram, &mut buffer)) {
+                turn.handle_packet(&1, &mut buffer[..sent.len]).unwrap();
+            }
+            turn.handle_timeout();
+            while takes_packets && turn.next_transmit(&mut buffer).is_some() {}
+            turn.next_timeout().unwrap()
+        });
+        assert_eq!(driver.poll_wake(&mut cx).is_pending(), takes_packets);
+        assert!(deadline <= layer.with(|layer, _, _| layer.due).unwrap());
+    }
 }

@@ -23,8 +23,8 @@ pub(super) use job::{Context, Job};
 pub(super) use question::QueryRule;
 pub(super) use rule::Rule;
 
-use super::feed::Subscription;
-use super::line::Line;
+use super::feed::{Item, Subscription};
+use super::line::{Line, message_line};
 
 /// Time that handlers have to end when the agent stops, including the handler of the event `left`.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
@@ -61,7 +61,12 @@ impl Hooks {
     /// Whether handlers wait for events that only agents get which follow the committee.
     pub(super) fn need_committee(&self) -> bool {
         let kinds = EventKind::ALL.iter().filter(|kind| kind.is_of_committee());
-        kinds.into_iter().any(|kind| self.rules.iter().any(|rule| rule.wants(*kind)))
+        kinds.into_iter().any(|kind| self.want(*kind))
+    }
+
+    /// Whether a handler runs on this kind of event.
+    pub(super) fn want(&self, kind: EventKind) -> bool {
+        self.rules.iter().any(|rule| rule.wants(kind))
     }
 }
 
@@ -92,17 +97,22 @@ impl Task {
     async fn run(mut self) {
         loop {
             let hooks = self.hooks.borrow_and_update().clone();
-            let wanted = |kind| hooks.rules.iter().any(|rule| rule.wants(kind));
             tokio::select! {
-                line = self.source.next(wanted) => match line {
-                    Some(line) => self.take(&line, &hooks),
-                    None => break,
-                },
-                Some(ended) = self.running.join_next() => self.ended(ended),
+                // The events after a reload must meet the new handlers.
+                biased;
                 // This fails when the agent stops. The loop then ends with the node.
                 Ok(()) = self.hooks.changed() => {}
+                Some(ended) = self.running.join_next() => self.ended(ended),
+                item = self.source.next(|kind| hooks.want(kind)) => match item {
+                    Some(Item::Line(line)) => self.take(&line, &hooks),
+                    Some(Item::Messages { from, messages }) => {
+                        messages.iter().for_each(|message| self.take(&message_line(from.clone(), message), &hooks));
+                    }
+                    None => break,
+                },
             }
             self.start(&hooks.limits);
+            tokio::task::coop::consume_budget().await;
         }
         let hooks = self.hooks.borrow().clone();
         let drained = async {

@@ -52,6 +52,19 @@ impl Selection {
         }
     }
 
+    /// A scope and a prefix that all selected keys have in the store. `None` stands for all scopes.
+    pub(crate) fn in_store(&self) -> (Option<Scope>, &str) {
+        if let Some(scope) = self.scope() {
+            return (Some(scope), &self.prefix);
+        }
+        let Some((owner, shown)) = self.prefix.strip_prefix('@').and_then(|rest| rest.split_once('/')) else {
+            return (None, "");
+        };
+        // This character also stands for any bytes that are not UTF-8.
+        let prefix = shown.split(char::REPLACEMENT_CHARACTER).next().unwrap_or_default();
+        (Some(Scope::Own(keyname::owner_named(owner))), prefix)
+    }
+
     /// The scope of the selected keys, if they all have the same.
     fn scope(&self) -> Option<Scope> {
         match self.own {

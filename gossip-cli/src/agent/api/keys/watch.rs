@@ -6,8 +6,7 @@ use std::sync::Arc;
 use gossip_api::current::{KeyChange, WatchKeys, WatchLine};
 use gossip_core::kv::Scope;
 use gossip_handle::Handle;
-use gossip_mesh::keys::{ChangeLog, Tip};
-use tokio::sync::watch::Receiver;
+use gossip_mesh::keys::ChangeLog;
 
 use super::selection::{Pages, Selection};
 use crate::agent::api::error::ApiError;
@@ -31,15 +30,13 @@ pub(crate) fn watch(
         return Err(ApiError::input("`list` and `from` cannot be used together"));
     }
     let changes = Arc::clone(&state.changes);
-    // Subscribe before the revision is read, so that changes in between wake the watcher.
-    let tip = changes.tip();
     let now = state.handle.inspect(|node, _| changes.revision(node));
     let after = from.unwrap_or(now);
     check_kept(after, now, &changes)?;
     let first = WatchLine::Start { name: state.name.clone(), revision: format!("{run}-{after}") };
     let (handle, pages) = (state.handle.clone(), Pages::new(selection));
     let list = list.then(List::default);
-    Ok(stream::start(&first, Watcher { handle, changes, tip, pages, run, after, list }))
+    Ok(stream::start(&first, Watcher { handle, changes, pages, run, after, list }))
 }
 
 /// Parses a revision of this run, and returns its number.
@@ -93,7 +90,6 @@ impl List {
 struct Watcher {
     handle: Handle<SocketAddr>,
     changes: Arc<ChangeLog<SocketAddr>>,
-    tip: Receiver<Tip>,
     pages: Pages,
     run: String,
     after: u64,
@@ -106,14 +102,13 @@ impl Source for Watcher {
             return Some(self.list());
         }
         loop {
-            let ended = self.tip.borrow_and_update().ended;
-            let (lines, more) = self.read();
+            let (scope, prefix) = self.pages.selection.in_store();
+            self.after = self.changes.changed(scope, prefix.as_bytes(), self.after).await?;
+            let lines = self.read();
             if !lines.is_empty() {
                 return Some(lines);
             }
-            if !more && (ended || self.tip.changed().await.is_err()) {
-                return None;
-            }
+            tokio::task::coop::consume_budget().await;
         }
     }
 }
@@ -143,8 +138,8 @@ impl Watcher {
         lines
     }
 
-    /// The lines of the next page of changes, and whether another one is there.
-    fn read(&mut self) -> (Vec<String>, bool) {
+    /// The lines of the next page of changes.
+    fn read(&mut self) -> Vec<String> {
         let Self { changes, pages: Pages { selection, shown, .. }, run, after, list, .. } = self;
         self.handle.inspect(|node, _| {
             let page = changes.page(node, *after);
@@ -163,7 +158,7 @@ impl Watcher {
                 let line = key_change(shown.key(change.scope, &change.key, &members), change.version, held);
                 lines.push(text(&WatchLine::Key(KeyChange { revision: Some(format!("{run}-{number}")), ..line })));
             }
-            (lines, page.more)
+            lines
         })
     }
 }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::io::Write as _;
 
 use gossip_mesh::Bytes;
-use gossip_mesh::messages::Message;
+use gossip_mesh::messages::StoredMessage;
 
 use crate::agent::feed::Item;
 use crate::digits;
@@ -21,7 +21,8 @@ const CHUNK: usize = 64 << 10;
 
 #[derive(Default)]
 pub(super) struct Chunks {
-    items: VecDeque<Item>,
+    /// Each item with its weight.
+    items: VecDeque<(Item, usize)>,
     weight: usize,
     /// A long payload and the rest of its line, which are the next chunks.
     begun: VecDeque<Bytes>,
@@ -29,7 +30,9 @@ pub(super) struct Chunks {
 
 fn weight(item: &Item) -> usize {
     match item {
-        Item::Message(message) => message.payload.len().max(MESSAGE_WEIGHT),
+        Item::Messages { messages, .. } => {
+            messages.iter().map(|message| message.payload().len().max(MESSAGE_WEIGHT)).sum()
+        }
         Item::Line(_) => LINE_WEIGHT,
     }
 }
@@ -49,8 +52,9 @@ impl Chunks {
     }
 
     pub(super) fn push(&mut self, item: Item) {
-        self.weight += weight(&item);
-        self.items.push_back(item);
+        let weight = weight(&item);
+        self.weight += weight;
+        self.items.push_back((item, weight));
     }
 
     /// Returns the next piece of text. Something must wait.
@@ -61,11 +65,17 @@ impl Chunks {
         let mut text = Vec::with_capacity(self.weight.min(CHUNK + CHUNK / 4));
         while text.len() < CHUNK
             && self.begun.is_empty()
-            && let Some(item) = self.items.pop_front()
+            && let Some((item, weight)) = self.items.pop_front()
         {
-            self.weight -= weight(&item);
+            self.weight -= weight;
             match item {
-                Item::Message(message) => self.write(&message, &mut text),
+                Item::Messages { from, mut messages } => {
+                    let written = self.write(&from, &messages, &mut text);
+                    if written < messages.len() {
+                        messages.drain(..written);
+                        self.put_back(Item::Messages { from, messages });
+                    }
+                }
                 Item::Line(line) => _ = writeln!(text, "{}", line.body),
             }
         }
@@ -76,29 +86,84 @@ impl Chunks {
         text.into()
     }
 
-    /// Writes the same line as `gossip_api::current::Event::Message` has.
-    fn write(&mut self, message: &Message, text: &mut Vec<u8>) {
-        text.extend_from_slice(br#"{"event":"message","from":""#);
-        escape(message.from.as_bytes(), text);
-        let payload = &message.payload;
-        if payload.len() >= CHUNK && plain_len(payload) == payload.len() && str::from_utf8(payload).is_ok() {
-            text.extend_from_slice(br#"","payload":""#);
-            let mut rest = Vec::new();
-            write_rest(message, &mut rest);
-            self.begun.extend([payload.clone(), rest.into()]);
-        } else {
-            write_field(b"payload", payload, text);
-            write_rest(message, text);
+    fn put_back(&mut self, item: Item) {
+        self.push(item);
+        self.items.rotate_right(1);
+    }
+
+    /// Writes messages until the chunk ends, and returns their number. Their lines are those of
+    /// `gossip_api::current::Event::Message`.
+    fn write(&mut self, from: &str, messages: &[StoredMessage], text: &mut Vec<u8>) -> usize {
+        let mut template = Template::default();
+        for (count, message) in (1..).zip(messages) {
+            template.prepare(from, message);
+            text.extend_from_slice(&template.before_payload);
+            let payload = message.payload();
+            let sequence = message.id().sequence;
+            if plain_len(payload) < payload.len() || !payload.is_ascii() && str::from_utf8(payload).is_err() {
+                write_field(b"payload", payload, text);
+            } else {
+                text.extend_from_slice(br#"","payload":""#);
+                if payload.len() >= CHUNK {
+                    let mut rest = Vec::new();
+                    template.write_rest(sequence, &mut rest);
+                    self.begun.extend([message.payload_bytes(), rest.into()]);
+                    return count;
+                }
+                text.extend_from_slice(payload);
+            }
+            template.write_rest(sequence, text);
+            if text.len() >= CHUNK {
+                return count;
+            }
         }
+        messages.len()
     }
 }
 
-/// Writes all that follows the payload.
-fn write_rest(message: &Message, text: &mut Vec<u8>) {
-    write_field(b"topic", &message.topic, text);
-    text.extend_from_slice(br#"","version":""#);
-    digits::append(&message.id.origin.as_bytes()[..4], text);
-    _ = writeln!(text, r#".{}.{}"}}"#, message.id.generation, message.id.sequence);
+/// The text that the lines of one topic share, within one run of a sender.
+#[derive(Default)]
+struct Template<'a> {
+    topic: Option<&'a [u8]>,
+    before_payload: Vec<u8>,
+    before_sequence: Vec<u8>,
+}
+
+impl<'a> Template<'a> {
+    /// Capacity of each part. It suffices for usual names and topics.
+    const CAPACITY: usize = 128;
+
+    fn prepare(&mut self, from: &str, message: &'a StoredMessage) {
+        let topic = message.topic();
+        if self.topic.replace(topic) == Some(topic) {
+            return;
+        }
+        self.before_payload = Vec::with_capacity(Self::CAPACITY);
+        self.before_payload.extend_from_slice(br#"{"event":"message","from":""#);
+        escape(from.as_bytes(), &mut self.before_payload);
+
+        let id = message.id();
+        let mut text = Vec::with_capacity(Self::CAPACITY);
+        write_field(b"topic", topic, &mut text);
+        text.extend_from_slice(br#"","version":""#);
+        digits::append(&id.origin.as_bytes()[..4], &mut text);
+        text.push(b'.');
+        write_number(id.generation, &mut text);
+        text.push(b'.');
+        self.before_sequence = text;
+    }
+
+    /// Writes all that follows the payload.
+    fn write_rest(&self, sequence: u64, text: &mut Vec<u8>) {
+        text.extend_from_slice(&self.before_sequence);
+        write_number(sequence, text);
+        text.extend_from_slice(b"\"}\n");
+    }
+}
+
+fn write_number(number: u64, text: &mut Vec<u8>) {
+    // Writing to memory does not fail.
+    _ = serde_json::to_writer(text, &number);
 }
 
 /// Ends the string before, and writes the field `NAME` or `NAME_hex` without its last quote.

@@ -1,11 +1,12 @@
 //! The stream of events.
 
 use gossip_api::current::{Event, EventKind, WatchEvents};
+use gossip_handle::EventFilter;
 
 use super::chunks::Chunks;
 use crate::agent::api::http::stream::{Sender, Stream, channel};
 use crate::agent::api::state::State;
-use crate::agent::feed::{Item, Subscription};
+use crate::agent::feed::{Item, Subscription, set_filter};
 use crate::task;
 
 /// Maximum number of chunks queued for the connection. A long payload takes three.
@@ -16,22 +17,27 @@ pub(crate) fn watch(state: &State, WatchEvents { kind: kinds, history }: WatchEv
     if kinds.is_empty() || kinds.iter().any(|kind| kind.is_of_committee()) {
         state.committee.follow();
     }
-    let (source, (to, stream), mut chunks) = (state.feed.subscribe(history), channel(WAITING), Chunks::default());
+    // `lagged` is always sent: wanted events may be missing.
+    let wanted = move |kind| kinds.is_empty() || kind == EventKind::Lagged || kinds.contains(&kind);
+    let filter = EventFilter::default();
+    set_filter(&filter, &wanted);
+    let source = state.feed.subscribe(filter, history);
+
+    let (to, stream) = channel(WAITING);
+    let mut chunks = Chunks::default();
     chunks.push(Item::Line(Event::Start { name: state.name.clone() }.into()));
-    task::spawn(forward(source, kinds, chunks, to));
+    task::spawn(forward(source, wanted, chunks, to));
     stream
 }
 
-/// Passes on events of these kinds, or of all kinds if none is given. `lagged` is always sent: wanted events may be
-/// missing. Events that are ready at the same time share a chunk.
-async fn forward(mut source: Subscription, kinds: Vec<EventKind>, mut chunks: Chunks, to: Sender<Event>) {
-    let wanted = |kind| kinds.is_empty() || kind == EventKind::Lagged || kinds.contains(&kind);
+/// Passes on the wanted events. Events that are ready at the same time share a chunk.
+async fn forward(mut source: Subscription, wanted: impl Fn(EventKind) -> bool, mut chunks: Chunks, to: Sender<Event>) {
     let mut has_ended = false;
     while !(has_ended && chunks.is_empty()) {
         let send = tokio::select! {
             biased;
             send = to.reserve_text(), if chunks.is_long() => send,
-            item = source.next_item(wanted), if !has_ended && chunks.has_room() => {
+            item = source.next(&wanted), if !has_ended && chunks.has_room() => {
                 has_ended = item.map(|item| chunks.push(item)).is_none();
                 tokio::task::coop::consume_budget().await;
                 continue;

@@ -1,0 +1,47 @@
+//! Selects the kinds of events that a subscription gets.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
+use gossip_core::event_queue::Kind;
+
+/// The kinds of events that a reader wants. Other events are not queued for it, and their loss is not reported to it.
+///
+/// The default wants all kinds. Clones share their state, so a clone can change a running subscription.
+#[derive(Clone, Debug, Default)]
+pub struct EventFilter {
+    /// One bit for each kind.
+    unwanted: Arc<AtomicU32>,
+}
+
+impl EventFilter {
+    /// Returns a filter that wants only these kinds.
+    pub fn only(kinds: &[Kind]) -> Self {
+        Self { unwanted: Arc::new(AtomicU32::new(!bits(kinds))) }
+    }
+
+    /// Returns a filter that wants all other kinds.
+    pub fn without(kinds: &[Kind]) -> Self {
+        Self { unwanted: Arc::new(AtomicU32::new(bits(kinds))) }
+    }
+
+    /// Turns a kind on or off for the events from now on.
+    pub fn set(&self, kind: Kind, is_wanted: bool) {
+        if is_wanted {
+            self.unwanted.fetch_and(!bits(&[kind]), Relaxed);
+        } else {
+            self.unwanted.fetch_or(bits(&[kind]), Relaxed);
+        }
+    }
+
+    /// Whether the reader wants this kind.
+    #[inline]
+    pub fn wants(&self, kind: Kind) -> bool {
+        self.unwanted.load(Relaxed) & bits(&[kind]) == 0
+    }
+}
+
+#[inline]
+fn bits(kinds: &[Kind]) -> u32 {
+    kinds.iter().fold(0, |bits, kind| bits | 1 << *kind as u32)
+}
