@@ -2,3 +2,5 @@
 
 mod conformance;
 mod same_application;
+#[cfg(target_os = "linux")]
+mod wake_ups;

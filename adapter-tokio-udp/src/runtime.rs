@@ -71,6 +71,18 @@ impl Datagrams for Socket {
         self.0.try_io(Interest::READABLE, call)
     }
 
+    /// An ICMP error can also cut a batch short. epoll then reports the error, together with the remaining datagrams.
+    #[cfg(target_os = "linux")]
+    fn try_receive_batch(&self, full_batch: usize, call: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
+        let mut filled = 0;
+        let outcome = self.try_receive(|| {
+            filled = call()?;
+            // This error clears tokio's readiness, unless the socket had a new event during the call.
+            if filled < full_batch { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(filled) }
+        });
+        if filled > 0 { Ok(filled) } else { outcome }
+    }
+
     fn try_report<R>(&self, call: impl FnOnce() -> io::Result<R>) -> io::Result<R> {
         self.0.try_io(Interest::ERROR, call)
     }

@@ -13,7 +13,7 @@ use crate::socket::Socket;
 /// Maximum number of buffers that one call fills.
 const BATCH: usize = 16;
 /// Minimum number of buffers. An idle node never touches the memory of the others.
-const MIN_BATCH: usize = 2;
+const MIN_BATCH: usize = 8;
 /// Length of a buffer: enough for any datagram, and for any number of datagrams that the system joins (GRO). Memory
 /// that no datagram reaches is never allocated by the system.
 const BUFFER_LEN: usize = 1 << 16;

@@ -59,6 +59,7 @@ mod reply_sources;
 mod resolver;
 pub mod routing;
 mod running;
+mod runs;
 pub mod runtime;
 mod shards;
 mod signal;

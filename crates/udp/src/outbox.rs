@@ -7,6 +7,7 @@ use gossip_handle::{TransportCounters, Turn};
 
 use crate::platform::{is_congestion, is_too_large};
 use crate::reply_sources::ReplySources;
+use crate::runs::{self, Datagram};
 use crate::runtime::Datagrams;
 use crate::socket::Socket;
 
@@ -17,8 +18,7 @@ pub(crate) struct Outbox {
     datagram_mtu: usize,
     /// Room for one datagram more than ever waited at once.
     bytes: Vec<u8>,
-    /// Destination and length of each datagram. Datagram i begins at `i * datagram_mtu`.
-    datagrams: Vec<(SocketAddr, usize)>,
+    datagrams: Vec<Datagram>,
     /// Number of datagrams already sent.
     sent: usize,
     /// Datagrams that were too long for their path.
@@ -50,7 +50,7 @@ impl Outbox {
                 self.bytes.resize(at + self.datagram_mtu, 0);
             }
             let Some(transmit) = turn.next_transmit(&mut self.bytes[at..at + self.datagram_mtu]) else { break };
-            self.datagrams.push((transmit.to, transmit.len));
+            self.datagrams.push(Datagram { to: transmit.to, at, len: transmit.len, run: None });
         }
     }
 
@@ -70,14 +70,19 @@ impl Outbox {
         unreachable: &mut Vec<SocketAddr>,
         counters: &TransportCounters,
     ) {
+        if self.sent == 0 {
+            runs::form(&mut self.datagrams, socket.max_run());
+        }
         let mut tried = false;
-        while let Some((to, len)) = self.datagrams.get(self.sent).copied() {
+        while let Some(Datagram { to, len, run, .. }) = self.datagrams.get(self.sent).copied() {
             match socket.send(Waiting { outbox: self }) {
                 Ok(sent) => {
                     self.sent += sent;
                     tried = false;
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock || is_congestion(&error) => return,
+                // Some devices and paths take no runs.
+                Err(_) if run.is_some() => self.datagrams[self.sent].run = None,
                 // The error may be an ICMP answer to an earlier datagram, which the system reports on the next call. A
                 // second error belongs to this datagram.
                 Err(_) if !tried => {
@@ -105,7 +110,7 @@ impl Outbox {
     /// Sends the next datagram, which is too long for its path. Returns whether the system accepted it.
     fn send_in_fragments(&mut self, socket: &Socket<impl Datagrams>, to: SocketAddr, len: usize) -> bool {
         self.too_large.push((to, len));
-        let at = self.sent * self.datagram_mtu;
+        let at = self.datagrams[self.sent].at;
         socket.send_in_fragments(to, self.sources.get(to), &self.bytes[at..at + len]).is_ok()
     }
 }
@@ -117,11 +122,17 @@ pub(crate) struct Waiting<'a> {
 }
 
 impl<'a> Waiting<'a> {
-    /// The destination, the source and the bytes of each.
+    /// Whether the next datagrams are a run.
+    pub(crate) fn is_run(self) -> bool {
+        self.outbox.datagrams[self.outbox.sent].run.is_some()
+    }
+
+    /// The destination, the source and the bytes of each datagram in the leading run, or of each before the next run.
     pub(crate) fn iter(self) -> impl Iterator<Item = (SocketAddr, Option<IpAddr>, &'a [u8])> {
-        let Outbox { datagram_mtu, bytes, datagrams, sent, sources, .. } = self.outbox;
-        let all = datagrams.iter().zip(bytes.chunks_exact(*datagram_mtu));
-        all.skip(*sent).map(|((to, len), buffer)| (*to, sources.get(*to), &buffer[..*len]))
+        let Outbox { bytes, datagrams, sent, sources, .. } = self.outbox;
+        let waiting = &datagrams[*sent..];
+        let count = waiting[0].run.unwrap_or_else(|| waiting.iter().take_while(|it| it.run.is_none()).count());
+        waiting[..count].iter().map(|it| (it.to, sources.get(it.to), &bytes[it.at..][..it.len]))
     }
 }
 
@@ -138,7 +149,7 @@ mod tests {
         outbox.bytes = vec![0; to.len() * 508];
         for (number, to) in to.iter().enumerate() {
             outbox.bytes[number * 508] = u8::try_from(number).unwrap();
-            outbox.datagrams.push((*to, 1));
+            outbox.datagrams.push(Datagram { to: *to, at: number * 508, len: 1, run: None });
         }
         outbox
     }
@@ -225,6 +236,16 @@ mod tests {
         assert_eq!([received(&receiver), received(&receiver), received(&receiver)], [1, 0, 0]);
         assert!(unreachable.is_empty(), "{unreachable:?}");
         assert_eq!(socket.next_unreachable(), Some(closed));
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_run_that_meets_an_error_is_sent_as_single_datagrams() {
+        let (receiver, good) = peer();
+        let mut unreachable = Vec::new();
+        outbox(&[closed_port(), good, good, good]).flush(&socket(), &mut unreachable, &TransportCounters::default());
+        assert_eq!([(); 3].map(|()| received(&receiver)), [1, 2, 3]);
+        assert_eq!(unreachable, []);
     }
 
     #[cfg(target_os = "linux")]

@@ -69,7 +69,18 @@ pub trait Datagrams: Send + Sync + 'static {
     /// Those of `call`.
     fn try_receive<R>(&self, call: impl FnOnce() -> io::Result<R>) -> io::Result<R>;
 
-    /// Reads a report through `call`, in the same way.
+    /// As [`Datagrams::try_receive`], for a `call` that returns how many buffers it has filled. A number below
+    /// `full_batch` means that it has emptied the socket. The runtime may then wait for the next datagram, without
+    /// a further call that fails.
+    ///
+    /// # Errors
+    /// Those of `call`.
+    fn try_receive_batch(&self, full_batch: usize, call: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
+        _ = full_batch;
+        self.try_receive(call)
+    }
+
+    /// Reads a report through `call`, in the same way as [`Datagrams::try_receive`].
     ///
     /// # Errors
     /// Those of `call`.

@@ -95,19 +95,37 @@ impl<D: Datagrams> Socket<D> {
     /// Fills `buffers` with datagrams, or joined datagrams, and `metas` with their lengths and senders.
     pub(crate) fn receive(&self, buffers: &mut [IoSliceMut<'_>], metas: &mut [RecvMeta]) -> io::Result<usize> {
         let socket: SockRef<'_> = self.io.socket();
-        self.io.try_receive(|| self.state.recv(UdpSockRef::from(&*socket), buffers, metas))
+        let full_batch = buffers.len().min(quinn_udp::BATCH_SIZE);
+        self.io.try_receive_batch(full_batch, || self.state.recv(UdpSockRef::from(&*socket), buffers, metas))
     }
 
     /// Sends at least one of the waiting datagrams and returns how many were sent. An error concerns the first one.
     ///
     /// Does not ask the runtime first: some consider a socket writable for good after an error report.
     pub(crate) fn send(&self, waiting: Waiting<'_>) -> io::Result<usize> {
+        if waiting.is_run() {
+            return self.send_run(waiting);
+        }
         // A batch cannot name source addresses.
         if let Some((to, source @ Some(_), bytes)) = waiting.iter().next() {
             return self.send_one(to, source, bytes).map(|()| 1);
         }
         let batch = waiting.iter().take_while(|(_, source, _)| source.is_none());
         platform::send(&self.io.socket(), &self.state, batch.map(|(to, _, bytes)| (self.destination(to), bytes)))
+    }
+
+    /// Maximum number of datagrams in a run. It falls to 1 once the system has refused runs.
+    pub(crate) fn max_run(&self) -> usize {
+        if cfg!(target_os = "linux") { self.state.max_gso_segments() } else { 1 }
+    }
+
+    fn send_run(&self, run: Waiting<'_>) -> io::Result<usize> {
+        let Some((to, src_ip, first)) = run.iter().next() else { return Ok(0) };
+        let parts: Vec<&[u8]> = run.iter().map(|(_, _, bytes)| bytes).collect();
+        let contents = &parts.concat();
+        let segment_size = Some(first.len());
+        let transmit = Transmit { destination: self.destination(to), ecn: None, contents, segment_size, src_ip };
+        self.state.try_send(UdpSockRef::from(&*self.io.socket()), &transmit).map(|()| parts.len())
     }
 
     /// Sends one datagram, which is too long for its path, in fragments.
