@@ -74,13 +74,14 @@ impl<P: Peer> Broadcast<P> {
         if arrival.is_none() {
             self.enter_window(cx, &message);
         }
-        let (place, short_id) = self.store_message(cx, message, age, origin)?;
+        let settled_after = timing::settled_after(cx);
+        let (place, short_id) = self.store_message(cx, message, age, origin, settled_after)?;
 
         // Two neighbours have the message already: the one that forwarded it, and its origin.
         let from_slot = arrival.and_then(|arrival| arrival.slot);
         let origin_slot = origin.and_then(|row| self.links.find(row));
         let holders: Slots = from_slot.into_iter().chain(origin_slot).collect();
-        self.flights.recent_period = timing::recent(cx);
+        self.flights.recent_period = timing::recent_given(settled_after);
         self.flights.begin(cx.now, place, short_id, self.log.history.bytes_of(place), holders);
         self.lazy.on_message_arrived(cx.now, short_id, from_slot);
         if let Some(arrival) = arrival.filter(|_| id.origin != cx.me.id) {
@@ -88,7 +89,7 @@ impl<P: Peer> Broadcast<P> {
         }
 
         let was_pulled = arrival.is_some_and(|arrival| !arrival.pushed);
-        let is_settled = was_pulled && elapsed >= timing::settled_after(cx);
+        let is_settled = was_pulled && elapsed >= settled_after;
         if let Some(flight) = self.flights.get_mut(place) {
             flight.settled = is_settled;
         }
@@ -135,6 +136,7 @@ impl<P: Peer> Broadcast<P> {
         message: Held,
         age: u16,
         origin: Option<MemberIndex>,
+        settled_after: Duration,
     ) -> Option<(MessagePlace, ShortId)> {
         let id = message.id();
         let origin_row = origin.map(|row| cx.table.row(row)).filter(|row| row.member == id.origin());
@@ -144,14 +146,15 @@ impl<P: Peer> Broadcast<P> {
         // Then it waits only a short time for those, and not for as long as the history keeps messages.
         let is_in_sync = self.mismatch_since.is_none() && cx.now >= self.digest_sent_at + MISSING_MESSAGE_TIMEOUT;
         let elapsed = AGE_UNIT * u32::from(age);
+        let keeping = Keeping::given(cx, settled_after);
         let incoming = Incoming {
             is_from_member: id.origin == cx.me.id || origin.is_some(),
             origin: origin_short_name,
             age,
-            late: elapsed >= timing::settled_after(cx) && self.was_member_at(cx.now.saturating_sub(elapsed)),
-            give_up_after: if is_in_sync { MISSING_MESSAGE_TIMEOUT } else { timing::kept_for(cx) },
+            late: elapsed >= settled_after && self.was_member_at(cx.now.saturating_sub(elapsed)),
+            give_up_after: if is_in_sync { MISSING_MESSAGE_TIMEOUT } else { keeping.history },
         };
-        let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &Keeping::new(cx), &incoming, message)?;
+        let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &keeping, &incoming, message)?;
 
         self.digests_without_progress = 0;
         cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(given_up);

@@ -39,11 +39,21 @@ pub(crate) fn skew(settled_after: Duration) -> Duration {
 
 /// Returns how long messages are kept: `broadcast.history`, or longer to leave time for repeats and one comparison.
 pub(crate) fn kept_for<P: Peer>(cx: &Cx<'_, P>) -> Duration {
-    cx.config.broadcast.history.max(settled_after(cx) * 8)
+    kept_for_given(cx, settled_after(cx))
+}
+
+/// As [`kept_for`], for a caller that knows [`settled_after`].
+pub(crate) fn kept_for_given<P: Peer>(cx: &Cx<'_, P>, settled_after: Duration) -> Duration {
+    cx.config.broadcast.history.max(settled_after * 8)
 }
 
 /// Returns the period whose messages are listed by id, for a new neighbour and when fingerprints differ. It is longer
 /// than any message is in transit.
 pub(crate) fn recent<P: Peer>(cx: &Cx<'_, P>) -> Duration {
-    (settled_after(cx) * 4).max(MIN_RECENT)
+    recent_given(settled_after(cx))
+}
+
+/// As [`recent`], for a caller that knows [`settled_after`].
+pub(crate) fn recent_given(settled_after: Duration) -> Duration {
+    (settled_after * 4).max(MIN_RECENT)
 }

@@ -235,7 +235,7 @@ impl<P> EventQueue<P> {
     }
 
     fn remove(&mut self, at: usize) -> Option<Entry<P>> {
-        let entry = self.entries.remove(at)?;
+        let entry = if at == 0 { self.entries.pop_front()? } else { self.entries.remove(at)? };
         let account = &mut self.accounts[entry.kind as usize];
         account.events -= entry.weight as usize;
         account.bytes -= Self::ENTRY_BYTES + entry.event.as_ref().map_or(0, |event| Kind::of(event).1);

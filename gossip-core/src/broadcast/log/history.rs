@@ -377,6 +377,12 @@ impl History {
     }
 
     pub(crate) fn find(&self, id: MessageId) -> Option<MessagePlace> {
+        // In a burst of one origin, the numbers rise with the places. That spares the hash.
+        let behind_newest = self.kept.back()?.held.id().sequence.wrapping_sub(id.sequence);
+        let guess = (self.places().end - 1).wrapping_sub(behind_newest);
+        if self.id(guess) == Some(id) {
+            return Some(guess);
+        }
         let found =
             self.by_id.find(hash_of(&self.hasher, id), |place| self.kept(*place).is_some_and(|m| m.held.id() == id));
         found.copied()

@@ -68,7 +68,7 @@ struct FormerGenerations {
 /// Limits of what is kept, and for how long.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Keeping {
-    history: Duration,
+    pub(super) history: Duration,
     history_bytes: usize,
     max_messages: usize,
     /// Age from which members compare whether they have a message.
@@ -83,11 +83,16 @@ pub(crate) struct Keeping {
 
 impl Keeping {
     pub(crate) fn new<P: Peer>(cx: &Cx<'_, P>) -> Self {
+        Self::given(cx, timing::settled_after(cx))
+    }
+
+    /// As [`Self::new`], for a caller that knows [`timing::settled_after`].
+    pub(crate) fn given<P: Peer>(cx: &Cx<'_, P>, settled_after: Duration) -> Self {
         let config = &cx.config.broadcast;
+        let history = timing::kept_for_given(cx, settled_after);
         // In modes that only compare, messages spread in no other way, so even the youngest are compared.
-        let settled_after = if config.mode.compares() { Duration::ZERO } else { timing::settled_after(cx) };
+        let settled_after = if config.mode.compares() { Duration::ZERO } else { settled_after };
         let (history_bytes, max_origins) = (config.history_bytes, config.max_origins);
-        let history = timing::kept_for(cx);
         let span = MAX_SEQUENCE_GAP.min(cx.budget.sequence_span as u64);
         let origins_kept_for = if cx.budget.is_set() { history } else { Duration::ZERO };
         // A new message is added before the oldest leaves.

@@ -83,6 +83,9 @@ impl<P: Peer> Broadcast<P> {
             receivers = receivers.and(self.extra_links_for_urgent(branches));
         }
         let receivers = receivers.without(holders);
+        if receivers == Slots::default() {
+            return;
+        }
         let slots: SmallVec<[LinkSlot; MAX_LINKS]> =
             if sends_in_ascending_order(place) { receivers.iter().collect() } else { receivers.iter().rev().collect() };
 
