@@ -69,6 +69,10 @@ pub fn builtin() -> &'static [(&'static str, &'static str)] {
         "congestion/send-window",
         "congestion/copy-time",
         "congestion/fetch-window",
+        "regions/long-path",
+        "regions/message",
+        "regions/import",
+        "regions/join",
         "cliffs/broadcast",
         "cliffs/burst",
         "cliffs/rapid",
@@ -117,6 +121,9 @@ mod tests {
             }
             if name == &"kv/join" {
                 config.kv.priority = found.kv.priority.clone();
+                config.transport.stream = found.transport.stream;
+            }
+            if name.starts_with("regions/") {
                 config.transport.stream = found.transport.stream;
             }
             assert_eq!(found, config, "{name}");

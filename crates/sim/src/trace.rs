@@ -56,9 +56,11 @@ pub(crate) enum Observation<'a> {
     /// key that it held right before. A write of one `piece` leaves all other pieces of the key unchanged.
     Written { write: usize, key: usize, node: usize, deleted: bool, seen: Option<usize>, piece: Option<Piece> },
     /// Size of key and value of the next write, and whether the scenario's first `kv` event makes it. Reported only if
-    /// the plan has a newcomer, like `Exchanged`.
+    /// the plan has a newcomer or sites.
     Weighed { bytes: usize, is_first: bool },
-    /// A packet was sent between two nodes.
+    /// A packet was sent to another site.
+    Crossed { into: u64, bytes: usize },
+    /// A packet was sent between two nodes. Reported only if the plan has a newcomer.
     Exchanged { between: [usize; 2], bytes: usize },
     /// A node now holds this newest write of its key. Concurrent writes of a key are reported one by one.
     Applied { write: usize, node: usize },

@@ -17,6 +17,8 @@ fn floors(name: &str) -> &'static [(&'static str, f64)] {
         name if name.starts_with("broadcast") => &[("broadcast.duplicated", 0.0), ("broadcast.t100_max_ms", 15_000.0)],
         "partition-64" => &[("heal_s", 20.0)],
         name if name.starts_with("kv") => &[("kv.resurrected", 0.0), ("kv.lost", 0.0), ("kv.diverged", 0.0)],
+        "regions/long-path" | "regions/message" => &[("broadcast.missed", 0.0)],
+        "regions/import" | "regions/join" => &[("kv.diverged", 0.0)],
         "membership/churn" => &[],
         "sealed/changes" => &[("accuracy.live_killed", 0.0), ("kv.lost", 0.0)],
         name if name.starts_with("cliffs/") || name.starts_with("congestion/") => &[],

@@ -174,7 +174,7 @@ impl World<'_> {
                 let value = (!deleted).then_some((spec.values, salt));
                 let bytes = key.len() + if deleted { 0 } else { spec.values };
                 let (write, key) = self.stage.ledger.written(scope, key, version, value)?;
-                if self.stage.has_newcomer() {
+                if self.stage.weighs_writes() {
                     let is_first = self.first_load().is_some_and(|first| std::ptr::eq(first, spec));
                     self.stage.observe(&Observation::Weighed { bytes, is_first });
                 }

@@ -345,7 +345,11 @@ impl<'a> World<'a> {
         let snapshot = former.map(|(_, snapshot)| snapshot);
         let metadata = Ledger::content(self.spec.join.metadata, mix(node as u64));
         let start = Start { generation, memory, snapshot, contact, peers, metadata: &metadata, seed };
-        host.start(&mut self.stage, &self.spec.config_of(node)?, &start).map_err(|what| format!("n{node} {what}"))
+        let mut config = self.spec.config_of(node)?;
+        if let Some(zone) = self.stage.network.zone(node) {
+            config.membership.zone = zone;
+        }
+        host.start(&mut self.stage, &config, &start).map_err(|what| format!("n{node} {what}"))
     }
 
     /// Live nodes, ascending. Scripts are left out: they make their own calls, and no event chooses them.

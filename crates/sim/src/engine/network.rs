@@ -215,6 +215,16 @@ impl Network {
         self.distances.between(from, to)
     }
 
+    /// A number that identifies the innermost site of a node.
+    pub(super) fn site(&self, node: usize) -> u64 {
+        self.distances.site(node)
+    }
+
+    /// The zone of a node, if sites are zones.
+    pub(super) fn zone(&self, node: usize) -> Option<String> {
+        self.spec.has_zones.then(|| format!("{:x}", self.site(node)))
+    }
+
     /// Typical latency of a packet: the mean, if it is drawn for each packet.
     pub(super) fn sample_latency(&mut self, from: usize, to: usize) -> Duration {
         match self.spec.latency {
@@ -307,6 +317,7 @@ mod tests {
             rate: None,
             downlink: None,
             site_rate: None,
+            has_zones: false,
         }
     }
 

@@ -246,7 +246,10 @@ impl Stage {
         if is_planned && to >= self.ids.len() {
             return Ok(());
         }
-        if self.has_newcomer() {
+        if self.plan.sites && self.network.site(from) != self.network.site(to) {
+            self.observe(&Observation::Crossed { into: self.network.site(to), bytes: packet.len() });
+        }
+        if self.plan.newcomer.is_some() {
             self.observe(&Observation::Exchanged { between: [from, to], bytes: packet.len() });
         }
         if lane == Lane::Stream && self.rounds.is_none() {
@@ -314,9 +317,9 @@ impl Stage {
         &self.cluster
     }
 
-    /// Whether the cost of a late join is measured.
-    pub(super) fn has_newcomer(&self) -> bool {
-        self.plan.newcomer.is_some()
+    /// Whether a metric needs the sizes of writes.
+    pub(super) fn weighs_writes(&self) -> bool {
+        self.plan.newcomer.is_some() || self.plan.sites
     }
 
     /// Whether the neighbours of nodes are measured.

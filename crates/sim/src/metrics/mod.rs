@@ -15,6 +15,7 @@ mod queues;
 mod restart;
 #[cfg(test)]
 pub(crate) mod script;
+mod sites;
 mod traffic;
 mod wake;
 
@@ -26,7 +27,7 @@ use gossip_core::Instant;
 
 use crate::report::Value;
 use crate::scenario::Spec;
-use crate::scenario::spec::Action;
+use crate::scenario::spec::{Action, Latency};
 use crate::trace::Observation;
 
 /// Time after a disturbance that does not count as steady.
@@ -59,6 +60,8 @@ pub(crate) struct Plan {
     /// Start of the idle time, which lasts to the end. Only if messages are sent. See [`idle`].
     pub(crate) idle: Option<Instant>,
     pub(crate) kv: bool,
+    /// Whether the network has sites.
+    pub(crate) sites: bool,
     /// The node that starts after the last write, if there is one.
     pub(crate) newcomer: Option<usize>,
     /// The steady parts of the run, disjoint and ascending. Each excludes its end.
@@ -83,6 +86,7 @@ impl Plan {
             broadcasting: broadcasting(spec),
             idle: idle(spec),
             kv: any(|action| matches!(action, Action::Kv(_))),
+            sites: matches!(spec.network.latency, Latency::Sites { .. }),
             newcomer: newcomer(spec),
             steady: steady(spec),
         }
@@ -165,6 +169,7 @@ pub(crate) struct Metrics {
     broadcast: Option<broadcast::Broadcast>,
     kv: Option<kv::Kv>,
     newcomer: Option<newcomer::Newcomer>,
+    sites: sites::Sites,
 }
 
 impl Metrics {
@@ -184,6 +189,7 @@ impl Metrics {
             broadcast: plan.broadcast.then(|| broadcast::Broadcast::new(plan)),
             kv: plan.kv.then(|| kv::Kv::new(plan.nodes)),
             newcomer: plan.newcomer.map(newcomer::Newcomer::new),
+            sites: sites::Sites::default(),
         }
     }
 
@@ -197,6 +203,7 @@ impl Metrics {
         self.accuracy.observe(at, seen, cluster);
         self.traffic.observe(at, seen, cluster);
         self.distance.observe(at, seen);
+self.sites.observe(seen);
         if let Some(restart) = &mut self.restart {
             restart.observe(at, seen, cluster);
         }
@@ -236,6 +243,7 @@ impl Metrics {
         self.accuracy.finish(cluster, &mut results);
         self.traffic.finish(end, &mut results);
         self.distance.finish(&mut results);
+self.sites.finish(&mut results);
         if let Some(restart) = self.restart {
             restart.finish(&mut results);
         }

@@ -18,6 +18,7 @@ use crate::config;
 const MAX_NODES: usize = 10_000;
 /// Default size of a node's receive buffer, in bytes.
 const SOCKET_BYTES: usize = 4_000_000;
+const NEEDS_SITES: &str = "needs sites: network.latency = { sites = …, between = … }";
 
 pub(super) fn read(document: &Document) -> Result<Spec, ScenarioError> {
     let mut root = Section::root(document);
@@ -116,18 +117,24 @@ fn read_network(root: &mut Section<'_>, config: &mut Config) -> Result<Network, 
         rate: section.optional("rate").map(|field| field.rate()).transpose()?,
         downlink: section.optional("downlink").map(|field| field.rate()).transpose()?,
         site_rate: None,
+        has_zones: false,
     };
     let site_rate = section.optional("site_rate");
     let site_rate = match (site_rate, &network.latency) {
         (Some(field), Latency::Sites { .. }) => Some(field.rate()?),
-        (Some(field), _) => return Err(field.error("needs sites: network.latency = { sites = …, between = … }")),
+        (Some(field), _) => return Err(field.error(NEEDS_SITES)),
         (None, _) => None,
+    };
+    let has_zones = match (section.optional("zones"), &network.latency) {
+        (Some(field), Latency::Sites { .. }) => field.boolean()?,
+        (Some(field), _) => return Err(field.error(NEEDS_SITES)),
+        (None, _) => false,
     };
     if section.optional("stream").map_or(Ok(false), |field| field.boolean())? {
         config.transport.stream.get_or_insert(TransportConfig::FRAME);
     }
     section.finish()?;
-    Ok(Network { site_rate, ..network })
+    Ok(Network { site_rate, has_zones, ..network })
 }
 
 fn read_bursts(field: &Field<'_>) -> Result<Bursts, ScenarioError> {

@@ -120,6 +120,8 @@ pub(crate) struct Network {
     pub(crate) downlink: Option<u64>,
     /// Bits per second that the nodes of a site share towards all other sites, and again in the other direction.
     pub(crate) site_rate: Option<u64>,
+    /// Whether each node has its site as its zone.
+    pub(crate) has_zones: bool,
 }
 
 /// The Gilbert-Elliott model: each path, in one direction, alternates between a good and a bad state.

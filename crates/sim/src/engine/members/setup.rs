@@ -40,6 +40,8 @@ impl World<'_> {
         let host = self.host_of(node, setup);
         if let Some(zones) = setup.zones {
             settings.config.membership.zone = format!("z{}", host.unwrap_or(node) % zones);
+        } else if let Some(zone) = self.stage.network.zone(node) {
+            settings.config.membership.zone = zone;
         }
         settings.host = host.map(|host| format!("h{host}"));
         settings.committee = self.wanted_committee(node).filter(|_| setup.is_declared);
