@@ -8,7 +8,7 @@ scenario_groups=(
     broadcast/{normal,one-sender,fixed,plane,urgent,loss,partition,crash,all-at-once,rapid,bulk,topics}
     kv/{write,join,idle,return,storm}
     cliffs/{broadcast,rapid,idle,uplinks,crash,after-lag,loss-jitter,large,values,map,full-table,burst}
-    congestion
+    congestion regions
 )
 # A run with more members takes many minutes, and up to 15 GB. Only --long has such runs.
 max_members=1000

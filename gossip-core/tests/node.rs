@@ -15,6 +15,7 @@ mod broadcast;
 mod budget;
 mod bulk;
 mod bulk_hostile;
+mod bulk_zones;
 mod bursts;
 mod contacts;
 mod copies;

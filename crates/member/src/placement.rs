@@ -34,4 +34,9 @@ impl Placement {
         let Metadata { has_disk, host, release, is_draining, awaits_contact, .. } = metadata;
         Self { has_disk, host, zone, version: release, is_draining, awaits_contact }
     }
+
+    /// Reads the tag `zone` from a member's metadata.
+    pub(crate) fn tagged_zone(metadata: &[u8]) -> Option<String> {
+        Metadata::decode(metadata)?.tags.remove("zone")
+    }
 }

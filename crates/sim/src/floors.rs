@@ -8,12 +8,13 @@ use serde::Deserialize;
 use crate::report::Report;
 use crate::{Scenario, ScenarioError, builtin};
 
-const TABLES: [(&str, &str); 5] = [
+const TABLES: [(&str, &str); 6] = [
     ("basic", include_str!("../floors/basic.toml")),
     ("membership", include_str!("../floors/membership.toml")),
     ("broadcast", include_str!("../floors/broadcast.toml")),
     ("kv", include_str!("../floors/kv.toml")),
     ("cliffs", include_str!("../floors/cliffs.toml")),
+    ("regions", include_str!("../floors/regions.toml")),
 ];
 
 /// A built-in scenario with some of its values changed, and the bounds that it must keep.

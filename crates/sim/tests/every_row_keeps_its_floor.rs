@@ -6,11 +6,21 @@ use gossip_sim::{Report, Row, floors, run};
 const LARGEST: &str = "scale-1000";
 
 /// The short form runs the first row of each of these.
-const SHORT: [&str; 5] = ["join-256", "partition-64", "cliffs/broadcast", "kv-64-loss10-corrupt1", "sealed/changes"];
+const SHORT: [&str; 7] = [
+    "join-256",
+    "partition-64",
+    "cliffs/broadcast",
+    "kv-64-loss10-corrupt1",
+    "sealed/changes",
+    "regions/long-path",
+    "regions/message",
+];
 
 #[test]
 fn every_row_keeps_its_floor() {
-    let is_run = |row: &&Row| row.table == "basic" && row.scenario != LARGEST || row.scenario == "cliffs/broadcast";
+    let is_run = |row: &&Row| {
+        row.table == "basic" && row.scenario != LARGEST || row.scenario == "cliffs/broadcast" || row.table == "regions"
+    };
     let all = floors();
     let short = SHORT.map(|name| all.iter().find(|row| row.scenario == name).expect(name));
     for row in crate::size(short.to_vec(), all.iter().filter(is_run).collect()) {

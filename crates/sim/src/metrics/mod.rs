@@ -203,7 +203,7 @@ impl Metrics {
         self.accuracy.observe(at, seen, cluster);
         self.traffic.observe(at, seen, cluster);
         self.distance.observe(at, seen);
-self.sites.observe(seen);
+        self.sites.observe(seen);
         if let Some(restart) = &mut self.restart {
             restart.observe(at, seen, cluster);
         }
@@ -243,7 +243,7 @@ self.sites.observe(seen);
         self.accuracy.finish(cluster, &mut results);
         self.traffic.finish(end, &mut results);
         self.distance.finish(&mut results);
-self.sites.finish(&mut results);
+        self.sites.finish(&mut results);
         if let Some(restart) = self.restart {
             restart.finish(&mut results);
         }

@@ -7,32 +7,59 @@ use gossip_collections::SmallVec;
 
 use super::bits::Bits;
 use super::body::{Body, Completion};
-use super::partners::{Asked, MAX_TOLD, Partner, PartnerSlot};
+use super::partners::{Asked, MAX_PARTNERS, MAX_TOLD, Partner, PartnerSlot};
 use super::pushed::{alone, is_pushed};
+use super::room::patience;
 use super::telling::{INTEREST, MAX_WANTED};
 use super::waits::MAX_DOUBLINGS;
+use super::zone::Transfer;
 use super::{ALL, Bulk, STALL, USELESS};
 use crate::identity::NodeId;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::Cx;
+use crate::time::earliest;
 use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::{Have, Part, Run, runs};
 use crate::wire::{Item as _, Writer, tag};
 
 /// Number of members that are asked for parts.
 const PARTNERS: usize = 10;
+/// Maximum number of them that are in this node's zone, if it has one.
+const HOME_PARTNERS: usize = 6;
+/// Number of further partners through which payloads enter a zone: origins, the gateway, and neighbours that push.
+const SOURCES: usize = 4;
 /// Time until a partner that answered is asked again what it has, as a multiple of the typical wait for an answer.
 const POLL_WAITS: u32 = 8;
 /// Number of members with wrong parts after which a payload is given up.
 const MAX_SPOILERS: usize = 8;
 /// Number of parts to collect before they are requested, if the window has room for as many.
 const REQUEST_BATCH: usize = 4;
+/// A large window has larger batches, so that it takes about this many requests.
+const REQUESTS_PER_WINDOW: usize = 64;
+const MAX_REQUEST_BATCH: usize = 16;
 
 impl<P: Peer> Bulk<P> {
-    /// Makes a member a partner that is asked for parts.
+    /// Returns how many more partners may be asked abroad, or at home. A node that shares no zone has one quota for both.
+    fn vacancies(&self, is_abroad: bool) -> usize {
+        let mine = self.partners.iter().filter(|(_, partner)| partner.mine);
+        let taken = mine.filter(|(_, partner)| !self.zone.is_shared() || partner.is_abroad == is_abroad).count();
+        let home = self.zone.members.len().min(HOME_PARTNERS);
+        let quota = if is_abroad || home == 0 { PARTNERS - home } else { home };
+        quota.saturating_sub(taken)
+    }
+
+    /// Makes a member a partner that is asked for parts, unless there are enough.
     pub(super) fn engage(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
-        if self.partners.iter().filter(|(_, partner)| partner.mine).count() >= PARTNERS {
+        if self.vacancies(cx.table.is_abroad(row)) > 0 {
+            self.engage_source(cx, row);
+        }
+    }
+
+    /// Makes a member a partner, even if its side of the zone's border has enough.
+    pub(super) fn engage_source(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
+        let max = if self.zone.is_shared() { PARTNERS + SOURCES } else { PARTNERS };
+        if self.partners.iter().filter(|(_, partner)| partner.mine).count() >= max {
             return;
         }
         let mut found = self.partners.find(row).or_else(|| self.add_partner(cx, row));
@@ -61,19 +88,56 @@ impl<P: Peer> Bulk<P> {
                 self.release(slot);
             }
         }
-        self.engage(cx, row);
+        self.engage_source(cx, row);
+    }
+
+    /// Decides which payloads are fetched from other zones. The first members of a zone ask those that have them first.
+    pub(super) fn choose_sources(&mut self, cx: &mut Cx<'_, P>) {
+        let mut last_source = None;
+        for at in 0..self.bodies.unsettled_len() {
+            let body = self.bodies.unsettled_mut(at).map(|(_, body)| body);
+            let Some(body) = body.filter(|body| !body.crosses_zones && !body.is_whole()) else { continue };
+            let origin = cx.table.find(body.head.id.origin).filter(|row| cx.table.row(*row).status.is_live());
+            let transfer = Transfer {
+                is_origin_home: origin.is_some_and(|row| !cx.table.is_abroad(row)),
+                wait: origin.map_or(Duration::ZERO, |row| cx.table.response_timeout(row)).max(patience(cx)),
+                age: cx.now.since(body.announced),
+                silence: cx.now.since(body.announced.max(self.received_at)),
+            };
+            body.crosses_zones = self.zone.has_turn(&transfer);
+            if !self.zone.is_shared() {
+                continue;
+            }
+
+            if body.crosses_zones {
+                self.partners.iter_mut().for_each(|(_, partner)| partner.ask_again |= partner.is_abroad);
+            }
+            let source = if body.crosses_zones || transfer.is_origin_home { origin } else { self.zone.gateway };
+            if let Some(row) = source.filter(|_| self.zone.rank < HOME_PARTNERS && source != last_source) {
+                last_source = source;
+                self.engage_source(cx, row);
+            }
+        }
     }
 
     /// Adds random members as partners, and the origins of payloads that no partner has anything of.
     pub(super) fn find_partners(&mut self, cx: &mut Cx<'_, P>) {
-        let mine = self.partners.iter().filter(|(_, partner)| partner.mine).count();
-        let missing = PARTNERS.saturating_sub(mine);
-        if missing > 0 {
+        let is_shared = self.zone.is_shared();
+        if is_shared || self.vacancies(true) > 0 {
             self.turn_to_origins(cx);
         }
-        let missing = PARTNERS.saturating_sub(self.partners.iter().filter(|(_, partner)| partner.mine).count());
-        let asked = |row| self.partners.iter().any(|(_, partner)| partner.row == row && partner.mine);
-        for row in cx.table.pick(cx.rng, missing, |row| !asked(row)) {
+        if is_shared && self.vacancies(false) > 0 {
+            // A partial shuffle draws different members.
+            let count = self.zone.members.len();
+            for at in 0..count.min(HOME_PARTNERS) {
+                self.zone.members.swap(at, at + cx.rng.below(count - at));
+                self.engage(cx, self.zone.members[at]);
+            }
+        }
+
+        let is_asked = |row| self.partners.iter().any(|(_, partner)| partner.row == row && partner.mine);
+        let fits = |row| !is_asked(row) && (!is_shared || cx.table.is_abroad(row));
+        for row in cx.table.pick(cx.rng, self.vacancies(true), fits) {
             self.engage(cx, row);
         }
     }
@@ -88,7 +152,7 @@ impl<P: Peer> Bulk<P> {
             alone.filter_map(|body| cx.table.find(body.head.id.origin)).take(4).collect();
         for row in origins {
             if cx.table.is_live_at(row, &cx.table.row(row).addr) {
-                self.engage(cx, row);
+                self.engage_source(cx, row);
             }
         }
     }
@@ -102,6 +166,7 @@ impl<P: Peer> Bulk<P> {
             let Some(partner) = self.partners.get_mut(slot) else { continue };
             let there =
                 cx.table.is_member(partner.row, partner.member) && cx.table.is_live_at(partner.row, &partner.addr);
+            partner.is_abroad = there && cx.table.is_abroad(partner.row);
             let was = partner.mine;
             partner.mine &= lacking && cx.now < partner.heard + useless;
             let stops = was && !partner.mine;
@@ -158,6 +223,13 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
+    /// Goes on with the requests that had to wait for their pace.
+    pub(super) fn ask_paced(&mut self, cx: &mut Cx<'_, P>) {
+        if self.paced_at.take_if(|at| *at <= cx.now).is_some() {
+            (0..MAX_PARTNERS).for_each(|slot| self.ask_more(cx, slot as PartnerSlot, false));
+        }
+    }
+
     /// Chooses parts to request from a partner, as many as its window has room for. Unless `now` is set, a few parts
     /// wait until there are more, and payloads that had nothing to request the last time are skipped.
     pub(super) fn ask_more(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, now: bool) {
@@ -166,19 +238,30 @@ impl<P: Peer> Bulk<P> {
         if now {
             partner.cursor = 0;
         }
-        while room > 0 {
-            let Some((short, body)) = self.bodies.unsettled_mut(partner.cursor) else { break };
-            let start = body.may_ask(slot).then(|| cx.rng.below(body.have.words().len().max(1) * 64));
+        // Several members that fetch from abroad begin with different payloads.
+        let count = self.bodies.unsettled_len();
+        let offset = if partner.is_abroad { self.zone.offset(count) } else { 0 };
+        while room > 0 && partner.cursor < count {
+            if let Some(until) = partner.window.pause(cx.now) {
+                self.paced_at = earliest([self.paced_at, Some(until)]);
+                break;
+            }
+            let Some((short, body)) = self.bodies.unsettled_mut((partner.cursor + offset) % count) else { break };
+            let may_ask = body.may_ask(slot) && (body.crosses_zones || !partner.is_abroad);
+            let start = may_ask.then(|| cx.rng.below(body.have.words().len().max(1) * 64));
             match start.and_then(|start| body.choose(slot, start)) {
                 Some(part) => {
                     body.asked.insert(part);
                     partner.to_get.push((short, part));
+                    partner.window.requested(cx.now);
                     room -= 1;
                 }
                 None => partner.cursor += 1,
             }
         }
-        let enough = partner.to_get.len() >= REQUEST_BATCH.min(partner.window.parts().div_ceil(2));
+        let window = partner.window.parts();
+        let batch = (window / REQUESTS_PER_WINDOW).clamp(REQUEST_BATCH, MAX_REQUEST_BATCH);
+        let enough = partner.to_get.len() >= batch.min(window.div_ceil(2));
         if enough || ((now || partner.asked.is_empty()) && !partner.to_get.is_empty()) {
             self.talk(cx, slot);
         }
@@ -229,10 +312,11 @@ impl<P: Peer> Bulk<P> {
             return;
         }
         let at = partner.asked.iter().position(|asked| (asked.body, asked.part) == (short, number));
-        if let Some((at, asked)) = at.and_then(|at| Some((at, partner.asked.remove(at)?))) {
+        if let Some((at, asked)) = at.and_then(|at| Some((at, partner.take_asked(at)?))) {
             let took = cx.now.since(asked.at);
             if !(asked.pushed || asked.again) {
                 partner.way.sample(took);
+                partner.window.note_round_trip(took);
             }
             self.jitter.sample(cx.now.since(partner.flowed), sent, partner.sent);
             partner.window.came(cx.now, sent, took);
@@ -288,6 +372,9 @@ impl<P: Peer> Bulk<P> {
                     self.add_news(short, ALL);
                 }
                 self.pass_on(cx, short, parts);
+                if let Some(manifest) = self.bodies.get(short).map(|body| body.manifest) {
+                    self.note_writes(cx.now, &message, &manifest);
+                }
                 self.bodies.cache(short);
                 self.awaited.remove(&message.id);
                 self.complete.push(message);
@@ -298,8 +385,7 @@ impl<P: Peer> Bulk<P> {
             Completion::Spoiled => {
                 cx.stats.bulk_spoiled += 1;
                 for (_, partner) in self.partners.iter_mut() {
-                    partner.asked.retain(|asked| asked.body != short);
-                    partner.to_get.retain(|(body, _)| *body != short);
+                    partner.withdraw_requests(short);
                 }
                 self.orphans.push(short);
                 if self.bodies.get(short).is_some_and(|body| body.spoilers.len() >= MAX_SPOILERS) {
@@ -314,7 +400,8 @@ impl<P: Peer> Bulk<P> {
     pub(super) fn write_questions(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, packet: &mut Writer<'_>) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
         if core::mem::take(&mut partner.to_want) {
-            let incomplete = || self.bodies.unsettled().filter(|(_, body)| body.is_asked_for(cx.now));
+            let is_wanted = |body: &Body| body.is_asked_for(cx.now) && (body.crosses_zones || !partner.is_abroad);
+            let incomplete = || self.bodies.unsettled().filter(|(_, body)| is_wanted(body));
             // Begin at a random one, because only some of many are answered.
             let count = incomplete().count();
             let first = cx.rng.below(count);
@@ -359,6 +446,7 @@ impl<P: Peer> Bulk<P> {
                 let again = of.is_some_and(|body| body.lost.contains(part));
                 Asked { body, part, at: cx.now, wait, overtaken: None, pushed, again }
             };
+            partner.expected += if pushed { written } else { 0 };
             partner.asked.extend(partner.to_get.drain(..written).map(ask));
         }
     }

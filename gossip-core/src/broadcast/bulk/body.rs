@@ -15,7 +15,7 @@ use crate::time::Instant;
 use crate::wire::ClusterKey;
 use crate::wire::bulk::Manifest;
 
-/// Number of parts of a new payload that are offered to a partner at once.
+/// Least number of parts of a new payload that are offered to a partner at once.
 pub(super) const BLOCK: u32 = 32;
 
 #[derive(Debug)]
@@ -52,8 +52,13 @@ pub(super) struct Body {
     /// When members other than the pushing neighbour are asked as well.
     pub(super) ask_at: Instant,
     /// Number of parts of an own payload that were offered. Each part is offered to one partner, so that this node
-    /// sends it once and the partners exchange it.
-    shown: u32,
+    /// sends it once and the partners exchange it. The second number counts the offers to other zones, so that this
+    /// node's zone need not fetch parts back from them.
+    shown: [u32; 2],
+    /// Whether partners in other zones are asked for it.
+    pub(super) crosses_zones: bool,
+    /// When the manifest came.
+    pub(super) announced: Instant,
     /// Whether any member may request any part. An own payload is open once each part was requested.
     pub(super) open: bool,
     /// When the payload came. For an own payload, when a new part was last requested.
@@ -87,7 +92,7 @@ impl Body {
     pub(super) fn wanted(now: Instant, head: Message, manifest: Manifest) -> Self {
         let parts = manifest.parts();
         let [have, asked, lost] = [(); 3].map(|()| Bits::new(parts));
-        let (content, shown, open, spoilers) = (Content::Nothing, parts, true, SmallVec::new());
+        let (content, shown, open, spoilers) = (Content::Nothing, [parts; 2], true, SmallVec::new());
         Self {
             head,
             manifest,
@@ -103,6 +108,8 @@ impl Body {
             pushed_to: 0,
             ask_at: now,
             shown,
+            crosses_zones: is_pushed(&manifest),
+            announced: now,
             open,
             since: now,
             touched: now,
@@ -122,7 +129,7 @@ impl Body {
         let have = Bits::full(manifest.parts());
         // A pushed payload goes to all at once.
         let open = is_pushed(&manifest);
-        Self { content: Content::Whole(whole), have, shown: 0, open, ..Self::wanted(now, head, manifest) }
+        Self { content: Content::Whole(whole), have, shown: [0; 2], open, ..Self::wanted(now, head, manifest) }
     }
 
     pub(super) fn is_whole(&self) -> bool {
@@ -181,6 +188,7 @@ impl Body {
         if key.body(content) != self.manifest.check {
             // It is not known which part was wrong.
             self.spoiled = true;
+            self.crosses_zones = true;
             self.have.clear();
             self.asked.clear();
             return Completion::Spoiled;
@@ -190,11 +198,17 @@ impl Body {
         Completion::Whole(whole)
     }
 
-    /// Returns the next parts that were not offered to any partner.
-    pub(super) fn show(&mut self) -> Option<Range<u32>> {
-        let block = self.shown..(self.shown + BLOCK).min(self.parts());
-        self.shown = block.end;
+    /// Returns the next parts that were not offered to any partner on the same side of the zone's border.
+    pub(super) fn show(&mut self, count: u32, is_abroad: bool) -> Option<Range<u32>> {
+        let shown = &mut self.shown[usize::from(is_abroad)];
+        let block = *shown..(*shown + count).min(self.manifest.parts());
+        *shown = block.end;
         (!block.is_empty()).then_some(block)
+    }
+
+    /// Whether parts were offered both within this node's zone and to others.
+    pub(super) fn is_shown_twice(&self) -> bool {
+        self.shown.iter().all(|shown| *shown > 0)
     }
 
     /// Notes that a part of an own payload was requested. Returns whether that was the last one.

@@ -7,7 +7,8 @@
 //! Payloads of a few parts are pushed along the tree instead (`pushed`). Between near neighbours with a stream lane all
 //! payloads follow the tree, in frames (`stream`).
 //!
-//! `confirm` and `witnesses` find out when all members have a payload, and `room` decides which are kept.
+//! `confirm` and `witnesses` find out when all members have a payload, and `room` decides which are kept. `zone`
+//! decides which members fetch from other zones.
 
 mod asking;
 mod backlog;
@@ -20,10 +21,12 @@ mod partners;
 mod payloads;
 mod pushed;
 mod room;
+mod skipped;
 mod stream;
 mod telling;
 mod waits;
 mod witnesses;
+mod zone;
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -39,10 +42,12 @@ use self::neighbours::Neighbours;
 use self::partners::{Partner, PartnerSlot, Partners};
 use self::pushed::{Early, is_pushed};
 use self::room::{IDLE, MAX_FETCHING};
+use self::skipped::Skipped;
 pub(super) use self::telling::MAX_WANTED;
 use self::waits::{Jitter, Lenience, Slack};
 pub(super) use self::witnesses::MAX_ASKED;
 use self::witnesses::Witnesses;
+use self::zone::Zone;
 use super::message::{Message, MessageId};
 use super::overlay::estimate::Path;
 use super::overlay::slots::LinkSlot;
@@ -121,6 +126,12 @@ pub(super) struct Bulk<P> {
     is_cramped: bool,
     /// When the last new part came.
     received_at: Instant,
+    /// When a payload of the key-value store last began or was completed, other than a pushed one.
+    writes_at: Option<Instant>,
+    pub(super) skipped: Skipped,
+    zone: Zone<MemberIndex>,
+    /// Whether members filter topics. A gateway may not want a payload then, so nobody relies on one.
+    is_filtered: bool,
     neighbours: Neighbours<P>,
     confirmations: Confirmations,
     witnesses: Witnesses,
@@ -139,6 +150,8 @@ pub(super) struct Bulk<P> {
     forget_at: Instant,
     /// When the next requested part counts as lost.
     lost_at: Option<Instant>,
+    /// When the next paced request is due.
+    paced_at: Option<Instant>,
     jitter: Jitter,
     lenience: Lenience,
     slack: Slack,
@@ -158,6 +171,10 @@ impl<P: Peer> Bulk<P> {
             backlog: Backlog::default(),
             is_cramped: false,
             received_at: Instant::ZERO,
+            writes_at: None,
+            skipped: Skipped::default(),
+            zone: Zone::unknown(),
+            is_filtered: false,
             neighbours: Neighbours::new(),
             confirmations: Confirmations::default(),
             witnesses: Witnesses::default(),
@@ -172,6 +189,7 @@ impl<P: Peer> Bulk<P> {
             next_tick: None,
             forget_at: Instant::ZERO,
             lost_at: None,
+            paced_at: None,
             jitter: Jitter::default(),
             lenience: Lenience::default(),
             slack: Slack::default(),
@@ -276,6 +294,8 @@ impl<P: Peer> Bulk<P> {
             cx.stats.bulk_refused += 1;
             return self.lose(cx, head.id);
         };
+        self.note_writes(cx.now, &head, &manifest);
+        self.review_zone(cx, is_filtered);
         let stale = cx.now >= born + IDLE;
         let supplier = bearer.filter(|(slot, _, path)| {
             !stale && self.prefers_stream(cx, (*slot, path.round_trip), is_pushed(&manifest) && !is_busy)
@@ -309,6 +329,24 @@ impl<P: Peer> Bulk<P> {
         self.tick(cx);
     }
 
+    fn note_writes(&mut self, now: Instant, head: &Message, manifest: &Manifest) {
+        if head.topic() == crate::reserved::topic::KV && !is_pushed(manifest) {
+            self.writes_at = Some(now);
+        }
+    }
+
+    /// Ranks this node in its zone again, if the members have changed.
+    fn review_zone(&mut self, cx: &Cx<'_, P>, is_filtered: bool) {
+        self.is_filtered = is_filtered;
+        let revision = cx.table.revision();
+        if is_filtered {
+            self.zone = Zone::unknown();
+        } else if self.zone.revision != Some(revision) {
+            let members = cx.table.zone_members().collect();
+            self.zone = Zone::new(revision, cx.hashes.short(*cx.me), members, |row| cx.table.row(row).short());
+        }
+    }
+
     /// Removes a payload from the store or the backlog. Returns its message's id if it was incomplete.
     fn remove(&mut self, short: ShortId) -> Option<MessageId> {
         let incomplete = self.forget(short).filter(|body| !body.is_whole()).map(|body| body.head.id);
@@ -319,8 +357,7 @@ impl<P: Peer> Bulk<P> {
         let body = self.bodies.remove(short)?;
         self.witnesses.forget(body.rank, short);
         for (_, partner) in self.partners.iter_mut() {
-            partner.asked.retain(|asked| asked.body != short);
-            partner.to_get.retain(|(body, _)| *body != short);
+            partner.withdraw_requests(short);
             partner.hide(short);
             partner.to_tell.retain(|(body, _)| *body != short);
             partner.served.remove(&short);
@@ -348,6 +385,8 @@ impl<P: Peer> Bulk<P> {
         self.drop_partners(cx);
         self.tend_backlog(cx);
         if self.is_asking(cx.now) {
+            self.review_zone(cx, self.is_filtered);
+            self.choose_sources(cx);
             self.find_partners(cx);
             self.ask_all(cx);
         }
@@ -390,13 +429,15 @@ impl<P: Peer> Bulk<P> {
     fn add_partner(&mut self, cx: &Cx<'_, P>, row: MemberIndex) -> Option<PartnerSlot> {
         let member = cx.table.row(row);
         let window = Window::new(cx.now, cx.table.variation());
-        let partner = Partner::new(cx.now, row, member.member, member.addr.clone(), window, self.end_of_news());
+        let mut partner = Partner::new(cx.now, row, member.member, member.addr.clone(), window, self.end_of_news());
+        partner.is_abroad = cx.table.is_abroad(row);
         self.partners.insert(partner)
     }
 
     /// Withdraws the requests to a partner, so that other partners can be asked for these parts.
     fn release(&mut self, slot: PartnerSlot) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
+        partner.expected = 0;
         let asked = partner.asked.drain(..).map(|asked| (asked.body, asked.part)).chain(partner.to_get.drain(..));
         for (short, part) in asked {
             if let Some(body) = self.bodies.get_mut(short) {
@@ -444,6 +485,7 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
 
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>) {
         self.replace_lost(cx);
+        self.ask_paced(cx);
         self.tend_neighbours(cx);
         self.adopt_orphans(cx);
         if self.next_tick.is_some_and(|at| at <= cx.now) {
@@ -453,7 +495,7 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.next_tick, self.lost_at, self.neighbours.flush_at, self.neighbours.review_at])
+        earliest([self.next_tick, self.lost_at, self.paced_at, self.neighbours.flush_at, self.neighbours.review_at])
     }
 
     fn poll_intent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {

@@ -10,6 +10,7 @@ use crate::identity::Identity;
 use crate::membership::{MemberIndex, Table};
 use crate::path::RoundTrip;
 use crate::path::congestion::fetch_window::Window;
+use crate::path::congestion::tally::Tally;
 use crate::peer::Peer;
 use crate::protocol::Target;
 use crate::time::Instant;
@@ -21,12 +22,12 @@ pub(super) const MAX_PARTNERS: usize = 24;
 pub(super) type PartnerSlot = u8;
 /// Number of sent parts that are remembered for each partner.
 const MAX_RECENT: usize = 32;
-/// Maximum number of parts queued for a partner.
+/// Maximum number of parts queued for a partner, unless it takes more in a round trip.
 pub(super) const MAX_SERVED: usize = 256;
 /// Maximum number of payloads queued for a full report to a partner.
 pub(super) const MAX_TOLD: usize = 64;
 /// Number of recently offered blocks kept for each partner, so that a lost offer can be repeated.
-const MAX_BLOCKS: usize = 4;
+pub(super) const MAX_BLOCKS: usize = 4;
 
 /// A part that was requested from a partner, or that is to follow its manifest.
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +50,8 @@ pub(super) struct Partner<P> {
     pub(super) row: MemberIndex,
     pub(super) member: Identity,
     pub(super) addr: P,
+    /// Whether the partner is in another zone.
+    pub(super) is_abroad: bool,
     /// Whether this node requests parts from the partner.
     pub(super) mine: bool,
     /// When the partner last said that it wants something.
@@ -81,6 +84,8 @@ pub(super) struct Partner<P> {
     /// Requested parts, in the order of the requests. `to_get` has the parts to request next.
     pub(super) asked: VecDeque<Asked>,
     pub(super) to_get: Vec<(ShortId, u32)>,
+    /// Number of parts in `asked` that belong to pushed payloads.
+    pub(super) expected: usize,
     pub(super) to_want: bool,
     /// Index of the first unsettled payload of which the partner may have parts to request.
     pub(super) cursor: usize,
@@ -95,6 +100,8 @@ pub(super) struct Partner<P> {
     pub(super) served: BTreeMap<ShortId, u32>,
     /// Parts that were sent lately, and when they have left this node.
     pub(super) recent: VecDeque<(ShortId, u32, Instant)>,
+    /// Number of parts that the partner is sent in a round trip.
+    pub(super) uptake: Tally,
     /// Parts to send.
     pub(super) serve: VecDeque<(ShortId, u32)>,
     /// Whether a packet with questions and news is queued. `serves` is the same for a part.
@@ -108,6 +115,7 @@ impl<P: Peer> Partner<P> {
             row,
             member,
             addr,
+            is_abroad: false,
             mine: false,
             wanted: None,
             told,
@@ -126,6 +134,7 @@ impl<P: Peer> Partner<P> {
             engaged: now,
             asked: VecDeque::new(),
             to_get: Vec::new(),
+            expected: 0,
             to_want: false,
             cursor: 0,
             to_tell: VecDeque::new(),
@@ -134,6 +143,7 @@ impl<P: Peer> Partner<P> {
             shown: 0,
             served: BTreeMap::default(),
             recent: VecDeque::new(),
+            uptake: Tally::default(),
             serve: VecDeque::new(),
             talks: false,
             serves: false,
@@ -154,8 +164,19 @@ impl<P: Peer> Partner<P> {
 
     /// Returns how many more parts may be requested now.
     pub(super) fn room(&self) -> usize {
-        let asked = self.asked.iter().filter(|asked| !asked.pushed).count();
-        self.window.parts().saturating_sub(asked + self.to_get.len())
+        (self.window.parts() + self.expected).saturating_sub(self.asked.len() + self.to_get.len())
+    }
+
+    pub(super) fn take_asked(&mut self, at: usize) -> Option<Asked> {
+        let asked = self.asked.remove(at)?;
+        self.expected -= usize::from(asked.pushed);
+        Some(asked)
+    }
+
+    pub(super) fn withdraw_requests(&mut self, short: ShortId) {
+        self.asked.retain(|asked| asked.body != short);
+        self.to_get.retain(|(body, _)| *body != short);
+        self.expected = self.asked.iter().filter(|asked| asked.pushed).count();
     }
 
     /// Withdraws the offers of a payload that is open to all, or gone.
@@ -197,6 +218,12 @@ impl<P: Peer> Partner<P> {
 
     pub(super) fn show(&mut self, body: ShortId, block: core::ops::Range<u32>) {
         self.shown += block.end - block.start;
+        if let Some((_, last)) = self.blocks.back_mut().filter(|(of, last)| *of == body && last.end == block.start) {
+            // The longer block also repeats an offer that may have been lost.
+            last.end = block.end;
+            self.to_show = self.to_show.max(1);
+            return;
+        }
         if self.blocks.len() == MAX_BLOCKS {
             self.blocks.pop_front();
         }

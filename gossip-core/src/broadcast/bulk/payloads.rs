@@ -116,14 +116,38 @@ impl<P: Peer> Broadcast<P> {
             let bearer = self.bearer(head.id);
             let (is_filtered, is_busy) = (origin.is_some(), self.flights.is_busy(cx.now));
             let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
-            let born = self.log.history.find(head.id).and_then(|place| self.log.history.born(place)).unwrap_or(cx.now);
+            let place = self.log.history.find(head.id);
+            let born = place.and_then(|place| self.log.history.born(place)).unwrap_or(cx.now);
             // Anti-entropy repairs the messages of the key-value store. It also brings a new member all earlier writes.
             if head.topic() == crate::reserved::topic::KV && !self.was_member_at(born) {
+                continue;
+            }
+            if let Some(place) = place.filter(|_| self.bulk.skipped.covers(born)) {
+                self.bulk.skipped.insert(place, self.log.history.places().start);
                 continue;
             }
             let awaited = head.topic().first() != Some(&0) && self.was_member_at(born);
             self.bulk.begin(cx, head, Circumstances { bearer, is_filtered, is_busy, born, awaited }, near);
         }
+    }
+
+    /// Begins to fetch the payloads that were skipped, and returns their number.
+    pub(in crate::broadcast) fn fetch_skipped(&mut self, cx: &mut Cx<'_, P>) -> usize {
+        let skipped = core::mem::take(&mut self.bulk.skipped);
+        let mut count = 0;
+        for place in skipped.places.iter() {
+            let Some(head) = self.log.history.get(*place).filter(|head| self.topics.wants(head)) else { continue };
+            self.manifests.push(head.clone());
+            self.follow_manifests(cx);
+            count += 1;
+        }
+        count
+    }
+
+    /// When this node last began or completed a payload of the key-value store that is too large to be pushed.
+    #[cfg(feature = "kv")]
+    pub(crate) fn last_bulk_writes(&self) -> Option<crate::time::Instant> {
+        self.bulk.writes_at
     }
 
     /// Returns the neighbour that delivered a message, if it came over a link.

@@ -88,7 +88,7 @@ impl<P: Peer> Bulk<P> {
 
     /// Waits for the parts of a pushed payload, which follow the manifest from the same neighbour.
     pub(super) fn expect(&mut self, cx: &mut Cx<'_, P>, short: ShortId, (from, path): (MemberIndex, Path)) {
-        self.engage(cx, from);
+        self.engage_source(cx, from);
         let Some(slot) = self.partners.find(from) else { return };
         let disorder = self.partners.get(slot).map_or(Duration::ZERO, |partner| self.disorder(cx, partner));
         // Other members must not be asked in vain, because the parts are still expected from the neighbour.
@@ -98,6 +98,7 @@ impl<P: Peer> Bulk<P> {
         let parts = body.parts();
         body.ask_at = cx.now + alone(cx);
         *body.held_by_mut(slot) = Some(Bits::full(parts));
+        partner.expected += parts as usize;
         for part in 0..parts {
             body.asked.insert(part);
             partner.asked.push_back(Asked {

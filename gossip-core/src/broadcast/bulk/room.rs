@@ -157,6 +157,7 @@ impl<P: Peer> Bulk<P> {
             let Some(Deferred { head, manifest, progress, .. }) = self.backlog.remove(short) else { break };
             let (origin, mut body) = (head.id.origin, Body::wanted(cx.now, head, manifest));
             body.progress = progress;
+            body.announced = progress;
             if let Some(supplier) = supplier {
                 self.order(cx, supplier, short, body);
                 continue;

@@ -6,7 +6,7 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use super::body::{BLOCK, Body};
-use super::partners::{MAX_SERVED, PartnerSlot};
+use super::partners::{MAX_BLOCKS, MAX_SERVED, PartnerSlot};
 use super::pushed::is_pushed;
 use super::{ALL, Bulk, Intent, USELESS};
 use crate::lane::Lane;
@@ -23,8 +23,9 @@ use crate::wire::{Item as _, List, NoSpace, Writer, tag};
 pub(super) const INTEREST: Duration = Duration::from_secs(4);
 /// Maximum number of payloads in a question that are answered.
 pub(in crate::broadcast) const MAX_WANTED: usize = 16;
-/// Maximum number of parts of new payloads that are offered to a partner before it requests them.
-const MAX_OFFERED_AHEAD: u32 = 4 * BLOCK;
+/// Limit of the parts that are queued for the fastest partner, and of those in one offer.
+const MAX_QUEUED: usize = 2048;
+const MAX_BLOCK: u32 = 8192;
 /// Time without a request for a new part after which an own payload is opened, in typical waits for an answer.
 const STALL_WAITS: u32 = 16;
 /// Maximum number of parts reported at a time.
@@ -62,8 +63,9 @@ impl<P: Peer> Bulk<P> {
     fn show_more(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, short: ShortId) {
         let Some(body) = self.bodies.get_mut(short).filter(|body| !body.open) else { return };
         let Some(partner) = self.partners.get_mut(slot) else { return };
-        while partner.shown < MAX_OFFERED_AHEAD {
-            let Some(block) = body.show() else { break };
+        let count = block_len(partner.uptake.parts());
+        while partner.shown < count * MAX_BLOCKS as u32 {
+            let Some(block) = body.show(count, partner.is_abroad) else { break };
             partner.show(short, block);
         }
         self.talk(cx, slot);
@@ -78,12 +80,13 @@ impl<P: Peer> Bulk<P> {
         };
         let rtt = partner.path.map_or_else(|| cx.table.round_trip(partner.row), |path| path.round_trip);
         let mut opens = false;
-        for part in get.parts().take(MAX_SERVED) {
+        let max_queued = cx.budget.cap_small(MAX_QUEUED).min(partner.uptake.parts() as usize).max(MAX_SERVED);
+        for part in get.parts().take(max_queued) {
             let is_on_way = is_pushed(&body.manifest) && partner.is_on_way(cx.now, rtt, get.body, part);
             if !body.have.contains(part) || is_on_way || partner.serve.contains(&(get.body, part)) {
                 continue;
             }
-            if partner.serve.len() >= MAX_SERVED || !partner.may_have(get.body, body.parts()) {
+            if partner.serve.len() >= max_queued || !partner.may_have(get.body, body.parts()) {
                 cx.stats.bulk_unserved += 1;
             } else {
                 partner.serve.push_back((get.body, part));
@@ -95,10 +98,14 @@ impl<P: Peer> Bulk<P> {
             body.touched = cx.now;
         }
         partner.wanted = partner.wanted.map(|_| cx.now);
-        let shows = !body.open && partner.shown <= MAX_OFFERED_AHEAD - BLOCK;
+        let shows = !body.open && partner.shown <= block_len(partner.uptake.parts()) * (MAX_BLOCKS as u32 - 1);
         if opens {
             // Do not announce this, or all would ask this node alone. Members that lack parts find out by asking.
             self.partners.iter_mut().for_each(|(_, partner)| partner.hide(get.body));
+            if body.is_shown_twice() {
+                // The two sides do not exchange their parts, so each needs the rest from this node.
+                self.add_news(get.body, ALL);
+            }
         }
         if shows {
             self.show_more(cx, slot, get.body);
@@ -262,6 +269,7 @@ impl<P: Peer> Bulk<P> {
                 continue;
             }
             partner.note_sent(cx.uplink.backlog.leaves_at(cx.now, bytes.len()), short, number);
+            partner.uptake.count(cx.now, cx.table.round_trip(partner.row));
             cx.stats.bulk_served += 1;
             self.bodies
                 .get_mut(short)
@@ -272,6 +280,12 @@ impl<P: Peer> Bulk<P> {
         }
         self.serve(cx, slot);
     }
+}
+
+/// Returns the number of parts in an offer to a partner that takes `uptake` parts in a round trip. A few such offers are
+/// open, so that its window can grow.
+fn block_len(uptake: u32) -> u32 {
+    uptake.clamp(BLOCK, MAX_BLOCK)
 }
 
 /// Returns a range as one run, or no run if it is empty.

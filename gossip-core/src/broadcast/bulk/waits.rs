@@ -144,7 +144,7 @@ impl<P: Peer> Bulk<P> {
             return false;
         }
         let Some(partner) = self.partners.get_mut(slot) else { return false };
-        let Some(asked) = partner.asked.pop_front() else { return false };
+        let Some(asked) = partner.take_asked(0) else { return false };
         partner.window.lost(cx.now);
         // Parts of one lost request count once.
         if asked.overtaken.is_none() && !asked.pushed && asked.at >= partner.doubled {

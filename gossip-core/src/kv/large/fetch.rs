@@ -15,6 +15,7 @@ use crate::kv::repair::futile::Refusals;
 use crate::kv::repair::pull::{patience, spread};
 use crate::kv::retire::max_ledger_bytes;
 use crate::kv::{Intent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
+use crate::membership::MemberIndex;
 use crate::path::RoundTrip;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
@@ -26,6 +27,10 @@ use crate::wire::kv::{Fetch, Part};
 const INITIAL_WINDOW: usize = 32;
 const MIN_WINDOW: usize = 8;
 const MAX_WINDOW: usize = 256;
+/// The limit holds for each such time of the round trip, up to `MAX_STRETCH` times. So the rate does not fall with it.
+const SHORT_PATH_MILLIS: usize = 32;
+/// Builds for small devices keep the plain limit.
+const MAX_STRETCH: usize = if cfg!(feature = "fast") { 8 } else { 1 };
 /// Number of requests in vain after which a member's keys are given up. The wait doubles up to `MAX_DOUBLINGS` times.
 const TRIES: u32 = 6;
 const MAX_DOUBLINGS: u32 = 4;
@@ -223,7 +228,7 @@ impl<P: Peer> KvState<P> {
         let Some(at) = self.fetching.open.iter().position(is_named) else { return };
         let (sum, wait, disorder) = (of.sum, self.wait_for_parts(cx, from.addr), spread(cx, from.addr));
         if !self.fetching.is_slow {
-            self.fetching.window = (self.fetching.window + 1).min(MAX_WINDOW);
+            self.fetching.window = (self.fetching.window + 1).min(max_window(cx, from.row));
         }
         let open = &mut self.fetching.open[at];
         if open.wanted != of {
@@ -271,7 +276,7 @@ impl<P: Peer> KvState<P> {
         self.answer_states(cx, from.addr.clone(), told);
     }
 
-    /// Requests more parts when half of the window is free. `is_arriving` says whether a message with writes of this
+    /// Requests more parts when enough of the window is free. `is_arriving` says whether a message with writes of this
     /// member is arriving in parts: it likely has the announced key.
     pub(in crate::kv) fn request_more_parts(
         &mut self,
@@ -284,7 +289,7 @@ impl<P: Peer> KvState<P> {
         let window = self.fetching.window;
         let on_their_way = self.fetching.open.iter().filter(|open| !open.is_stalled()).map(|open| open.missing);
         let mut room = window.saturating_sub(on_their_way.sum());
-        if room < window / 2 {
+        if room < window.min(MAX_WINDOW) / 2 {
             return;
         }
         while room > 0 {
@@ -360,6 +365,12 @@ impl<P: Peer> KvState<P> {
         let usual = if answers.is_measured() { answers.timeout() } else { Duration::ZERO };
         usual.max(patience(cx, from))
     }
+}
+
+/// Returns how many parts may be on their way from a member.
+fn max_window<P: Peer>(cx: &Cx<'_, P>, from: Option<MemberIndex>) -> usize {
+    let millis = from.map_or(0, |row| cx.table.round_trip(row).as_millis() as usize);
+    MAX_WINDOW * (millis / SHORT_PATH_MILLIS).clamp(1, MAX_STRETCH)
 }
 
 /// Returns the maximum length of a key, and of all keys that are fetched at once.

@@ -25,6 +25,12 @@ const MAX_BACKOFF: u32 = 2;
 const MUCH_NEWS: u32 = 2;
 /// Size in bytes above which a context counts as large. It fits no datagram.
 const LARGE: usize = 1536;
+/// Time after a large message with writes in which more of them are expected.
+#[cfg(feature = "broadcast")]
+const BULK_WRITES_PAUSE: Duration = Duration::from_secs(3);
+/// Interval of requests to other zones meanwhile. They repair the writes that the whole zone has missed.
+#[cfg(feature = "broadcast")]
+const ABROAD_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The writers that a page of the context lists: those after `after`, and at least up to `through`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -115,6 +121,12 @@ pub(in crate::kv) struct Pull<P> {
     met: bool,
     /// Whether this node is leaving. Its requests show the others what they lack, so none waits for its turn.
     is_leaving: bool,
+    /// When a large message with writes last began or arrived.
+    #[cfg(feature = "broadcast")]
+    pub(in crate::kv) bulk_writes_at: Option<Instant>,
+    /// Since when requests to other zones have been left out.
+    #[cfg(feature = "broadcast")]
+    yields_since: Option<Instant>,
 }
 
 impl<P: Peer> Pull<P> {
@@ -130,6 +142,10 @@ impl<P: Peer> Pull<P> {
             after: None,
             met: false,
             is_leaving: false,
+            #[cfg(feature = "broadcast")]
+            bulk_writes_at: None,
+            #[cfg(feature = "broadcast")]
+            yields_since: None,
         }
     }
 
@@ -257,12 +273,31 @@ impl<P: Peer> KvState<P> {
             self.pull.next = later(self.pull.last + wait);
             return;
         }
+        #[cfg(feature = "broadcast")]
+        if self.yields_to_broadcast(cx, &with) {
+            return;
+        }
         if let Why::Gap(writer) = why {
             self.pull.after = Span::of(writer, writer).after;
         }
         cx.stats.kv_syncs += 1;
         let span = Span { after: self.pull.after.take(), through: None };
         self.ask(cx, with, span, false, (why == Why::More).then_some(Owed::Answer));
+    }
+
+    /// Whether to leave out a request to another zone, because broadcast is bringing the missing writes into this one.
+    #[cfg(feature = "broadcast")]
+    fn yields_to_broadcast(&mut self, cx: &Cx<'_, P>, with: &P) -> bool {
+        let is_arriving = self.pull.bulk_writes_at.is_some_and(|at| cx.now < at + BULK_WRITES_PAUSE);
+        if !is_arriving || self.pull.is_leaving || self.catching_up.is_some() {
+            self.pull.yields_since = None;
+            return false;
+        }
+        if !cx.table.find_addr(with).is_some_and(|row| cx.table.is_abroad(row)) {
+            return false;
+        }
+        self.pull.yields_since.get_or_insert(cx.now);
+        self.pull.yields_since.take_if(|since| cx.now >= *since + ABROAD_INTERVAL).is_none()
     }
 
     fn ask(&mut self, cx: &mut Cx<'_, P>, with: P, span: Span, reply: bool, owed: Option<Owed>) {
@@ -308,6 +343,10 @@ impl<P: Peer> KvState<P> {
     /// Requests the writes that another member's page shows to be missing here, unless an answer is awaited. `span`
     /// covers the writers of these writes.
     pub(in crate::kv) fn pull_from(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, span: Span) {
+        #[cfg(feature = "broadcast")]
+        if self.yields_to_broadcast(cx, from.addr) {
+            return;
+        }
         // After an overload the wait takes seconds. A request that was only a guess must not block this one so long.
         let may_come = |open: &Open<P>| {
             open.is_heard || open.is_promising || cx.now < self.pull.last + patience(cx, &open.with) * 2

@@ -145,6 +145,8 @@ impl<P: Peer> KvState<P> {
             }
         }
 
+        self.pull.bulk_writes_at = broadcast.last_bulk_writes();
+
         // Go on fetching the keys that anti-entropy transfers in parts. A key need not be fetched while a broadcast
         // message of its writer is arriving in parts, because that message probably holds the key.
         self.request_more_parts(cx, |cx, writer| broadcast.is_arriving_in_parts(cx, writer, TOPIC));

@@ -59,6 +59,8 @@ pub(crate) struct Table<P> {
     pub(crate) paths: Paths<P>,
     /// Highest weight of all members; 0 until a weight is set.
     pub(super) heaviest: u16,
+    #[cfg(feature = "broadcast")]
+    zone_reader: fn(&[u8]) -> Option<alloc::string::String>,
     /// Ring buffer of the rows that changed last.
     recent: [u32; RECENT],
     recent_at: usize,
@@ -89,6 +91,8 @@ impl<P: Peer> Table<P> {
             loss: Loss::default(),
             paths: Paths::new(probe_timeout),
             heaviest: 0,
+            #[cfg(feature = "broadcast")]
+            zone_reader: |_| None,
             recent: [NONE; RECENT],
             recent_at: 0,
             doubted_path: None,

@@ -27,6 +27,9 @@ pub(crate) struct Profile {
     pub(crate) hints: Box<[u8]>,
     /// Name of the zone; empty if there is none.
     pub(crate) zone: Box<[u8]>,
+    /// Hash of that name, or else of the zone that the metadata names.
+    #[cfg(feature = "broadcast")]
+    pub(in crate::membership) zone_hash: Option<core::num::NonZeroU32>,
 }
 
 #[derive(Debug)]
@@ -129,6 +132,11 @@ impl Notes {
 
     pub(in crate::membership) fn set_profile(&mut self, profile: Profile) {
         self.profile = Some(Box::new(profile));
+    }
+
+    #[cfg(feature = "broadcast")]
+    pub(super) fn profile_mut(&mut self) -> Option<&mut Profile> {
+        self.profile.as_deref_mut()
     }
 
     /// Removes the profile. Another generation of the member has its own.

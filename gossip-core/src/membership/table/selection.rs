@@ -18,14 +18,40 @@ const DRAWS_PER_OTHER_ZONE: usize = 4;
 /// Maximum number of draws for one member. After that a member that fits less well is taken.
 const DRAWS: usize = 64;
 
+#[cfg(feature = "broadcast")]
 impl<P: Peer> Table<P> {
-    /// Whether this node has a zone, and the member is not in it.
-    #[cfg(feature = "broadcast")]
-    pub(crate) fn is_abroad(&self, index: MemberIndex) -> bool {
-        let zone = self.notes(ME).zone();
-        !zone.is_empty() && self.notes(index).zone() != zone
+    pub(crate) fn set_zone_reader(&mut self, reader: fn(&[u8]) -> Option<alloc::string::String>) {
+        self.zone_reader = reader;
+        (0..self.rows.len() as u32).for_each(|at| self.note_zone(MemberIndex(at)));
+        self.touch();
     }
 
+    /// Finds the zone of a member whose profile has changed.
+    pub(in crate::membership) fn note_zone(&mut self, index: MemberIndex) {
+        let Some(profile) = self.notes[index.0 as usize].profile_mut() else { return };
+        let named = profile.zone.is_empty().then(|| (self.zone_reader)(&profile.metadata)).flatten();
+        let name = named.as_ref().map_or(&*profile.zone, |name| name.as_bytes());
+        profile.zone_hash =
+            core::num::NonZeroU32::new(if name.is_empty() { 0 } else { self.key.body(name) as u32 | 1 });
+    }
+
+    fn zone_hash(&self, index: MemberIndex) -> Option<core::num::NonZeroU32> {
+        self.notes(index).profile()?.zone_hash
+    }
+
+    /// Whether this node has a zone, and the member is not in it.
+    pub(crate) fn is_abroad(&self, index: MemberIndex) -> bool {
+        self.zone_hash(ME).is_some_and(|zone| self.zone_hash(index) != Some(zone))
+    }
+
+    /// Returns the other live members of this node's zone, if it has one. That scans the table.
+    pub(crate) fn zone_members(&self) -> impl Iterator<Item = MemberIndex> {
+        let live = if self.zone_hash(ME).is_some() { self.live() } else { &[] };
+        live.iter().map(|at| MemberIndex(*at)).filter(|index| *index != ME && !self.is_abroad(*index))
+    }
+}
+
+impl<P: Peer> Table<P> {
     /// Sets a member's weight for [`Self::pick`].
     pub(crate) fn set_weight(&mut self, id: NodeId, weight: u16) -> Result<(), CommandError> {
         let index = self.find(id).ok_or(CommandError::UnknownMember)?;

@@ -65,7 +65,11 @@ impl Profiles {
             metadata: metadata.map_or(old_metadata, Box::from),
             hints: hints.map_or(old_hints, Box::from),
             zone: Box::from(zone.as_bytes()),
+            #[cfg(feature = "broadcast")]
+            zone_hash: None,
         });
+        #[cfg(feature = "broadcast")]
+        table.note_zone(ME);
     }
 
     pub(super) fn is_stale<P: Peer>(&self, table: &Table<P>, index: MemberIndex) -> bool {
@@ -243,7 +247,11 @@ impl<P: Peer> Membership<P> {
             metadata: Box::from(profile.metadata),
             hints: Box::from(profile.hints),
             zone: Box::from(profile.zone),
+            #[cfg(feature = "broadcast")]
+            zone_hash: None,
         });
+        #[cfg(feature = "broadcast")]
+        cx.table.note_zone(index);
         cx.table.touch();
         self.profiles.came(from);
         if Advert::split(profile.hints).1.is_some() {

@@ -1,8 +1,12 @@
 //! The congestion window of a partner: how many parts may be requested from it at a time. A queue of a few milliseconds
 //! (LEDBAT, RFC 6817) does not hold up urgent packets. Loss counts only beside a queue, or if it is very high.
+//!
+//! A long and fast path holds thousands of parts. So a large window grows by a share of its size, and its requests are
+//! paced: a burst of them would build a queue long before the path is full.
 
 use core::time::Duration;
 
+use super::tally::Tally;
 use crate::time::Instant;
 
 /// Least target delay of a queue: 10 ms, in units of 64 microseconds. RFC 6817 §2.5 allows 100 ms, but several hops add
@@ -10,17 +14,32 @@ use crate::time::Instant;
 const MIN_TARGET_DELAY: i32 = 10_000 / 64;
 /// Largest target delay: 200 ms. Stamps wrap around after four seconds.
 const MOST_TARGET: i32 = 20 * MIN_TARGET_DELAY;
+/// The target is at least the round trip divided by this.
+const TARGETS_PER_ROUND_TRIP: u32 = 10;
 /// Units in which windows are counted, per part.
 const PIECES: u32 = 64;
 const INITIAL_WINDOW: u32 = 4 * PIECES;
 const MIN_WINDOW: u32 = PIECES;
-const MAX_WINDOW: u32 = 128 * PIECES;
+/// A window grows beyond this size only while the path delivers enough, and loses little.
+const UNPROVEN_WINDOW: u32 = 128 * PIECES;
+/// Such a window is at most this many times the parts that come in a round trip.
+const HEADROOM: u32 = 3;
+/// Slow start ends at this size. Doubling a larger window could overrun a short queue by megabytes.
+const MAX_DOUBLED_WINDOW: u32 = 1024 * PIECES;
+/// Enough for 600 Mbit/s over 250 ms.
+const MAX_WINDOW: u32 = 16_384 * PIECES;
+/// Number of parts that may be requested at once. A window of more parts is *large*.
+const BURST: u32 = 32;
+/// Requests may catch up on this time, because timers are late.
+const PACING_SLACK: Duration = Duration::from_millis(4);
+/// Number of round trips without a queue after which a large window grows at its fastest: by half in a round trip.
+const MAX_CALM_ROUNDS: u8 = 5;
 /// The shortest delay seen counts for one to two of these periods.
 const BASE_DELAY_PERIOD: Duration = Duration::from_secs(10);
 /// The shortest of at least this many delays is the queue. The rest is jitter (CURRENT_FILTER of RFC 6817 §2.5).
 const FILTER: u8 = 16;
-/// Number of parts after which losses are judged.
-const LOSS_SAMPLE: u8 = 32;
+/// Least number of parts after which losses are judged.
+const LOSS_SAMPLE: u32 = 32;
 
 #[derive(Debug)]
 pub(crate) struct Window {
@@ -31,8 +50,15 @@ pub(crate) struct Window {
     last: i32,
     /// Whether the window doubles each round trip, until a queue shows.
     slow_start: bool,
-    /// Whether the last part showed a queue.
-    has_queue: bool,
+    /// Since when all parts have shown a queue.
+    queued_since: Option<Instant>,
+    /// Number of round trips that began since the last lasting queue or high loss.
+    calm_rounds: u8,
+    /// The shortest time from a request to its part.
+    round_trip: Option<Duration>,
+    delivered: Tally,
+    /// When all requests so far would have left at an even pace.
+    paced_until: Instant,
     /// The first delay, from which the others are counted, because clocks differ.
     reference: Option<u16>,
     /// The shortest delay of this period and of the one before.
@@ -42,8 +68,8 @@ pub(crate) struct Window {
     recent: [i32; 2],
     samples: u8,
     /// Number of parts that came since losses were last judged. `lost` counts the lost ones.
-    came: u8,
-    lost: u8,
+    came: u32,
+    lost: u32,
     /// When the window was last made much smaller.
     cut: Instant,
 }
@@ -66,7 +92,11 @@ impl Window {
             jitter: variation * 4,
             last: 0,
             slow_start: true,
-            has_queue: false,
+            queued_since: None,
+            calm_rounds: 0,
+            round_trip: None,
+            delivered: Tally::default(),
+            paced_until: now,
             reference: None,
             base: [i32::MAX; 2],
             base_since: now,
@@ -83,9 +113,78 @@ impl Window {
         (self.size / PIECES) as usize
     }
 
+    fn is_large(&self) -> bool {
+        self.size > BURST * PIECES
+    }
+
+    /// Takes the time from the only request for a part to its arrival.
+    pub(crate) fn note_round_trip(&mut self, took: Duration) {
+        self.round_trip = Some(self.round_trip.map_or(took, |shortest| shortest.min(took)));
+    }
+
+    /// Returns the time between two requests. A window takes four fifths of a round trip (RFC 9002 §7.7).
+    fn interval(&self) -> Duration {
+        let round_trip = self.round_trip.filter(|_| self.is_large()).unwrap_or_default();
+        round_trip * 4 / (5 * self.size / PIECES)
+    }
+
+    /// Returns when to go on, if the next request has to wait.
+    pub(crate) fn pause(&self, now: Instant) -> Option<Instant> {
+        let burst = self.interval() * BURST + PACING_SLACK;
+        (self.is_large() && self.paced_until > now + burst).then(|| self.paced_until.saturating_sub(burst * 3 / 4))
+    }
+
+    pub(crate) fn requested(&mut self, now: Instant) {
+        self.paced_until = self.paced_until.max(now) + self.interval();
+    }
+
     /// Takes a part that came. `sent` is its stamp by the partner's clock, and `rtt` is the round trip.
     pub(crate) fn came(&mut self, now: Instant, sent: u16, rtt: Duration) {
         self.count(now, false);
+        let round_trip = self.round_trip.unwrap_or_default();
+        if self.delivered.count(now, round_trip) {
+            self.calm_rounds = (self.calm_rounds + 1).min(MAX_CALM_ROUNDS);
+        }
+
+        let queue = self.measure_queue(now, sent);
+        let share = (round_trip / TARGETS_PER_ROUND_TRIP).as_micros() as i64 / STAMP_MICROS;
+        let target = self.target.max(share.min(MOST_TARGET.into()) as i32);
+        if queue < target / 2 {
+            self.queued_since = None;
+            let least = if self.is_large() { (PIECES / 2) >> (MAX_CALM_ROUNDS - self.calm_rounds) } else { 0 };
+            let doubles = self.slow_start && self.size < MAX_DOUBLED_WINDOW;
+            let step = if doubles { PIECES as i32 } else { self.step(queue, target).max(least as i32) };
+            return self.resize(step);
+        }
+
+        let queued_since = *self.queued_since.get_or_insert(now);
+        if self.is_large() && now < queued_since + round_trip / 4 {
+            // A burst or a busy processor causes such a short delay, although the path has room.
+            return;
+        }
+        self.slow_start = false;
+        self.calm_rounds = 0;
+        if queue > 2 * target && now > self.cut + rtt {
+            self.cut = now;
+            self.size = (self.size * 3 / 4).max(MIN_WINDOW);
+        } else {
+            self.resize(self.step(queue, target));
+        }
+    }
+
+    /// Returns LEDBAT's change for one part. A whole window of parts changes it by one part at most.
+    fn step(&self, queue: i32, target: i32) -> i32 {
+        let off = ((target - queue) * PIECES as i32 / target).max(-(PIECES as i32));
+        off * PIECES as i32 / self.size as i32
+    }
+
+    fn resize(&mut self, step: i32) {
+        let proven = self.delivered.parts().saturating_mul(HEADROOM * PIECES).clamp(UNPROVEN_WINDOW, MAX_WINDOW);
+        self.size = self.size.saturating_add_signed(step).clamp(MIN_WINDOW, proven.max(self.size));
+    }
+
+    /// Returns how long a part has waited in queues, in the unit of stamps.
+    fn measure_queue(&mut self, now: Instant, sent: u16) -> i32 {
         let delay = stamp(now).wrapping_sub(sent);
         let reference = *self.reference.get_or_insert(delay);
         let delay = i32::from(delay.wrapping_sub(reference) as i16);
@@ -103,22 +202,7 @@ impl Window {
         self.jitter += ((delay - self.last).abs() - self.jitter) / 16;
         self.last = delay;
         let late = if self.jitter > MIN_TARGET_DELAY / 2 { self.recent[0].min(self.recent[1]) } else { delay };
-        let queue = late - self.base[0].min(self.base[1]);
-        self.has_queue = queue >= self.target / 2;
-        if self.slow_start && !self.has_queue {
-            self.size = (self.size + PIECES).min(MAX_WINDOW);
-            return;
-        }
-        self.slow_start = false;
-        if queue > 2 * self.target && now > self.cut + rtt {
-            self.cut = now;
-            self.size = (self.size * 3 / 4).max(MIN_WINDOW);
-            return;
-        }
-        // A whole window of parts makes it grow by one part at most.
-        let off = ((self.target - queue) * PIECES as i32 / self.target).max(-(PIECES as i32));
-        let step = off * PIECES as i32 / self.size.max(PIECES) as i32;
-        self.size = self.size.saturating_add_signed(step).clamp(MIN_WINDOW, MAX_WINDOW);
+        late - self.base[0].min(self.base[1])
     }
 
     pub(crate) fn lost(&mut self, now: Instant) {
@@ -126,18 +210,30 @@ impl Window {
     }
 
     fn count(&mut self, now: Instant, lost: bool) {
-        self.came += u8::from(!lost);
-        self.lost += u8::from(lost);
-        if self.came + self.lost < LOSS_SAMPLE {
+        self.came += u32::from(!lost);
+        self.lost += u32::from(lost);
+        let is_proven = self.size > UNPROVEN_WINDOW;
+        let sample = self.came + self.lost;
+        if sample < if is_proven { self.size / PIECES / 4 } else { LOSS_SAMPLE } {
             return;
         }
-        if self.lost > if self.has_queue { LOSS_SAMPLE / 4 } else { LOSS_SAMPLE / 2 } {
-            // A queue overflows. It may be too short to show as delay.
-            self.slow_start = false;
-            self.cut = now;
-            self.size = (self.size / 2).max(MIN_WINDOW);
+
+        // A queue overflows. It may be too short to show as delay.
+        let is_severe = self.lost > if self.queued_since.is_some() { sample / 4 } else { sample / 2 };
+        if !is_proven && is_severe {
+            self.back_off(now, (self.size / 2).max(MIN_WINDOW));
+        } else if is_proven && self.lost > sample / 8 && now > self.cut + self.round_trip.unwrap_or_default() * 2 {
+            let size = if is_severe { self.size / 2 } else { self.size * 3 / 4 };
+            self.back_off(now, size.max(UNPROVEN_WINDOW));
         }
         (self.came, self.lost) = (0, 0);
+    }
+
+    fn back_off(&mut self, now: Instant, size: u32) {
+        self.slow_start = false;
+        self.calm_rounds = 0;
+        self.cut = now;
+        self.size = size;
     }
 }
 

@@ -3,7 +3,7 @@
 //! A probe that waits behind a large value looks like a crash. So packets wait inside the node, where urgent ones can
 //! overtake them and newer state can replace them, and not in the network. The signal is always delay: an answer that
 //! comes later than over the idle path has waited in a queue (LEDBAT, RFC 6817). The shortest of several delays counts,
-//! and the rest is jitter. Loss alone lowers no rate, except that a partner's window halves above 50 %.
+//! and the rest is jitter. Loss alone lowers no rate, except that a partner's window shrinks if it is high.
 //!
 //! Each estimator sees a queue that the others cannot see, or sees it sooner:
 //!
@@ -13,7 +13,7 @@
 //! | `uplink` | a delay of all peers' answers that stays | the rate of both lanes, through `pacing` | uplinks below 200 kbit/s lose messages |
 //! | `broadcast::push::send_window` | how late messages are acknowledged | unacknowledged messages, to a queue of 25 ms | a fast sender repeats messages that only wait |
 //! | `copy_time` | how much later each further copy of a message is acknowledged | the number of children in the tree | a slow member relays more than it can carry |
-//! | `fetch_window` | the one-way delay of parts, at the receiver | parts requested from one partner, to a queue of 10 ms | urgent messages wait behind large payloads |
+//! | `fetch_window` | the one-way delay of parts, at the receiver | parts requested from one partner, to a queue of 10 ms or a tenth of the round trip | urgent messages wait behind large payloads |
 //!
 //! The first two protect failure detection, and `Node::poll_transmit` applies them to every packet. The others belong
 //! to broadcast. Their targets are shorter, so they usually act first. `pacing` estimates nothing: it is the token
@@ -24,6 +24,7 @@
 //!
 //! - Before answers tell the speed of the uplink, it counts as 200 kbit/s, and 32 kB may wait in it. Each answer raises
 //!   the estimate at most four times.
+//! - A high load that leaves no queue raises the estimate too, so that a growing transfer is not held back.
 //! - Both limits shrink with `suspicion.patience`, down to 125 ms and 13 kB for the preset `local`.
 //! - A patience below 2.5 s grows up to that time, to eight times the longest delay of an answer in the last 5 s.
 //! - Jitter hides a short queue, so the limit grows by eight times the jitter of the idle path, up to 1.3 s.
@@ -39,4 +40,6 @@ pub(crate) mod copy_time;
 #[cfg(feature = "broadcast")]
 pub(crate) mod fetch_window;
 pub(crate) mod pacing;
+#[cfg(feature = "broadcast")]
+pub(crate) mod tally;
 pub(crate) mod uplink;

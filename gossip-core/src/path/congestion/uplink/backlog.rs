@@ -30,6 +30,10 @@ const SPEED_LIFETIME: Duration = Duration::from_secs(10);
 /// One answer raises the estimated speed at most by this factor. Otherwise the next packets could fill a slow uplink
 /// for seconds before their answers come.
 const MAX_SPEEDUP: u32 = 4;
+/// An uplink counts as this many times faster than a load that it has carried without a queue.
+const LOAD_HEADROOM: u64 = 4;
+/// Longest time over which such a load is measured.
+const MAX_LOAD_TIME: Duration = Duration::from_secs(1);
 /// Shorter times in the queue are not told from none.
 const MIN_QUEUE_TIME: Duration = Duration::from_millis(5);
 /// Maximum number of questions on their way.
@@ -270,10 +274,26 @@ impl Backlog {
             let (bytes, apart, spread) = (question.total - carried, left.since(last), most.saturating_sub(least));
             self.measure(now, bytes, self.time_for(bytes).max(apart.saturating_sub(spread)).min(apart + spread));
         }
+        if cfg!(feature = "broadcast") && most <= MIN_QUEUE_TIME + self.jitter * 2 {
+            self.carried_without_queue(now, question.total.saturating_sub(carried), left.since(last));
+        }
         self.left = (left, question.total);
         self.until =
             (left + self.time_for((self.total - question.total).min(MAX_QUEUE_BYTES))).min(now + MAX_QUEUE_TIME);
         time
+    }
+
+    /// Takes in that many bytes have left within some time, and that no queue has remained. The estimate then stays ahead
+    /// of that load. Otherwise it would hold back a transfer that doubles its rate in each long round trip.
+    fn carried_without_queue(&mut self, now: Instant, bytes: u64, time: Duration) {
+        if bytes < MEMORY || time > MAX_LOAD_TIME {
+            return;
+        }
+        let counted = bytes.min(MAX_QUEUE_BYTES);
+        let time = Duration::from_micros(time.as_micros() as u64 * counted / bytes / LOAD_HEADROOM);
+        if time < self.time_for(counted) {
+            self.measure(now, counted, time);
+        }
     }
 
     /// Takes in that an answer came this late, to a packet that left behind so many bytes.
