@@ -3,6 +3,7 @@
 mod agreed;
 mod committee;
 mod errors;
+mod history;
 mod inbox;
 mod invites;
 mod keys;
