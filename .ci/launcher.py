@@ -1,4 +1,4 @@
-"""Starts, awaits and stops agents for the scripts in .ci and for benches/compare.
+"""Starts, awaits and stops agents for the scripts in .ci and in benches.
 
 `Agent` starts an agent on this machine, waits until it takes commands, and runs commands at it:
 
@@ -13,6 +13,7 @@ This module needs only the standard library, and passes only options that releas
 
 import asyncio
 import contextlib
+import ctypes
 import json
 import os
 import random
@@ -20,6 +21,7 @@ import select
 import signal
 import socket
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -86,6 +88,13 @@ class Process:
     def exit_code(self) -> int | None:
         """None while the process runs. If a signal has ended it, the negative number of that signal."""
         return self._child.poll()
+
+    def processor_seconds(self) -> float:
+        """The processor time of all its threads so far, with the kernel's share."""
+        clock = ctypes.c_int()
+        if ctypes.CDLL(None).clock_getcpuclockid(self.pid, ctypes.byref(clock)):
+            raise ProcessLookupError(f"{self.command} has ended")
+        return time.clock_gettime(clock.value)
 
     def send(self, number: signal.Signals) -> None:
         """Sends a signal, unless the process has ended."""
@@ -188,6 +197,19 @@ def free_ports(count: int) -> list[int]:
         if len(ports) == count:
             return ports
     raise OSError("there are too few free ports")
+
+
+def isolate_network(*options: str) -> None:
+    """Starts this script again in a network namespace with only the loopback device, and returns there. Needs root.
+
+    `options` are added to its arguments. It gets its own mounts too, because perf mounts the kernel's tracing files.
+    """
+    # The process keeps its id through both programs, so an inherited variable cannot match.
+    pid = str(os.getpid())
+    if os.environ.get("ISOLATED_PID") != pid:
+        os.environ["ISOLATED_PID"] = pid
+        os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.orig_argv[1:], *options])
+    run("ip", "link", "set", "lo", "up")
 
 
 def _environment(variables: Mapping[str, str] | None) -> dict[str, str]:

@@ -1,0 +1,7 @@
+"""Measures gossip-mesh beside memberlist, foca, chitchat, iroh-gossip, libp2p's gossipsub and Serf.
+
+Each member is a process. The clusters of all sides run at the same time, in a new network namespace that has only the
+loopback device. They take turns for messages and keys. docs/benchmarks.md describes the settings and the rows.
+
+Start it with benches/peers/run. Needs Linux, root, Rust 1.91, Python 3.11, and ip, nft, unshare and serf in PATH.
+"""

@@ -1,0 +1,149 @@
+"""The command line."""
+
+import argparse
+import asyncio
+import contextlib
+import math
+import os
+import re
+import shutil
+import signal
+import sys
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+
+from launcher import isolate_network, run
+
+from . import __doc__ as manual
+from .cluster import MAX_MEMBERS, Cluster
+from .rows import TRIALS, Row
+from .sides import SERF, SIDES, Side
+
+# The traffic of the joins ends within this time.
+_SETTLE_SECONDS = 15
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser("run", description=manual, formatter_class=argparse.RawTextHelpFormatter)
+    # The script `run` passes the build folder of cargo.
+    parser.add_argument("target", help=argparse.SUPPRESS)
+    parser.add_argument("--sides", default="", metavar="REGEX", help="only sides whose names match")
+    parser.add_argument("--rows", default="", metavar="REGEX", help="only rows whose names match")
+    parser.add_argument("--members", type=int, default=32, help="default: 32")
+    parser.add_argument("--no-build", action="store_true", help="use the programs of the last build")
+    options = parser.parse_args()
+    if not 8 <= options.members <= MAX_MEMBERS:
+        parser.error(f"--members must be from 8 to {MAX_MEMBERS}")
+    rows = [row for trial in TRIALS for row in trial]
+    try:
+        options.rows = [row for row in rows if re.search(options.rows, row.name)]
+        options.sides = taking_part([side for side in SIDES if re.search(options.sides, side.name)], options.rows)
+    except re.error as error:
+        parser.error(f"{error.pattern!r}: {error}")
+    if not options.sides:
+        parser.error(
+            "no chosen row applies to a chosen side\n"
+            f"rows: {'; '.join(row.name for row in rows)}\nsides: {'; '.join(side.name for side in SIDES)}"
+        )
+    return options
+
+
+def taking_part(sides: Sequence[Side], rows: Sequence[Row]) -> list[Side]:
+    return [side for side in sides if any(row.needs in side.abilities for row in rows)]
+
+
+def short(figure: float) -> str:
+    if math.isinf(figure):
+        return "never"
+    return f"{figure:,.0f}".replace(",", " ") if figure >= 100 else f"{figure:.3g}"
+
+
+class Comparison:
+    def __init__(self, sides: Sequence[Side], members: int) -> None:
+        self.failures: dict[Cluster, str] = {}
+        self._sides = sides
+        self._members = members
+        self._table: dict[str, dict[str, str]] = {}
+        self._began = time.monotonic()
+
+    async def run_trial(self, rows: Sequence[Row]) -> None:
+        with contextlib.ExitStack() as cleanup:
+            clusters = [Cluster(side, self._members, cleanup) for side in taking_part(self._sides, rows)]
+            if not clusters:
+                return
+            await self._run_step("start", Cluster.start, clusters, in_turns=True)
+            await self._run_step("member lists", Cluster.wait_for_views, clusters, in_turns=False)
+            await asyncio.sleep(_SETTLE_SECONDS)
+            for row in rows:
+                able = [cluster for cluster in clusters if row.needs in cluster.side.abilities]
+                await self._run_step(row.name, partial(self._measure, row), able, in_turns=row.in_turns)
+
+    async def _run_step(
+        self, name: str, step: Callable[[Cluster], Awaitable[None]], clusters: Sequence[Cluster], *, in_turns: bool
+    ) -> None:
+        """A failure ends the trial for its side only."""
+
+        async def attempt(cluster: Cluster) -> None:
+            try:
+                await step(cluster)
+            except (OSError, ZeroDivisionError) as error:
+                self.failures[cluster] = f"{cluster.side.name}, from {name!r} on: {error!r}"
+
+        print(f"{name}, after {time.monotonic() - self._began:.0f} s, load {os.getloadavg()[0]:.1f}", file=sys.stderr)
+        working = [cluster for cluster in clusters if cluster not in self.failures]
+        if in_turns:
+            for cluster in working:
+                await attempt(cluster)
+        else:
+            await asyncio.gather(*map(attempt, working))
+
+    async def _measure(self, row: Row, cluster: Cluster) -> None:
+        figures = await row.measure(cluster)
+        cluster.check()
+        for label, figure in figures.items():
+            self._table.setdefault(f"{row.name}: {label}", {})[cluster.side.name] = short(figure)
+
+    def as_markdown(self) -> str:
+        names = [side.name for side in self._sides]
+        table = [[f"{self._members} members", *names]]
+        table += [[label, *(cells.get(name, "") for name in names)] for label, cells in self._table.items()]
+        widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+        table.insert(1, ["-" * width for width in widths])
+        lines = [f"| {' | '.join(map(str.ljust, line, widths))} |" for line in table]
+        return "\n".join([*lines, *(f"FAILED: {failure}" for failure in self.failures.values())])
+
+
+def build(sides: Sequence[Side], target: str) -> None:
+    """With --workspace the features do not depend on the choice of sides, so no crate is built twice."""
+    if programs := [f"--bin={side.program}" for side in sides if side is not SERF]:
+        run(
+            "cargo", "build", "--locked", "--release", "--workspace", f"--target-dir={target}", *dict.fromkeys(programs)
+        )
+
+
+def main() -> int:
+    options = parse()
+    os.environ["PATH"] = os.pathsep.join([f"{options.target}/release", os.environ["PATH"], "/usr/sbin"])
+    if os.geteuid() != 0:
+        sys.exit("error: a network namespace needs root")
+    tools = ["ip", "nft", "unshare", *([SERF.program] if SERF in options.sides else [])]
+    if missing := [tool for tool in tools if not shutil.which(tool)]:
+        sys.exit(f"error: these programs are missing: {', '.join(missing)}")
+    if not options.no_build:
+        build(options.sides, options.target)
+    isolate_network("--no-build")
+    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+
+    comparison = Comparison(options.sides, options.members)
+    try:
+        for trial in TRIALS:
+            asyncio.run(comparison.run_trial([row for row in trial if row in options.rows]))
+    except KeyboardInterrupt:
+        sys.exit("error: the run was interrupted")
+    finally:
+        print(comparison.as_markdown())
+    return 1 if comparison.failures else 0
+
+
+sys.exit(main())

@@ -1,0 +1,81 @@
+"""Gives commands to one member, and reads its events."""
+
+import asyncio
+import itertools
+import re
+from collections.abc import AsyncIterator, Sequence
+
+import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
+
+ID_DIGITS = 8
+
+# The kind, and a port or the number of a message.
+Event = tuple[str, int]
+
+_SERF_EVENTS = {
+    "EventMemberJoin": "up",
+    "EventMemberFailed": "down",
+    "EventMemberUpdate": "key",
+    "Received event: user-event": "message",
+}
+_SERF_LOG = re.compile(rf"({'|'.join(_SERF_EVENTS)}): (\d+)")
+
+
+class Connection:
+    """The protocol of control/src/lib.rs."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self.reader = reader
+        self.writer = writer
+
+    def start(self) -> None:
+        self.writer.write(b"start\n")
+
+    def publish(self, payloads: Sequence[str]) -> None:
+        self.writer.write(f"publish {' '.join(payloads)}\n".encode())
+
+    def set(self, value: str) -> None:
+        self.writer.write(f"set {value}\n".encode())
+
+    async def events(self) -> AsyncIterator[Event]:
+        async for line in self.reader:
+            kind, subject = line.decode().split()
+            yield kind, int(subject)
+
+
+class SerfConnection(Connection):
+    """Serf's RPC. Events come from the agent's log, because its event stream holds those of members back for seconds."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, contacts: Sequence[str]) -> None:
+        super().__init__(reader, writer)
+        self._contacts = contacts
+        self._sequence = itertools.count(1)
+        self._request("handshake", Version=1)
+        self._request("monitor", LogLevel="INFO")
+
+    def _request(self, command: str, **body: object) -> None:
+        for part in ({"Command": command, "Seq": next(self._sequence)}, body):
+            self.writer.write(msgpack.packb(part, use_bin_type=False))
+
+    def start(self) -> None:
+        if self._contacts:
+            self._request("join", Existing=self._contacts)
+
+    def publish(self, payloads: Sequence[str]) -> None:
+        for payload in payloads:
+            self._request("event", Name=payload[:ID_DIGITS], Payload=payload[ID_DIGITS:], Coalesce=False)
+
+    def set(self, value: str) -> None:
+        self._request("tags", Tags={"k": value})
+
+    async def events(self) -> AsyncIterator[Event]:
+        # An agent that takes RPC can be joined.
+        yield "started", self.writer.get_extra_info("peername")[1]
+        responses = msgpack.Unpacker()
+        while data := await self.reader.read(1 << 16):
+            responses.feed(data)
+            for response in responses:
+                if response.get("Error"):
+                    raise ConnectionError(response["Error"])
+                if event := _SERF_LOG.search(response.get("Log", "")):
+                    yield _SERF_EVENTS[event[1]], int(event[2])
