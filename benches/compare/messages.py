@@ -41,32 +41,32 @@ class Subscribers:
 
 
 async def _attach_library(
-    bus: Library, member: int, batch: int, heard: Callable[[], None], stack: contextlib.AsyncExitStack
+    bus: Library, member: int, heard: Callable[[], None], stack: contextlib.AsyncExitStack
 ) -> Publish:
-    batches, subscriber = await bus.client(member)
+    messages, subscriber = await bus.client(member)
     confirmations, publisher = await bus.client(member)
 
     async def listen() -> None:
-        async for _ in batches:
-            for _message in range(batch):
-                heard()
+        async for header in messages:
+            _topic, length = header.split()
+            await messages.readexactly(int(length))
+            heard()
 
     async def publish(payloads: list[bytes]) -> None:
-        publisher.write(b"publish %d %d\n" % (len(payloads), len(payloads[0])))
+        frames = b"".join(b"%d\n%b" % (len(payload), payload) for payload in payloads)
+        publisher.write(b"publish %d\n%b" % (len(payloads), frames))
         await confirmations.readexactly(1)
 
-    subscriber.write(b"subscribe %d\n" % batch)
-    await batches.readexactly(1)
+    subscriber.write(b"subscribe\n")
+    await messages.readexactly(1)
     stack.callback(asyncio.create_task(listen()).cancel)
     return publish
 
 
-async def _attach(
-    bus: Bus, member: int, batch: int, heard: Callable[[], None], stack: contextlib.AsyncExitStack
-) -> Publish:
+async def _attach(bus: Bus, member: int, heard: Callable[[], None], stack: contextlib.AsyncExitStack) -> Publish:
     """Subscribes at a member until the stack ends. Returns a function that publishes there."""
     if isinstance(bus, Library):
-        return await _attach_library(bus, member, batch, heard, stack)
+        return await _attach_library(bus, member, heard, stack)
 
     async def listen(messages: AsyncIterator[object]) -> None:
         async for _ in messages:
@@ -92,7 +92,7 @@ async def _attach(
 
 
 @contextlib.asynccontextmanager
-async def _clients(
+async def clients(
     bus: Bus, length: int, batch: int, ahead: int | None
 ) -> AsyncIterator[tuple[Subscribers, list[Step]]]:
     """Each publisher sends batches, and stays at most `ahead` messages ahead of the slowest subscriber."""
@@ -106,16 +106,14 @@ async def _clients(
         return batch * bus.size
 
     async with contextlib.AsyncExitStack() as stack:
-        publishers = [
-            await _attach(bus, member, batch, partial(subscribers.count, member), stack) for member in bus.members
-        ]
+        publishers = [await _attach(bus, member, partial(subscribers.count, member), stack) for member in bus.members]
         # NATS tells the other servers of a subscription after it has confirmed it.
         await asyncio.sleep(0.1)
         yield subscribers, [partial(step, publish) for publish in publishers]
 
 
 async def _paced(length: int, batch: int, ahead: int, publishers: int, bus: Bus, seconds: float) -> Figure:
-    async with _clients(bus, length, batch, ahead) as (subscribers, steps):
+    async with clients(bus, length, batch, ahead) as (subscribers, steps):
 
         async def drain() -> None:
             if lost := await subscribers.catch_up():
@@ -125,7 +123,7 @@ async def _paced(length: int, batch: int, ahead: int, publishers: int, bus: Bus,
 
 
 async def _flood(counts_losses: bool, bus: Bus, _: float) -> Figure:
-    async with _clients(bus, 2000, _FLOOD_BATCH, None) as (subscribers, steps):
+    async with clients(bus, 2000, _FLOOD_BATCH, None) as (subscribers, steps):
         used, started = processor_seconds(bus), asyncio.get_running_loop().time()
         expected = await repeat(steps, turns=_FLOOD // _FLOOD_BATCH)
         lost = await subscribers.catch_up()
@@ -154,8 +152,8 @@ TRIALS = [
     Trial(
         lambda: [Library(8), Nats(8)],
         [Row("messages of 100 B, between library members", "µs", partial(_paced, *_SIZES["100 B"], 1))],
-        "Library members: eight services with gossip-mesh, of which one publishes. Their time includes publishing and "
-        "reading the messages. That of the NATS servers does not include their clients.",
+        "Library members: eight services with gossip-mesh, of which one publishes. Like the NATS servers, they "
+        "read each payload from a client, and write it to a subscriber at each member. A service has one thread.",
     ),
     Trial(
         lambda: [Gossip(3), Nats(3)],
