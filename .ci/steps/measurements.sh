@@ -49,20 +49,50 @@ benchmarks_reconcile() {
     fi
 }
 
-# COMPARE='--rows lock --rounds 1' measures less. GOSSIP_BIN names a binary that is built already.
-compare_servers() {
-    local tools=$target/compare program rows options
-    for program in etcd nats-server redis-server strace; do
-        need "$program" "Debian has etcd-server, nats-server, redis-server and strace"
-    done
+# Checks the types of benches/compare, and runs a module of it. Takes the module and its arguments.
+run_comparison() {
+    local tools=$target/compare
     python3 -m venv "$tools"
     "$tools/bin/pip" install -q --disable-pip-version-check -r benches/compare/requirements.txt mypy==2.5.0
     MYPYPATH=python/src:.ci "$tools/bin/mypy" --strict --config-file benches/compare/mypy.ini \
         --cache-dir "$tools/mypy" benches/compare
+    # An installed package has its bytecode, so the time of an import must not include the compiler's.
+    PYTHONPATH=benches:python/src:.ci PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$(realpath "$tools")/bytecode \
+        "$tools/bin/python" -m "$@"
+}
+
+# COMPARE='--rows lock --rounds 1' measures less. GOSSIP_BIN names a binary that is built already.
+compare_servers() {
+    local program rows options
+    for program in etcd nats-server redis-server strace; do
+        need "$program" "Debian has etcd-server, nats-server, redis-server and strace"
+    done
     [ -n "${GOSSIP_BIN:-}" ] || cargo build --locked --release -p gossip-cli -p gossip-bench-member
     rows=$(in_rotation messages 'agreed|linearizable|lock' 'tasks|Python' 'writes|keys' | paste -sd '|')
     read -ra options <<< "${COMPARE:---rows $rows --rounds $(size 1 5) --seconds $(size 0.3 1)}"
-    # An installed package has its bytecode, so the time of an import must not include the compiler's.
-    PYTHONPATH=benches:python/src:.ci PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$(realpath "$tools")/bytecode \
-        "$tools/bin/python" -m compare "${GOSSIP_BIN:-$gossip}" "${options[@]}"
+    run_comparison compare "${GOSSIP_BIN:-$gossip}" "${options[@]}"
+}
+
+# The limits are in benches/compare/counts/limits.py. COUNTS='key|ping' chooses operations.
+# GOSSIP_BIN and TURNS_BIN name programs that are built already.
+compare_counts() {
+    local rows=${COUNTS:-.}
+    need_namespaces
+    need valgrind "Debian has it in valgrind"
+    need perf "Debian has it in linux-perf"
+    [ -n "${GOSSIP_BIN:-}" ] || build_binary
+    if [[ -z ${TURNS_BIN:-} && ping =~ $rows ]]; then
+        cargo build --locked --release -p gossip-benches --example turns
+    fi
+    run_comparison compare.counts "${GOSSIP_BIN:-$gossip}" "${TURNS_BIN:-$target/release/examples/turns}" --rows "$rows"
+}
+
+# Lints the programs that run other gossip libraries. The long form also runs the comparison.
+compare_peers() {
+    cargo clippy --locked -q --target-dir "$target" --manifest-path benches/peers/Cargo.toml --workspace -- -D warnings
+    if $long; then
+        need_namespaces
+        need serf "Debian has it in serf"
+        benches/peers/run
+    fi
 }

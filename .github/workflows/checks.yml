@@ -34,6 +34,7 @@ jobs:
         run: |
           sudo apt-get update
           sudo apt-get install -y etcd-server nats-server nftables qemu-system-arm redis-server strace
+          sudo apt-get install -y "linux-tools-$(uname -r)" valgrind
           cargo install --locked cargo-deny cargo-semver-checks
           GOBIN="$HOME/.cargo/bin" go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
           rustup toolchain install 1.85 --profile minimal

@@ -19,22 +19,26 @@ Client: TypeAlias = Mesh | aetcd.Client
 _leases = itertools.count(128)
 
 
-async def _clients(store: Store, count: int) -> list[Client]:
-    """Spreads clients over the members, beginning with one that does not lead."""
+async def find_leader(store: Store) -> int:
+    """Founds the committee first, if there is none."""
     if isinstance(store, Gossip):
         async with Mesh.connect(store.socket(0)) as mesh:
             if not (await mesh.api.call("GET /v1/committee"))["members"]:
                 await mesh.set_committee(*(f"m{member}" for member in store.members))
                 await mesh.set_agreed("founded", "")
-            leader = int((await mesh.api.call("GET /v1/committee"))["leader"].removeprefix("m"))
-    else:
-        stubs = [(await store.client(member)).maintenancestub for member in store.members]
-        states = [await stub.Status(aetcd.rpc.StatusRequest()) for stub in stubs]
-        leader = [state.header.member_id for state in states].index(states[0].leader)
+            return int((await mesh.api.call("GET /v1/committee"))["leader"].removeprefix("m"))
+    stubs = [(await store.client(member)).maintenancestub for member in store.members]
+    states = [await stub.Status(aetcd.rpc.StatusRequest()) for stub in stubs]
+    return [state.header.member_id for state in states].index(states[0].leader)
+
+
+async def _clients(store: Store, count: int) -> list[Client]:
+    """Spreads clients over the members, beginning with one that does not lead."""
+    leader = await find_leader(store)
     return [await store.client((leader + 1 + place) % store.size) for place in range(count)]
 
 
-async def _write(client: Client, keys: Iterator[str], length: int) -> int:
+async def write(client: Client, keys: Iterator[str], length: int) -> int:
     key, value = next(keys), b"v" * length
     await (client.set_agreed(key, value) if isinstance(client, Mesh) else client.put(key.encode(), value))
     return 1
@@ -72,13 +76,13 @@ async def _contender(client: Client) -> Step:
 async def _writes(length: int, count: int, store: Store, seconds: float) -> Figure:
     keys = itertools.cycle(f"key/{number}" for number in range(64))
     return await processor_cost(
-        store, [partial(_write, it, keys, length) for it in await _clients(store, count)], seconds
+        store, [partial(write, it, keys, length) for it in await _clients(store, count)], seconds
     )
 
 
 async def _reads(counts_syncs: bool, store: Store, seconds: float) -> Figure:
     [client] = await _clients(store, 1)
-    await _write(client, iter(["read"]), 100)
+    await write(client, iter(["read"]), 100)
     step = partial(_read, client)
     if counts_syncs:
         await repeat([step], 0.2)
@@ -93,8 +97,8 @@ async def _hand_overs(count: int, store: Store, seconds: float) -> Figure:
 
 async def _disk_bytes(count: int, store: Gossip, _: float) -> Figure:
     clients, keys = await _clients(store, 100), (f"fill/{number}" for number in range(count))
-    await repeat([partial(_write, it, keys, 1000) for it in clients], turns=count // len(clients))
-    return await disk_kilobytes(store, partial(_write, clients[0], itertools.repeat("small"), 100), 1000)
+    await repeat([partial(write, it, keys, 1000) for it in clients], turns=count // len(clients))
+    return await disk_kilobytes(store, partial(write, clients[0], itertools.repeat("small"), 100), 1000)
 
 
 TRIALS = [

@@ -2,13 +2,13 @@
 
 import asyncio
 import itertools
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 
 import redis.asyncio
 from gossip_mesh import Mesh
 
-from .meters import disk_kilobytes, proc_sum, processor_cost
+from .meters import Drain, Step, disk_kilobytes, proc_sum, processor_cost
 from .servers import Gossip, Redis, wait_until
 from .trial import Figure, Row, Trial
 
@@ -28,7 +28,8 @@ async def _write(client: Mesh | redis.asyncio.Redis, keys: Iterator[str], batch:
     return batch
 
 
-async def _writes(batch: int, cluster: Gossip | Redis, seconds: float) -> Figure:
+async def writers(batch: int, cluster: Gossip | Redis) -> tuple[Sequence[Step], Drain]:
+    """Returns 32 clients of the first member, and the wait until all members have their writes."""
     keys = itertools.cycle(map(_key, range(20_000)))
     steps = [partial(_write, await cluster.client(0), keys, batch) for _ in range(32)]
     meshes = [await cluster.client(member) for member in cluster.members] if isinstance(cluster, Gossip) else []
@@ -38,7 +39,12 @@ async def _writes(batch: int, cluster: Gossip | Redis, seconds: float) -> Figure
             return await cluster.is_ready()
         return len({(await mesh.api.call("GET /v1/info"))["kv"]["fingerprint"] for mesh in meshes}) == 1
 
-    return await processor_cost(cluster, steps, seconds, partial(wait_until, "the last writes", all_have_all))
+    return steps, partial(wait_until, "the last writes", all_have_all)
+
+
+async def _writes(batch: int, cluster: Gossip | Redis, seconds: float) -> Figure:
+    steps, drain = await writers(batch, cluster)
+    return await processor_cost(cluster, steps, seconds, drain)
 
 
 async def _entries(cluster: Gossip) -> int:

@@ -1,7 +1,6 @@
 """Drives clients, and reads the cost of the servers from the kernel."""
 
 import asyncio
-import ctypes
 import re
 import time
 from collections.abc import Awaitable, Callable, Sequence
@@ -14,16 +13,10 @@ Step = Callable[[], Awaitable[int]]
 Drain = Callable[[], Awaitable[object]]
 
 _WARM_UP_SECONDS = 0.15
-_libc = ctypes.CDLL(None)
 
 
 def processor_seconds(cluster: Cluster) -> float:
-    total, clock = 0.0, ctypes.c_int()
-    for pid in cluster.pids:
-        if _libc.clock_getcpuclockid(pid, ctypes.byref(clock)):
-            raise ProcessLookupError(f"a process of {cluster.name} has ended")
-        total += time.clock_gettime(clock.value)
-    return total
+    return sum(process.processor_seconds() for process in cluster.processes.values())
 
 
 def proc_sum(cluster: Cluster, file: str, field: str) -> int:
