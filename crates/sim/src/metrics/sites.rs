@@ -17,7 +17,7 @@ impl Sites {
     pub(super) fn observe(&mut self, seen: &Observation<'_>) {
         match *seen {
             Observation::Broadcast { bytes, .. } | Observation::Weighed { bytes, .. } => {
-                self.data_bytes += bytes as u64
+                self.data_bytes += bytes as u64;
             }
             Observation::Crossed { into, bytes } if self.data_bytes > 0 => {
                 self.reached.insert(into);
