@@ -19,6 +19,8 @@ pub(crate) struct Outbox {
     /// Room for one datagram more than ever waited at once.
     bytes: Vec<u8>,
     datagrams: Vec<Datagram>,
+    /// The buffer in which the datagrams of a run are put together.
+    joined: Vec<u8>,
     /// Number of datagrams already sent.
     sent: usize,
     /// Datagrams that were too long for their path.
@@ -34,6 +36,7 @@ impl Outbox {
             datagram_mtu,
             bytes,
             datagrams: Vec::new(),
+            joined: Vec::new(),
             sent: 0,
             too_large: Vec::new(),
             sources: ReplySources::default(),
@@ -75,7 +78,8 @@ impl Outbox {
         }
         let mut tried = false;
         while let Some(Datagram { to, len, run, .. }) = self.datagrams.get(self.sent).copied() {
-            match socket.send(Waiting { outbox: self }) {
+            let outcome = if run.is_some() { self.send_run(socket) } else { socket.send(Waiting { outbox: self }) };
+            match outcome {
                 Ok(sent) => {
                     self.sent += sent;
                     tried = false;
@@ -107,6 +111,16 @@ impl Outbox {
         self.sent = 0;
     }
 
+    /// Sends the run that the next datagram begins, and returns its number of datagrams.
+    fn send_run(&mut self, socket: &Socket<impl Datagrams>) -> io::Result<usize> {
+        let Datagram { to, len, run, .. } = self.datagrams[self.sent];
+        let run = &self.datagrams[self.sent..][..run.unwrap_or(1)];
+        self.joined.clear();
+        self.joined.reserve_exact(runs::MAX_BYTES.min(BATCH * self.datagram_mtu));
+        run.iter().for_each(|datagram| self.joined.extend_from_slice(&self.bytes[datagram.at..][..datagram.len]));
+        socket.send_run(to, self.sources.get(to), &self.joined, len).map(|()| run.len())
+    }
+
     /// Sends the next datagram, which is too long for its path. Returns whether the system accepted it.
     fn send_in_fragments(&mut self, socket: &Socket<impl Datagrams>, to: SocketAddr, len: usize) -> bool {
         self.too_large.push((to, len));
@@ -122,17 +136,11 @@ pub(crate) struct Waiting<'a> {
 }
 
 impl<'a> Waiting<'a> {
-    /// Whether the next datagrams are a run.
-    pub(crate) fn is_run(self) -> bool {
-        self.outbox.datagrams[self.outbox.sent].run.is_some()
-    }
-
-    /// The destination, the source and the bytes of each datagram in the leading run, or of each before the next run.
+    /// The destination, the source and the bytes of each datagram before the next run.
     pub(crate) fn iter(self) -> impl Iterator<Item = (SocketAddr, Option<IpAddr>, &'a [u8])> {
         let Outbox { bytes, datagrams, sent, sources, .. } = self.outbox;
-        let waiting = &datagrams[*sent..];
-        let count = waiting[0].run.unwrap_or_else(|| waiting.iter().take_while(|it| it.run.is_none()).count());
-        waiting[..count].iter().map(|it| (it.to, sources.get(it.to), &bytes[it.at..][..it.len]))
+        let singles = datagrams[*sent..].iter().take_while(|it| it.run.is_none());
+        singles.map(|it| (it.to, sources.get(it.to), &bytes[it.at..][..it.len]))
     }
 }
 

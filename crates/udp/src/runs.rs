@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 /// A run needs a system call of its own, which does not pay for fewer datagrams.
 const MIN_DATAGRAMS: usize = 3;
 /// Maximum length of a run. It has to fit into one IP packet.
-const MAX_BYTES: usize = 65_000;
+pub(crate) const MAX_BYTES: usize = 65_000;
 
 /// A datagram that waits to be sent.
 #[derive(Clone, Copy)]

@@ -103,9 +103,6 @@ impl<D: Datagrams> Socket<D> {
     ///
     /// Does not ask the runtime first: some consider a socket writable for good after an error report.
     pub(crate) fn send(&self, waiting: Waiting<'_>) -> io::Result<usize> {
-        if waiting.is_run() {
-            return self.send_run(waiting);
-        }
         // A batch cannot name source addresses.
         if let Some((to, source @ Some(_), bytes)) = waiting.iter().next() {
             return self.send_one(to, source, bytes).map(|()| 1);
@@ -119,13 +116,17 @@ impl<D: Datagrams> Socket<D> {
         if cfg!(target_os = "linux") { self.state.max_gso_segments() } else { 1 }
     }
 
-    fn send_run(&self, run: Waiting<'_>) -> io::Result<usize> {
-        let Some((to, src_ip, first)) = run.iter().next() else { return Ok(0) };
-        let parts: Vec<&[u8]> = run.iter().map(|(_, _, bytes)| bytes).collect();
-        let contents = &parts.concat();
-        let segment_size = Some(first.len());
+    /// Sends `contents` as datagrams of `len` bytes.
+    pub(crate) fn send_run(
+        &self,
+        to: SocketAddr,
+        src_ip: Option<IpAddr>,
+        contents: &[u8],
+        len: usize,
+    ) -> io::Result<()> {
+        let segment_size = Some(len);
         let transmit = Transmit { destination: self.destination(to), ecn: None, contents, segment_size, src_ip };
-        self.state.try_send(UdpSockRef::from(&*self.io.socket()), &transmit).map(|()| parts.len())
+        self.state.try_send(UdpSockRef::from(&*self.io.socket()), &transmit)
     }
 
     /// Sends one datagram, which is too long for its path, in fragments.
