@@ -24,7 +24,7 @@
 //!
 //! - Before answers tell the speed of the uplink, it counts as 200 kbit/s, and 32 kB may wait in it. Each answer raises
 //!   the estimate at most four times.
-//! - A high load that leaves no queue raises the estimate too, so that a growing transfer is not held back.
+//! - On a long path, a high load that leaves no queue raises the estimate too. A growing transfer is then not held back.
 //! - Both limits shrink with `suspicion.patience`, down to 125 ms and 13 kB for the preset `local`.
 //! - A patience below 2.5 s grows up to that time, to eight times the longest delay of an answer in the last 5 s.
 //! - Jitter hides a short queue, so the limit grows by eight times the jitter of the idle path, up to 1.3 s.

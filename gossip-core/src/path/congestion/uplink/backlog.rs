@@ -264,6 +264,7 @@ impl Backlog {
     /// Returns how long the question waited by the new estimate.
     pub(super) fn waited(&mut self, now: Instant, question: Question, least: Duration, most: Duration) -> Duration {
         let most = most.max(MIN_QUEUE_TIME);
+        let former_estimate = self.time_for(MEMORY);
         let time = self.time_for(question.queued).max(least).min(most);
         let ((last, carried), left) = (self.left, question.sent + time);
         // If the queue was empty against the estimate, the time since the last question tells the load, not the speed.
@@ -274,8 +275,10 @@ impl Backlog {
             let (bytes, apart, spread) = (question.total - carried, left.since(last), most.saturating_sub(least));
             self.measure(now, bytes, self.time_for(bytes).max(apart.saturating_sub(spread)).min(apart + spread));
         }
-        if cfg!(feature = "broadcast") && most <= MIN_QUEUE_TIME + self.jitter * 2 {
-            self.carried_without_queue(now, question.total.saturating_sub(carried), left.since(last));
+        // On a short path, answers come often enough to raise the estimate in time.
+        let is_long_path = now.since(question.sent) > ROOM / 4;
+        if cfg!(feature = "broadcast") && is_long_path && most <= MIN_QUEUE_TIME + self.jitter * 2 {
+            self.carried_without_queue(now, question.total.saturating_sub(carried), left.since(last), former_estimate);
         }
         self.left = (left, question.total);
         self.until =
@@ -285,12 +288,16 @@ impl Backlog {
 
     /// Takes in that many bytes have left within some time, and that no queue has remained. The estimate then stays ahead
     /// of that load. Otherwise it would hold back a transfer that doubles its rate in each long round trip.
-    fn carried_without_queue(&mut self, now: Instant, bytes: u64, time: Duration) {
+    ///
+    /// `former` is the time for [`MEMORY`] bytes before this answer, which may have raised the estimate already.
+    fn carried_without_queue(&mut self, now: Instant, bytes: u64, time: Duration, former: Duration) {
         if bytes < MEMORY || time > MAX_LOAD_TIME {
             return;
         }
         let counted = bytes.min(MAX_QUEUE_BYTES);
-        let time = Duration::from_micros(time.as_micros() as u64 * counted / bytes / LOAD_HEADROOM);
+        let by_load = time.as_micros() as u64 * counted / bytes / LOAD_HEADROOM;
+        let least = former.as_micros() as u64 * counted / MEMORY / u64::from(MAX_SPEEDUP);
+        let time = Duration::from_micros(by_load.max(least));
         if time < self.time_for(counted) {
             self.measure(now, counted, time);
         }
