@@ -186,7 +186,7 @@ fn a_watch_ends_with_its_agent() {
 #[test]
 fn each_form_of_a_prefix_is_woken_by_its_key_and_lags_by_no_other() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = \"local\"\n[agent]\nwatch_history = 4\n");
+    site.file("gossip.toml", "preset = \"local\"\n[agent]\nwatch_history = 16\n");
     let a = site.start("a", &[]);
     let of_key = [a.stream(&["watch", "@a/lo"]), a.stream(&["watch", "--own", "lo"])];
     of_key.iter().for_each(|lines| drop(started(lines)));
