@@ -123,18 +123,9 @@ impl<P: Address> Events<P> {
             shared.intake.catch_up();
             let recent = lock(&shared.intake.past).recent();
             events.listed.extend(recent.iter().map(StoredMessage::id));
-            let recent = events.complete_history(recent);
             events.report(recent);
         }
         events
-    }
-
-    /// Fetches the large payloads that the history lacks. Returns the recent messages, unless they wait for those.
-    fn complete_history(&mut self, recent: Vec<StoredMessage>) -> Vec<StoredMessage> {
-        let missing = self.shared.handle.with(|node, now| node.broadcasts_mut(now).fetch_skipped_payloads());
-        let Some(backlog) = self.backlog.as_mut().filter(|_| missing > 0) else { return recent };
-        backlog.await_missing(self.shared.now(), missing, recent.into_iter().map(|kept| (kept.sent, kept)));
-        Vec::new()
     }
 
     /// Reports every live member as if it had just come up.

@@ -6,16 +6,17 @@ use gossip_mesh::testing::Network;
 use crate::S;
 
 #[test]
-fn a_new_member_fetches_old_payloads_only_for_a_reader_of_the_history() {
+fn a_large_payload_outlasts_the_members_that_received_it() {
     Network::run(1, async |net| {
-        let [a, _b] = net.start(["a", "b"]).await?;
+        let [a, b] = net.start(["a", "b"]).await?;
         for len in [1, 100_000, 2] {
             a.topic("t").publish(vec![7; len]).await?;
             net.sleep(2 * S).await;
         }
         let c = net.member("c").start().await?;
         net.sleep(20 * S).await;
-        assert_eq!(c.handle().inspect(|node, _| node.stats().bulk_parts), 0);
+        a.leave().await;
+        b.leave().await;
 
         let mut events = c.events_with_history();
         let mut lengths = Vec::new();
@@ -24,7 +25,8 @@ fn a_new_member_fetches_old_payloads_only_for_a_reader_of_the_history() {
                 lengths.push(message.payload.len());
             }
         }
-        assert_eq!(lengths, [1, 100_000, 2]);
+        lengths.sort_unstable();
+        assert_eq!(lengths, [1, 2, 100_000]);
         Ok(())
     });
 }

@@ -240,20 +240,6 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         }
     }
 
-    /// Leaves out the large payloads of messages that were sent before a time, until [`Self::fetch_skipped_payloads`].
-    /// A node that joins otherwise fetches all those of the last `broadcast.history`. The age of a message is known to
-    /// a few tenths of a second, so those of the last second before that time still come. No message counts as older
-    /// than [`Instant::ZERO`], so the clock has to start later than that.
-    pub fn skip_payloads_before(&mut self, time: Instant) {
-        self.state.bulk.skipped.before = Some(time);
-    }
-
-    /// Ends [`Self::skip_payloads_before`], and fetches the payloads of the skipped messages that are still kept.
-    /// Returns their number.
-    pub fn fetch_skipped_payloads(&mut self) -> usize {
-        self.state.fetch_skipped(&mut self.cx)
-    }
-
     /// Sets the function that finds a zone in the metadata of members without `membership.zone`.
     #[doc(hidden)]
     pub fn set_zone_reader(&mut self, reader: fn(&[u8]) -> Option<alloc::string::String>) {

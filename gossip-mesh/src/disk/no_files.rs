@@ -59,10 +59,6 @@ impl Files {
 }
 
 impl SeenFile {
-    pub(crate) fn was_member(&self) -> bool {
-        match *self {}
-    }
-
     pub(crate) fn had(&self, _: MessageId) -> Option<bool> {
         match *self {}
     }

@@ -21,7 +21,6 @@ mod partners;
 mod payloads;
 mod pushed;
 mod room;
-mod skipped;
 mod stream;
 mod telling;
 mod waits;
@@ -42,7 +41,6 @@ use self::neighbours::Neighbours;
 use self::partners::{Partner, PartnerSlot, Partners};
 use self::pushed::{Early, is_pushed};
 use self::room::{IDLE, MAX_FETCHING};
-use self::skipped::Skipped;
 pub(super) use self::telling::MAX_WANTED;
 use self::waits::{Jitter, Lenience, Slack};
 pub(super) use self::witnesses::MAX_ASKED;
@@ -128,7 +126,6 @@ pub(super) struct Bulk<P> {
     received_at: Instant,
     /// When a payload of the key-value store last began or was completed, other than a pushed one.
     writes_at: Option<Instant>,
-    pub(super) skipped: Skipped,
     zone: Zone<MemberIndex>,
     /// Whether members filter topics. A gateway may not want a payload then, so nobody relies on one.
     is_filtered: bool,
@@ -172,7 +169,6 @@ impl<P: Peer> Bulk<P> {
             is_cramped: false,
             received_at: Instant::ZERO,
             writes_at: None,
-            skipped: Skipped::default(),
             zone: Zone::unknown(),
             is_filtered: false,
             neighbours: Neighbours::new(),

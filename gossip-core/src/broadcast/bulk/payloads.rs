@@ -122,26 +122,9 @@ impl<P: Peer> Broadcast<P> {
             if head.topic() == crate::reserved::topic::KV && !self.was_member_at(born) {
                 continue;
             }
-            if let Some(place) = place.filter(|_| self.bulk.skipped.covers(born)) {
-                self.bulk.skipped.insert(place, self.log.history.places().start);
-                continue;
-            }
             let awaited = head.topic().first() != Some(&0) && self.was_member_at(born);
             self.bulk.begin(cx, head, Circumstances { bearer, is_filtered, is_busy, born, awaited }, near);
         }
-    }
-
-    /// Begins to fetch the payloads that were skipped, and returns their number.
-    pub(in crate::broadcast) fn fetch_skipped(&mut self, cx: &mut Cx<'_, P>) -> usize {
-        let skipped = core::mem::take(&mut self.bulk.skipped);
-        let mut count = 0;
-        for place in skipped.places.iter() {
-            let Some(head) = self.log.history.get(*place).filter(|head| self.topics.wants(head)) else { continue };
-            self.manifests.push(head.clone());
-            self.follow_manifests(cx);
-            count += 1;
-        }
-        count
     }
 
     /// When this node last began or completed a payload of the key-value store that is too large to be pushed.
