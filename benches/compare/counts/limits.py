@@ -18,11 +18,11 @@ COLUMNS = (
 LIMITS: dict[str, tuple[float | None, ...]] = {
     #                          instructions        allocations       system  data-
     #                          sender   receiver   sender  receiver  calls   grams
-    "delivery":               (30_000,   10_000,    15,       5,      0.45,   0.25),
-    "delivery with a disk":   (30_000,   10_000,    15,       5,      0.45,   0.25),
-    "key in a batch":         (30_000,   10_000,    15,       5,      1.5,    0.7),
-    "key alone":              (70_000,   20_000,    45,      10,      6,      1),
-    "agreed write":           (400_000, 400_000,   250,     200,     95,     14),
+    "delivery":               (19_000,   16_000,     5,       2,      0.72,   0.16),
+    "delivery with a disk":   (19_000,   16_000,     5,       2,      0.72,   0.16),
+    "key in a batch":         (25_000,   18_000,    10,       4.5,    0.6,    0.1),
+    "key alone":              (62_000,   17_000,    25,       3.5,    5.2,    0.4),
+    "agreed write":           (400_000, 330_000,   250,     210,    120,     18),
     "ping":                   (None,      4_300,   None,   None,     None,   None),
 }
 # fmt: on
