@@ -200,7 +200,9 @@ mod tests {
     fn pages_follow_each_other_without_gap_or_repetition() {
         let names: Vec<String> = (0..PAGE * 2 + 3).map(|number| number.to_string()).collect();
         let log = log_of(usize::MAX, &names.iter().map(String::as_str).collect::<Vec<_>>());
-        let (mut at, mut read, mut more) = (0, Vec::new(), true);
+        let mut at = 0;
+        let mut read = Vec::new();
+        let mut more = true;
         while more {
             let page = log.page(at);
             read.extend(page.changes.iter().map(|(at, _)| *at));

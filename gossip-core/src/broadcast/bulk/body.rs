@@ -92,11 +92,10 @@ impl Body {
     pub(super) fn wanted(now: Instant, head: Message, manifest: Manifest) -> Self {
         let parts = manifest.parts();
         let [have, asked, lost] = [(); 3].map(|()| Bits::new(parts));
-        let (content, shown, open, spoilers) = (Content::Nothing, [parts; 2], true, SmallVec::new());
         Self {
             head,
             manifest,
-            content,
+            content: Content::Nothing,
             is_ordered: false,
             is_confirmed: false,
             is_listed: false,
@@ -107,17 +106,17 @@ impl Body {
             held: Vec::new(),
             pushed_to: 0,
             ask_at: now,
-            shown,
+            shown: [parts; 2],
             crosses_zones: is_pushed(&manifest),
             announced: now,
-            open,
+            open: true,
             since: now,
             touched: now,
             progress: now,
             rank: 0,
             answered: 0,
             disowned: false,
-            spoilers,
+            spoilers: SmallVec::new(),
             spoiled: false,
             only: None,
         }
