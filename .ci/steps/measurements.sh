@@ -82,9 +82,9 @@ compare_counts() {
     need perf "Debian has it in linux-perf"
     [ -n "${GOSSIP_BIN:-}" ] || build_binary
     if [[ -z ${TURNS_BIN:-} && ping =~ $rows ]]; then
-        cargo build --locked --release -p gossip-benches --example turns
+        cargo build --locked --release -p gossip-benches --bin turns
     fi
-    run_comparison compare.counts "${GOSSIP_BIN:-$gossip}" "${TURNS_BIN:-$target/release/examples/turns}" --rows "$rows"
+    run_comparison compare.counts "${GOSSIP_BIN:-$gossip}" "${TURNS_BIN:-$target/release/turns}" --rows "$rows"
 }
 
 # Lints the programs that run other gossip libraries. The long form also runs the comparison.

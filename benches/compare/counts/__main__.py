@@ -30,7 +30,7 @@ Counts = dict[str, float]
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser("counts", description=manual, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("binary", help="the program gossip, as a release build")
-    parser.add_argument("turns", help="the example turns of gossip-benches, as a release build; only for the ping")
+    parser.add_argument("turns", help="the program turns of gossip-benches, as a release build; only for the ping")
     parser.add_argument("--rows", default="", metavar="REGEX", help="only operations whose names match")
     options = parser.parse_args()
     try:

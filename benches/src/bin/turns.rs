@@ -1,7 +1,7 @@
 //! Repeats one operation, for a profiler that counts instructions:
 //!
 //! ```text
-//! valgrind --tool=callgrind --toggle-collect='*measured*' target/release/examples/turns ping 1000 2000
+//! valgrind --tool=callgrind --toggle-collect='*measured*' target/release/turns ping 1000 2000
 //! ```
 //!
 //! Arguments: the operation (`ping` or `known`; with the feature `peers` also `foca-ping` or `foca-known`), the number
