@@ -117,15 +117,31 @@ impl<P: Address> Events<P> {
     fn new(shared: &Arc<Shared<P>>, filter: EventFilter, has_history: bool, max_batch: usize) -> Self {
         let mut events = Self::of(shared, shared.handle.filtered_events(filter.clone()));
         events.own = Some(shared.topics.subscribe_own(filter));
-        events.backlog = has_history.then(Backlog::new);
         events.max_batch = max_batch;
         if has_history {
-            shared.intake.catch_up();
-            let recent = lock(&shared.intake.past).recent();
-            events.listed.extend(recent.iter().map(StoredMessage::id));
-            events.report(recent);
+            events.begin_history();
         }
         events
+    }
+
+    /// Reports the recent messages. If large payloads are missing among them, fetches those first.
+    fn begin_history(&mut self) {
+        let mut missing: HashSet<MessageId> = self.shared.handle.with(|node, now| {
+            let mut broadcasts = node.broadcasts_mut(now);
+            broadcasts.fetch_skipped_payloads();
+            broadcasts.skipped_payloads().collect()
+        });
+        self.shared.intake.catch_up();
+        let recent = lock(&self.shared.intake.past).recent();
+        self.listed.extend(recent.iter().map(StoredMessage::id));
+        missing.retain(|id| !self.listed.contains(id));
+
+        let backlog = self.backlog.insert(Backlog::new());
+        if missing.is_empty() {
+            self.report(recent);
+        } else {
+            backlog.await_missing(self.shared.now(), missing, recent.into_iter().map(|kept| (kept.sent, kept)));
+        }
     }
 
     /// Reports every live member as if it had just come up.
@@ -196,7 +212,10 @@ impl<P: Address> Events<P> {
         self.shared.intake.catch_up();
         let past = lock(&self.shared.intake.past);
         if let Some(backlog) = &mut self.backlog {
-            let pass = |kept: StoredMessage| backlog.take(now, past.joined, kept.sent, !past.is_new(&kept), kept);
+            let pass = |kept: StoredMessage| {
+                backlog.note_arrival(kept.id());
+                backlog.take(now, past.joined, kept.sent, !past.is_new(&kept), kept)
+            };
             messages = messages.into_iter().filter_map(pass).collect();
         } else {
             messages.retain(|message| past.is_new(message));

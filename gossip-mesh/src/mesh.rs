@@ -92,12 +92,17 @@ impl<P: Address> Shared<P> {
                 runtime.lease_clock(),
             )
         };
+        let seen_file = files.as_mut().and_then(Files::take_seen);
+        if !matches!(&seen_file, Some(file) if file.was_member()) {
+            // A new member delivers older messages only to readers of the history.
+            handle.with(|node, now| node.broadcasts_mut(now).skip_payloads_before(now));
+        }
         let (id, history) = handle.with(|node, _| (node.identity().id, node.config().broadcast.history_bytes));
         let share = handle.inspect(|node, _| node.event_limits().bytes_of(Kind::Messages));
         let topics = Arc::new(Topics::new(share));
         let watched = Arc::clone(&topics);
         handle.watch_arrears(move |now| watched.take_arrears(now));
-        let past = Past::new(files.as_mut().and_then(Files::take_seen), history, share);
+        let past = Past::new(seen_file, history, share);
         Self {
             intake: Intake::new(handle.clone(), past, Arc::clone(&topics)),
             gauges: Gauges::default(),

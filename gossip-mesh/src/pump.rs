@@ -36,6 +36,8 @@ const EVENTS_BETWEEN_YIELDS: u32 = 128;
 /// How long a stopping member waits for the next disk write to finish before it gives up. It does not give up while
 /// only snapshots are being written.
 const SHUTDOWN_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Interval at which a new member writes the ids of skipped messages. No event reports them.
+const SKIPPED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The result of a disk write or a name lookup that ran in the background.
 enum JobResult<P> {
@@ -137,7 +139,19 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
 }
 
 async fn forward_messages<P: Address>(shared: Arc<Shared<P>>, _done_tx: mpsc::Sender<()>) {
-    shared.intake.run().await;
+    or(shared.intake.run(), record_skipped_messages(&shared)).await;
+    shared.intake.record_skipped();
+}
+
+/// Writes the ids of skipped messages for as long as messages from before the start can arrive. It never returns.
+async fn record_skipped_messages<P: Address>(shared: &Shared<P>) {
+    let end = shared.handle.inspect(|node, now| now + node.config().broadcast.history);
+    let has_new_file = lock(&shared.intake.past).has_new_file();
+    while has_new_file && shared.now() < end {
+        shared.runtime.sleep(SKIPPED_INTERVAL).await;
+        shared.intake.record_skipped();
+    }
+    future::pending().await
 }
 
 /// Logs the node's events until it stops. Also notes when this member has joined, and where the others see it.

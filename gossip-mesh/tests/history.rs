@@ -1,32 +1,108 @@
 //! Messages from before a member has joined.
 
-use gossip_mesh::Event;
 use gossip_mesh::testing::Network;
+use gossip_mesh::{Event, Mesh, Result, Subscription};
 
 use crate::S;
 
-#[test]
-fn a_large_payload_outlasts_the_members_that_received_it() {
-    Network::run(1, async |net| {
-        let [a, b] = net.start(["a", "b"]).await?;
-        for len in [1, 100_000, 2] {
-            a.topic("t").publish(vec![7; len]).await?;
-            net.sleep(2 * S).await;
+const LENGTHS: [usize; 3] = [1, 100_000, 2];
+
+async fn publish_all(net: &Network, sender: &Mesh) -> Result<()> {
+    for len in LENGTHS {
+        sender.topic("t").publish(vec![7; len]).await?;
+        net.sleep(2 * S).await;
+    }
+    Ok(())
+}
+
+async fn next_lengths(mut events: Subscription<Event>, count: usize) -> Vec<usize> {
+    let mut lengths = Vec::new();
+    while lengths.len() < count {
+        if let Event::Message(message) = events.next().await.unwrap() {
+            lengths.push(message.payload.len());
         }
+    }
+    lengths
+}
+
+#[test]
+fn a_new_member_fetches_old_payloads_only_for_readers_of_the_history() {
+    Network::run(1, async |net| {
+        let [a, _b] = net.start(["a", "b"]).await?;
+        publish_all(&net, &a).await?;
         let c = net.member("c").start().await?;
         net.sleep(20 * S).await;
-        a.leave().await;
-        b.leave().await;
+        assert_eq!(c.handle().inspect(|node, _| node.stats().bulk_parts), 0);
 
-        let mut events = c.events_with_history();
-        let mut lengths = Vec::new();
-        while let Ok(Some(event)) = tokio::time::timeout(2 * S, events.next()).await {
-            if let Event::Message(message) = event {
-                lengths.push(message.payload.len());
-            }
+        let asked_at = net.elapsed();
+        for reader in [c.events_with_history(), c.events_with_history()] {
+            assert_eq!(next_lengths(reader, 3).await, LENGTHS);
         }
-        lengths.sort_unstable();
-        assert_eq!(lengths, [1, 2, 100_000]);
+        assert!(net.elapsed() < asked_at + 3 * S);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_large_payload_outlasts_the_members_that_received_it() {
+    for holders in [&["a"][..], &["a", "b"]] {
+        Network::run(1, async |net| {
+            let mut old = Vec::new();
+            for name in holders {
+                old.push(net.member(name).start().await?);
+            }
+            publish_all(&net, &old[0]).await?;
+            let c = net.member("c").start().await?;
+            for member in old {
+                net.sleep(10 * S).await;
+                member.leave().await;
+            }
+            assert_eq!(next_lengths(c.events_with_history(), 3).await, LENGTHS);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_skipped_message_is_not_new_after_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(1, async |net| {
+        let [a, _b] = net.start(["a", "b"]).await?;
+        publish_all(&net, &a).await?;
+        let start = || net.member("c").data_dir(folder.path()).start();
+        let c = start().await?;
+        net.sleep(10 * S).await;
+        net.crash(&c).await;
+
+        let c = start().await?;
+        let events = c.events();
+        net.sleep(20 * S).await;
+        a.topic("t").publish(vec![7; 3]).await?;
+        assert_eq!(next_lengths(events, 1).await, [3]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_member_that_was_off_gets_a_gap_for_a_payload_that_nobody_holds() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(1, async |net| {
+        let [a, b] = net.start(["a", "b"]).await?;
+        let start = || net.member("off").data_dir(folder.path()).start();
+        let off = start().await?;
+        net.sleep(5 * S).await;
+        off.leave().await;
+        net.sleep(5 * S).await;
+        publish_all(&net, &a).await?;
+        let _c = net.member("c").start().await?;
+        net.sleep(10 * S).await;
+        net.crash(&a).await;
+        net.crash(&b).await;
+
+        let off = start().await?;
+        let mut events = off.events();
+        while !matches!(events.next().await, Some(Event::Node(gossip_core::Event::Gap { .. }))) {}
+        assert_eq!(off.handle().inspect(|node, _| node.stats().broadcast_missed), 1);
         Ok(())
     });
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::Broadcast;
+use super::bulk::Skipped;
 use super::error::BroadcastError;
 use super::flow::Flow;
 use super::flow::follower::Laggard;
@@ -238,6 +239,26 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         if self.state.topics.names().is_some() {
             self.state.restrict(&mut self.cx, None);
         }
+    }
+
+    /// Leaves out the large payloads of messages that were sent before a time. Call it before the join. A node
+    /// otherwise fetches all those of the last `broadcast.history`. It still does if it knows only one other member,
+    /// once any member departs, and after [`Self::fetch_skipped_payloads`].
+    ///
+    /// The age of a message is known to a few tenths of a second, so those of the last second before that time still
+    /// come. No message counts as older than [`Instant::ZERO`], so the clock has to start later than that.
+    pub fn skip_payloads_before(&mut self, time: Instant) {
+        self.state.bulk.skipped = Skipped::sent_before(time);
+    }
+
+    /// Ends [`Self::skip_payloads_before`], and fetches the payloads of the skipped messages that are still kept.
+    pub fn fetch_skipped_payloads(&mut self) {
+        self.state.fetch_skipped(&mut self.cx);
+    }
+
+    /// The messages that [`Self::skip_payloads_before`] has left out, and that may still be delivered.
+    pub fn skipped_payloads(&self) -> impl Iterator<Item = MessageId> {
+        self.state.skipped()
     }
 
     /// Sets the function that finds a zone in the metadata of members without `membership.zone`.

@@ -151,6 +151,11 @@ pub(crate) struct SeenFile {
 }
 
 impl SeenFile {
+    /// Whether the last generation was in a cluster.
+    pub(crate) fn was_member(&self) -> bool {
+        self.before.is_some()
+    }
+
     /// Whether the last generation has received a message. None if there was none, or it was always alone.
     pub(crate) fn had(&self, id: MessageId) -> Option<bool> {
         Some(self.before.as_ref()?.contains(&id))

@@ -59,6 +59,10 @@ impl Files {
 }
 
 impl SeenFile {
+    pub(crate) fn was_member(&self) -> bool {
+        match *self {}
+    }
+
     pub(crate) fn had(&self, _: MessageId) -> Option<bool> {
         match *self {}
     }

@@ -1,13 +1,15 @@
 //! Sorts messages for a reader that wants the history. Just after this member has joined, the others' history arrives
 //! in any order. Until it is complete, messages wait here. Then they are reported with the oldest first.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use gossip_core::Instant;
+use gossip_core::broadcast::MessageId;
 
 /// The history counts as complete once no old message has come for this time.
 const HISTORY_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum time after joining for which messages are kept back.
+/// Maximum time after joining, or after a request for old payloads, for which messages are kept back.
 const MAX_HOLD_TIME: Duration = Duration::from_secs(10);
 
 /// Waiting messages, each with the time at which it was sent.
@@ -15,11 +17,29 @@ const MAX_HOLD_TIME: Duration = Duration::from_secs(10);
 pub(crate) struct Backlog<T> {
     waiting: Vec<(Instant, T)>,
     due: Option<Instant>,
+    /// Old messages whose payloads are being fetched.
+    missing: HashSet<MessageId>,
 }
 
 impl<T> Backlog<T> {
     pub(crate) fn new() -> Self {
-        Self { waiting: Vec::new(), due: None }
+        Self { waiting: Vec::new(), due: None, missing: HashSet::new() }
+    }
+
+    /// Holds these messages and all further ones back, until the missing ones have come.
+    pub(crate) fn await_missing(
+        &mut self,
+        now: Instant,
+        missing: HashSet<MessageId>,
+        messages: impl Iterator<Item = (Instant, T)>,
+    ) {
+        self.waiting.extend(messages);
+        self.missing = missing;
+        self.due = Some(now + MAX_HOLD_TIME);
+    }
+
+    pub(crate) fn note_arrival(&mut self, id: MessageId) {
+        self.missing.remove(&id);
     }
 
     /// Holds a message back while the history is still arriving, and returns it otherwise. `joined` is when this member
@@ -32,7 +52,16 @@ impl<T> Backlog<T> {
         is_old: bool,
         message: T,
     ) -> Option<T> {
-        let Some(joined) = joined.filter(|joined| now < *joined + MAX_HOLD_TIME) else { return Some(message) };
+        let Some(joined) = joined.filter(|joined| now < *joined + MAX_HOLD_TIME && self.missing.is_empty()) else {
+            if self.due.is_none() {
+                return Some(message);
+            }
+            if self.missing.is_empty() {
+                self.due = Some(now);
+            }
+            self.waiting.push((sent, message));
+            return None;
+        };
         if self.due.is_none() && now >= joined + HISTORY_IDLE_TIMEOUT && !is_old {
             return Some(message);
         }
@@ -53,6 +82,7 @@ impl<T> Backlog<T> {
         if self.due.take_if(|due| *due <= now).is_none() {
             return Vec::new();
         }
+        self.missing.clear();
         self.waiting.sort_by_key(|(sent, _)| *sent);
         self.waiting.drain(..).map(|(_, message)| message).collect()
     }
@@ -68,10 +98,10 @@ mod tests {
         let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
         let mut keeps = |number, now, is_old| backlog.take(at(now), joined, at(number), is_old, number).is_none();
         assert!(keeps(3, 0, false) && keeps(1, 1, true) && keeps(2, 1, true) && keeps(4, 2, false));
-        assert!(!keeps(9, 10, true));
         assert_eq!((backlog.due(), backlog.take_due(at(2))), (Some(at(1) + HISTORY_IDLE_TIMEOUT), vec![]));
         assert_eq!(backlog.take_due(at(3)), [1, 2, 3, 4]);
         assert_eq!(backlog.take(at(3), joined, at(0), false, 5), Some(5));
+        assert_eq!(backlog.take(at(10), joined, at(9), true, 9), Some(9));
         assert_eq!(backlog.take(at(3), None, at(0), true, 5), Some(5), "alone there is no history to come");
     }
 }

@@ -59,6 +59,12 @@ impl<P: Peer> Intake<P> {
         }
     }
 
+    /// See [`Past::record_skipped`].
+    pub(crate) fn record_skipped(&self) {
+        let skipped = self.handle.with(|node, now| node.broadcasts_mut(now).skipped_payloads().collect());
+        lock(&self.past).record_skipped(skipped);
+    }
+
     /// Writes the id of a query's message to the disk, and returns whether the message is new.
     pub(crate) fn receive_question(&self, message: &Message) -> bool {
         let (sent, now) = self.handle.inspect(|node, now| (node.broadcasts().sent_at(message.id).unwrap_or(now), now));

@@ -4,7 +4,7 @@
 //! only those that were sent since it joined. A member that restarts with a data directory skips those that it has
 //! received before. Their ids are in the *seen file*.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::time::Duration;
 
 use gossip_core::Instant;
@@ -30,6 +30,8 @@ pub(crate) struct Past {
     seen_file: Option<SeenFile>,
     /// Number of ids that the file keeps at least: as many as the history of another member can hold.
     seen_file_capacity: usize,
+    /// The messages with skipped payloads whose ids are in the file.
+    skipped: HashSet<MessageId>,
 }
 
 impl Past {
@@ -42,6 +44,7 @@ impl Past {
             max_recent_bytes: max_bytes.min(MAX_RECENT_BYTES),
             seen_file,
             seen_file_capacity,
+            skipped: HashSet::new(),
         }
     }
 
@@ -64,6 +67,20 @@ impl Past {
             let ids: Vec<MessageId> = messages.iter().map(StoredMessage::id).collect();
             file.record(&ids, self.seen_file_capacity);
         }
+    }
+
+    /// Whether this is the first run of a member with a disk.
+    pub(crate) fn has_new_file(&self) -> bool {
+        self.seen_file.as_ref().is_some_and(|file| !file.was_member())
+    }
+
+    /// Writes the ids of old messages whose payloads were skipped. The next run would otherwise take them for new.
+    pub(crate) fn record_skipped(&mut self, skipped: HashSet<MessageId>) {
+        let ids: Vec<MessageId> = skipped.difference(&self.skipped).copied().collect();
+        if let Some(file) = self.seen_file.as_mut().filter(|_| !ids.is_empty()) {
+            file.record(&ids, self.seen_file_capacity);
+        }
+        self.skipped = skipped;
     }
 
     /// Whether a received message is new to the application.

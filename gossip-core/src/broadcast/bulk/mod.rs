@@ -21,6 +21,7 @@ mod partners;
 mod payloads;
 mod pushed;
 mod room;
+mod skipped;
 mod stream;
 mod telling;
 mod waits;
@@ -41,6 +42,7 @@ use self::neighbours::Neighbours;
 use self::partners::{Partner, PartnerSlot, Partners};
 use self::pushed::{Early, is_pushed};
 use self::room::{IDLE, MAX_FETCHING};
+pub(super) use self::skipped::Skipped;
 pub(super) use self::telling::MAX_WANTED;
 use self::waits::{Jitter, Lenience, Slack};
 pub(super) use self::witnesses::MAX_ASKED;
@@ -126,6 +128,7 @@ pub(super) struct Bulk<P> {
     received_at: Instant,
     /// When a payload of the key-value store last began or was completed, other than a pushed one.
     writes_at: Option<Instant>,
+    pub(super) skipped: Skipped,
     zone: Zone<MemberIndex>,
     /// Whether members filter topics. A gateway may not want a payload then, so nobody relies on one.
     is_filtered: bool,
@@ -169,6 +172,7 @@ impl<P: Peer> Bulk<P> {
             is_cramped: false,
             received_at: Instant::ZERO,
             writes_at: None,
+            skipped: Skipped::default(),
             zone: Zone::unknown(),
             is_filtered: false,
             neighbours: Neighbours::new(),
@@ -221,6 +225,13 @@ impl<P: Peer> Bulk<P> {
     /// Whether parts were exchanged in the last seconds.
     pub(super) fn is_busy(&self) -> bool {
         self.partners.iter().next().is_some()
+    }
+
+    /// Whether [`Self::follow`] has work even without new messages, or outcomes wait for their report.
+    #[inline]
+    fn has_work(&self) -> bool {
+        let has_outcomes = !self.complete.is_empty() || !self.lost.is_empty() || !self.confirmations.changed.is_empty();
+        has_outcomes || !self.orphans.is_empty() || self.lost_at.is_some() || self.is_busy()
     }
 
     /// Whether a payload with this short id is in the store or the backlog.

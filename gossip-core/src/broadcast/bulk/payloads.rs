@@ -100,8 +100,20 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Fetches payloads whose manifest came, pushes parts after manifests, and drops payloads of withdrawn messages.
-    #[inline(never)]
+    #[inline]
     pub(in crate::broadcast) fn follow_manifests(&mut self, cx: &mut Cx<'_, P>) {
+        if self.bulk.skipped.is_due(cx.table) {
+            self.fetch_skipped(cx);
+        }
+        let has_news =
+            !self.manifests.is_empty() || !self.pushed_manifests.is_empty() || self.log.history.has_bodiless();
+        if has_news || self.bulk.has_work() {
+            self.advance_payloads(cx);
+        }
+    }
+
+    #[inline(never)]
+    fn advance_payloads(&mut self, cx: &mut Cx<'_, P>) {
         if !self.manifests.is_empty() {
             self.begin_fetches(cx);
         }
@@ -122,9 +134,34 @@ impl<P: Peer> Broadcast<P> {
             if head.topic() == crate::reserved::topic::KV && !self.was_member_at(born) {
                 continue;
             }
-            let awaited = head.topic().first() != Some(&0) && self.was_member_at(born);
+            if let Some(place) = place.filter(|_| self.bulk.skipped.covers(cx.table, born)) {
+                self.bulk.skipped.insert(place, self.log.history.places().start);
+                continue;
+            }
+            let is_owed = self.was_member_at(born) || self.log.heads.is_owed(head.id.origin(), head.id.sequence);
+            let awaited = head.topic().first() != Some(&0) && is_owed;
             self.bulk.begin(cx, head, Circumstances { bearer, is_filtered, is_busy, born, awaited }, near);
         }
+    }
+
+    /// Begins to fetch the payloads that were skipped, and skips no more.
+    #[cold]
+    pub(in crate::broadcast) fn fetch_skipped(&mut self, cx: &mut Cx<'_, P>) {
+        if self.bulk.skipped.before.take().is_some() {
+            let heads = self.bulk.skipped.places.iter().filter_map(|place| self.log.history.get(*place));
+            self.manifests.extend(heads.filter(|head| self.topics.wants(head)).cloned());
+            self.advance_payloads(cx);
+        }
+    }
+
+    /// The skipped messages that are still kept, and whose payloads have neither arrived nor been given up.
+    pub(in crate::broadcast) fn skipped(&self) -> impl Iterator<Item = MessageId> {
+        let history = &self.log.history;
+        let is_waiting = self.bulk.skipped.before.is_some();
+        let places = self.bulk.skipped.places.iter().copied();
+        let open =
+            places.filter(move |place| is_waiting || history.short(*place).is_some_and(|id| self.bulk.lacks(id)));
+        open.filter_map(|place| Some(history.get(place)?.id))
     }
 
     /// When this node last began or completed a payload of the key-value store that is too large to be pushed.

@@ -276,6 +276,11 @@ impl History {
         core::mem::take(&mut self.bodiless)
     }
 
+    #[inline]
+    pub(crate) fn has_bodiless(&self) -> bool {
+        !self.bodiless.is_empty()
+    }
+
     /// Withdraws the messages that have expired, and returns their number.
     pub(crate) fn expire(&mut self, now: Instant) -> u64 {
         let mut expired = 0;

@@ -166,6 +166,7 @@ impl Tree {
         self.route.is_some_and(|route| route.parent.is_some())
     }
 
+    #[inline]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let stale = self.stale_since.map(|since| since + self.patience * STALE_PARENT_TIMEOUT);
         let lost = self.lost_since.map(|since| since + ROOT_TIMEOUT);

@@ -61,6 +61,9 @@ pub(crate) struct Table<P> {
     pub(super) heaviest: u16,
     #[cfg(feature = "broadcast")]
     zone_reader: fn(&[u8]) -> Option<alloc::string::String>,
+    /// Whether a live member has left, failed or restarted since this node's start.
+    #[cfg(feature = "broadcast")]
+    pub(crate) has_seen_departure: bool,
     /// Ring buffer of the rows that changed last.
     recent: [u32; RECENT],
     recent_at: usize,
@@ -93,6 +96,8 @@ impl<P: Peer> Table<P> {
             heaviest: 0,
             #[cfg(feature = "broadcast")]
             zone_reader: |_| None,
+            #[cfg(feature = "broadcast")]
+            has_seen_departure: false,
             recent: [NONE; RECENT],
             recent_at: 0,
             doubted_path: None,
@@ -134,6 +139,10 @@ impl<P: Peer> Table<P> {
 
     /// Applies a newer record to a row, and updates the indices and sums.
     pub(super) fn update(&mut self, index: MemberIndex, record: &Record<P>, status: Status) {
+        #[cfg(feature = "broadcast")]
+        if index != ME && self.row(index).status.is_live() {
+            self.has_seen_departure |= !status.is_live() || self.row(index).member != record.member;
+        }
         self.unlink(index.0);
         if self.row(index).member.generation != record.member.generation {
             if index == ME {
