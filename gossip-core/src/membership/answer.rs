@@ -284,8 +284,15 @@ impl<P: Peer> Membership<P> {
 
     /// If this node considers the sender down, sends it that record at once, so that the sender can refute it
     /// (Lifeguard's buddy system, §IV-C).
+    #[cfg_attr(feature = "fast", inline)]
     pub(super) fn notify_if_down(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
-        let Some(index) = down_sender(cx, from) else { return };
+        if let Some(index) = down_sender(cx, from) {
+            self.notify_down_sender(cx, from, index);
+        }
+    }
+
+    #[cold]
+    fn notify_down_sender(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex) {
         // A recheck is a datagram to the member's address. It cannot replace the verdict on other paths.
         let can_recheck = from.is_known() && from.lane == Lane::Datagram;
         if !can_recheck || self.may_correct(cx, from, index) {

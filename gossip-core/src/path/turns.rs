@@ -40,6 +40,7 @@ impl Turns {
     }
 
     /// The time between two turns of a slow loop. It is zero for a loop that keeps its deadlines.
+    #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn pace(&self) -> Duration {
         self.late.filter(|late| !late.is_stall).map_or(Duration::ZERO, |late| late.gap)
     }

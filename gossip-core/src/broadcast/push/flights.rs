@@ -260,6 +260,7 @@ impl Flights {
         self.window.forget(slot);
     }
 
+    #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         earliest([self.ack_timers.peek().map(|Reverse(due)| due.at), self.delayed_acks_due])
     }

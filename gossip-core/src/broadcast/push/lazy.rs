@@ -74,6 +74,7 @@ impl Lazy {
         Fill { peak: self.peak, limit: MAX_MISSING }
     }
 
+    #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         earliest([self.announce_at, self.next_graft])
     }

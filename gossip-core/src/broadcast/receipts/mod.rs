@@ -79,6 +79,7 @@ pub(crate) struct Receipts {
 }
 
 impl Receipts {
+    #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let surveys = self.surveys.iter().filter(|survey| !survey.done).map(|survey| survey.next).min();
         earliest([surveys, self.watched.peek().map(|Reverse((due, ..))| *due)])

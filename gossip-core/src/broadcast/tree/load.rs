@@ -101,6 +101,7 @@ impl Load {
         self.until.is_some()
     }
 
+    #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         earliest([self.until, self.shift_at])
     }

@@ -351,6 +351,7 @@ impl Store {
     }
 
     /// Returns when the next entry expires or the next tombstone may be forgotten.
+    #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         crate::time::earliest([self.next_tombstone(), self.expiring.first().map(|(at, _)| *at)])
     }
