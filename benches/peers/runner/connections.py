@@ -75,7 +75,8 @@ class SerfConnection(Connection):
         while data := await self.reader.read(1 << 16):
             responses.feed(data)
             for response in responses:
-                if response.get("Error"):
+                # After that timeout the tag is set all the same, and the row counts its deliveries.
+                if response.get("Error") not in (None, "", "timeout waiting for update broadcast"):
                     raise ConnectionError(response["Error"])
                 if event := _SERF_LOG.search(response.get("Log", "")):
                     yield _SERF_EVENTS[event[1]], int(event[2])
