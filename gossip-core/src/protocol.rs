@@ -29,6 +29,10 @@ use crate::time::Instant;
 use crate::wire::{ClusterKey, Writer};
 
 /// The shared state that a protocol works with. Only membership can change the table.
+///
+/// It holds the time (`now`), this node's identity (`me`), the configuration, the member table, the cluster's hash key
+/// (`hashes`), the random generator, the event queue, the counters, and the estimates of the uplink. The *uplink* is
+/// this node's own network link.
 #[derive(Debug)]
 pub(crate) struct Cx<'a, P> {
     pub(crate) now: Instant,

@@ -1,7 +1,6 @@
 //! Dispatches each incoming message to the role that handles it, and each decision to all roles.
 //!
-//! A *decision* is a batch of commands on which the *seats*, the voting members, have agreed. Decisions are numbered by
-//! their *height*, and applied in that order.
+//! Decisions are applied in the order of their heights. See [`crate::committee`] for decisions, heights and seats.
 
 use gossip_core::{Instant, NodeId};
 

@@ -1,7 +1,6 @@
 //! Connects [`Tasks`] to the node: it dispatches the node's events and incoming messages, and runs the timers.
 //!
-//! A worker's *advert* is its entry in the key-value store with its skills and slots. A task's *keepers* are the
-//! members that store its record. A *flush* sends the messages that a change has queued.
+//! See [`crate::worker`] for adverts, [`crate::task`] for keepers, and [`crate::tasks`] for the flush.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;

@@ -2,8 +2,15 @@
 //!
 //! - The *origin* of a task is the member where it was submitted.
 //! - Its *owner* queues it, assigns it to workers and decides how it ends. That is the origin while it is alive.
-//! - Its *keepers* are the members that store its record: the owner and the replicas.
-//! - A *start* begins one execution of the task, a *run*. Starts are numbered from 1.
+//! - A *replica* is another member that stores a *copy* of its record. It becomes the owner if the owner fails.
+//! - Its *keepers* are the members that should store its record: first the owner, then the replicas.
+//! - A *skill* is a kind of work, such as `ocr`.
+//! - A task's *input* is its payload. An input or result is *large* if it is longer than [`LARGE`](crate::size::LARGE)
+//!   bytes.
+//! - A *start* begins one execution of the task, a *run*. Its *start number*, `start` in the code, counts from 1.
+//! - A *report* tells the owner about the progress or the end of a run.
+//! - An *outcome* is how a task has ended, such as done, failed or lost. A task is *lost* if its worker or owner
+//!   disappears and it may not be retried.
 
 use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;

@@ -1,11 +1,7 @@
 //! [`Tasks`], the state machine of one member for the distributed task queue.
 //!
-//! A member plays up to three roles:
-//! - The *owner* of a task queues it, assigns it to a worker and decides how it ends. That is the member where the task
-//!   was submitted (its *origin*), for as long as that member is alive.
-//! - A *replica* stores a copy of the task, and becomes the owner if the owner fails. The owner and the replicas
-//!   together are the task's *keepers*.
-//! - A *worker* requests tasks from their owners, runs them and reports the results.
+//! A member plays up to three roles: [owner](crate::owner), [replica](crate::replica) and [worker](crate::worker).
+//! [`crate::task`] defines the terms that they share.
 //!
 //! Commands and events first only change the state. A *flush* then assigns tasks to workers and sends the messages.
 

@@ -1,16 +1,7 @@
 //! Stores each new message once, forwards it, and delivers it to the application. This node's own messages take the
 //! same path, except for the delivery.
 //!
-//! The *origin* of a message is the member that published it. The *history* holds the recent messages, and a *place* is
-//! a position in it. A *neighbour* is a member to which this node has a link, and a *slot* numbers that link. Some
-//! links form a spanning tree, along which messages are *pushed*. A member that has missed a message *pulls* it.
-//!
-//! A message is *settled* once it is old enough to have reached all members. A *manifest* is a message that describes a
-//! large payload, which follows in parts. A *short id* is the 4-byte form of a message's id. A message's *flight*
-//! records which neighbours have it.
-//!
-//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
-//! generator, the event queue, the counters, and the estimates of this node's own network link.
+//! See [`crate::broadcast`] for the terms, and [`crate::protocol::Cx`] for `cx`.
 
 use core::time::Duration;
 

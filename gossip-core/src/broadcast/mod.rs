@@ -4,6 +4,13 @@
 //! 2007). Pings carry a *fingerprint*, a hash of the stored messages. From it a member notices what it has missed, and
 //! *pulls* that (Demers et al., PODC 1987). `broadcast.mode` can choose a textbook algorithm in `modes` instead.
 //!
+//! - The *origin* of a message is the member that published it.
+//! - A *place* is a message's position in the history of recent messages.
+//! - A *slot* numbers the link to a neighbour.
+//! - A *short id* is the 4-byte form of a message's id.
+//! - A message's *flight* records which neighbours have it, and whose acks are pending.
+//! - A message is *settled* once it is old enough to have reached all members.
+//!
 //! | module | job |
 //! |---|---|
 //! | `send`, `accept` | publish a message; store, forward and deliver one |

@@ -1,22 +1,16 @@
 //! Finds and fetches the messages that this node has missed (anti-entropy: Demers et al., PODC 1987).
 //!
-//! Each member keeps recent messages in its *history*; a *place* is a position in it. Repair has three steps:
+//! Repair has three steps:
 //!
-//! 1. Pings and acks carry a *fingerprint*, a hash of the history. A mismatch starts the repair.
+//! 1. Pings and acks carry the fingerprint of the history. A mismatch starts the repair.
 //! 2. The two members exchange the ids of their latest messages, and send each other what is missing.
-//! 3. If the mismatch lasts, they exchange *digests*. A digest lists a range of sequence numbers for each *origin*, the
-//!    member that published those messages. Each side then *pulls* the numbers that it lacks.
+//! 3. If the mismatch lasts, they exchange *digests*. A digest lists a range of sequence numbers for each origin. Each
+//!    side then pulls the numbers that it lacks.
 //!
-//! A message is *settled* once it is old enough to have reached all members. Younger ones are not compared.
+//! Only settled messages are compared. A *full response* has [`MAX_PULLED`] messages, the most that one pull can
+//! return.
 //!
-//! A *neighbour* is a member to which this node pushes messages over a *link*, and a *slot* numbers that link. A
-//! message's *flight* records which neighbours have it.
-//!
-//! A *full response* has [`MAX_PULLED`] messages, the most that one pull can return. A *short name* is 4 bytes that
-//! stand for a member's identity.
-//!
-//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
-//! generator, the event queue, the counters, and the estimates of this node's own network link.
+//! See [`crate::broadcast`] for the terms, [`crate::membership`] for short names, and [`crate::protocol::Cx`] for `cx`.
 
 use gossip_collections::{SmallVec, backoff};
 

@@ -1,13 +1,11 @@
 //! Publishes this node's own messages: validates each, gives it the next sequence number, and hands it to the code
 //! that also stores and forwards the messages of others.
 //!
-//! A payload that does not fit into one datagram is sent *in parts*. The message then carries only a *manifest*, which
-//! describes the payload, and the module `bulk` transfers the parts. A *short id* is a 4-byte form of a message's id.
-//! The *history* holds the recent messages, and a *place* is a position in it. An *ordered* message is delivered only
-//! after its sender's earlier ordered ones. A *withdrawn* message has an id but no content.
+//! A payload that does not fit into one datagram is sent *in parts*. The message then carries only a manifest, and the
+//! module `bulk` transfers the parts. An *ordered* message is delivered only after its sender's earlier ordered ones. A
+//! *withdrawn* message has an id but no content.
 //!
-//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
-//! generator, the event queue, the counters, and the estimates of this node's own network link.
+//! See [`crate::broadcast`] for the other terms, and [`crate::protocol::Cx`] for `cx`.
 
 use core::time::Duration;
 

@@ -3,7 +3,9 @@
 //! A new write is pushed to the other members. *Anti-entropy* repairs what they miss: probes carry a hash of the store,
 //! its *fingerprint*, and two members whose fingerprints differ exchange the writes that one of them lacks.
 //!
-//! - A *writer* is one run of a member. It numbers its writes with a counter.
+//! - An *item* is all that a member knows of one key: its content, the writes that made it, and its expiry time.
+//! - A *tombstone* is the item of a deleted key.
+//! - A *writer* is one run, or [generation](crate::membership), of a member. It numbers its writes with a counter.
 //! - A *dot*, or [`Version`], names one write by its writer and counter.
 //! - The *causal context* is the set of all dots that a member has seen. A write that is in the context but not in the
 //!   store was overwritten or deleted, and is not accepted again.

@@ -1,7 +1,7 @@
 //! The public types that describe a write: its version, the scope of its key, and the event that reports it.
 //!
-//! A *writer* is one run of a member. It is represented as an [`Identity`] whose generation field holds the member's
-//! generation in its upper 48 bits, and random bits in its lower 16. [`Version::life`] is that field.
+//! A [writer](crate::kv) is represented as an [`Identity`] whose generation field holds the member's generation in its
+//! upper 48 bits, and random bits in its lower 16. [`Version::life`] is that field.
 
 use alloc::sync::Arc;
 use core::fmt;

@@ -3,19 +3,13 @@
 //! A write is validated, applied to a copy of the key's item, and then committed. The commit stores the copy, emits an
 //! event, and schedules the write for the other members. A write that fails leaves the key as it was.
 //!
-//! - An *item* is all that this node knows of one key: its content, and the writes that made it.
-//! - A *writer* is one run of a member. It numbers its writes with a counter.
-//! - A *generation* is the number that identifies a run of a member. A member can raise it while it runs.
-//! - A *version*, or *dot*, names one write by its writer and counter.
-//! - The *heads* of an item are its latest writes. There are several only after concurrent writes.
 //! - An *own key* has the scope [`Scope::Own`]: only one member, its owner, may write it. Any member may write a
 //!   *shared* key.
 //! - A key's *content* is a register, a counter, a set or a map. A *register* holds the *plain value* that `set`
 //!   writes, or several such values after concurrent writes.
-//! - A key is *visible* if it has a value that readers can see. A *tombstone* is the item of a deleted key.
+//! - A key is *visible* if it has a value that readers can see.
 //!
-//! `cx` holds the state that the node's protocols share: the time (`now`), this node's identity (`me`), the
-//! configuration, the member list (`table`), the cluster's hash key (`hashes`), the event queue and the statistics.
+//! See [`crate::kv`] for the other terms, and [`crate::protocol::Cx`] for `cx`.
 
 use core::time::Duration;
 

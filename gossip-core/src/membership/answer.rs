@@ -6,16 +6,11 @@
 //! A join has four steps. The joiner sends JOIN to a *contact*, an address that it was given. The contact returns a
 //! *cookie*. The joiner repeats JOIN with the cookie, which proves its address. The contact sends WELCOME and members.
 //!
-//! A *generation* numbers the runs of one member. A *record* states a member's generation, address and status. A *row*
-//! is a member's entry in the member table, and a *page* is one packet of that table's records. A *namesake* is a
-//! second node that uses the same id. A sender is *known* if its address is that of a member. A *short name* is 4 bytes
-//! that stand for a member's id and generation in a packet's header.
+//! A *page* is one packet of the member table's records. A *namesake* is a second node that uses the same id. A sender
+//! is *known* if its address is that of a member.
 //!
-//! The *uplink* is this node's own network link. An *intent* is a queued request to send a packet. A *check* is the
-//! state of one failure-detection probe.
-//!
-//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
-//! generator, the event queue, the counters, and the estimates of the uplink.
+//! See [`crate::membership`] for the other terms, [`detect`](super::detection::detect) for checks, and
+//! [`crate::protocol::Cx`] for `cx` and the uplink.
 
 use core::time::Duration;
 

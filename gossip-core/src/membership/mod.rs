@@ -7,6 +7,12 @@
 //!
 //! A *record* states a member's address, status and *generation*, which numbers its runs. A *profile* holds its
 //! metadata, its zone, and *hints* for the transport, such as further addresses.
+//!
+//! - A member can raise its generation while it runs.
+//! - A *row* is a member's entry in the member table.
+//! - A *short name* is 4 bytes that stand for a member's id and generation, for example in a packet's header.
+//! - A *relay* is a member that forwards packets to one that cannot be reached directly. A member's profile lists the
+//!   relays that reach it.
 
 mod answer;
 mod detection;

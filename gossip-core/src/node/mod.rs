@@ -1,5 +1,9 @@
 //! The node, which holds the protocols and merges their deadlines.
 //!
+//! - A *lane* is a kind of transport: datagrams, or a stream such as TCP, whose packets are called *frames*.
+//! - A *sealed* packet is encrypted and authenticated.
+//! - `hooks` are function pointers to an optional layer, such as relaying.
+//!
 //! The node is generic, so an optimised build compiles it again in each crate that calls it. Only functions marked
 //! `#[inline(never)]` are taken from a dependency that has them already. So those that reach much code have that mark.
 

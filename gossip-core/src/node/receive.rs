@@ -1,15 +1,10 @@
 //! Handles incoming packets: decodes each, identifies its sender, decides how far to trust it, and passes each of its
 //! *sections* to the protocol that the section belongs to.
 //!
-//! A header names the sender by its full identity, or by a 4-byte *short name* that the member table resolves. A
-//! *sealed* packet is encrypted and authenticated. Its `Proof` says what that shows about its sender and its freshness.
-//! A *lane* is a kind of transport: datagrams, or a stream such as TCP, whose packets are called *frames*.
+//! A header names the sender by its full identity, or by a short name that the member table resolves. A sealed packet's
+//! `Proof` says what the seal shows about its sender and its freshness.
 //!
-//! A *row* is a member's entry in the member table. A *relay* is a member that forwards packets between two others.
-//! `hooks` are function pointers to an optional layer, such as relaying.
-//!
-//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
-//! generator, the event queue, the counters, and the estimates of this node's own network link.
+//! See [`crate::node`] and [`crate::membership`] for the terms, and [`crate::protocol::Cx`] for `cx`.
 
 use super::Node;
 use super::relayed::{Disposition, Origin, Received, RelayedBy};

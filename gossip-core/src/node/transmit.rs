@@ -3,20 +3,14 @@
 //! Protocols queue no bytes. They queue *intents*, which say what to send to whom. When the driver polls, the node
 //! takes the most urgent intent, writes its sections, and fills the rest of the packet with gossip.
 //!
-//! A *lane* is a kind of transport: datagrams, or a stream such as TCP, whose packets are called *frames*. A *sealed*
-//! packet is encrypted and authenticated. A *detour* takes a packet through a relay, to another address, or over the
-//! other lane. A *probe* is a ping or an ack.
+//! A *detour* takes a packet through a relay, to another address, or over the other lane. A *probe* is a ping or an
+//! ack. A *fingerprint* is a hash of a protocol's state.
 //!
 //! Two limits hold packets back. *Pacing* is a token bucket for the sending rate. The *uplink* estimator tracks how
 //! much is queued on this node's own network link. Urgent packets, such as probes, may use the last half of the bucket
 //! and ignore the uplink's queue.
 //!
-//! A *row* is a member's entry in the member table. A *short name* is 4 bytes that stand for the sender's identity in a
-//! header. A *fingerprint* is a hash of a protocol's state. A *generation* is one run of a member. `hooks` are function
-//! pointers to an optional layer, such as relaying.
-//!
-//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
-//! generator, the event queue, the counters, and the estimates of the uplink.
+//! See [`crate::node`] and [`crate::membership`] for the other terms, and [`crate::protocol::Cx`] for `cx`.
 
 use alloc::vec::Vec;
 

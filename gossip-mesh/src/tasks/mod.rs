@@ -1,5 +1,7 @@
 //! A distributed task queue without a broker. A task names a skill, and runs at least once on a worker with that skill.
 //!
+//! A *run* is one attempt at a task. It occupies one of the worker's *slots*.
+//!
 //! Three members store each task, so it survives the failure of its submitter and of its worker. One of them is the
 //! task's *owner*, which assigns it to a worker. That is the submitter for as long as it is alive.
 

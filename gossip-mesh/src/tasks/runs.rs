@@ -1,5 +1,5 @@
-//! The calls with which a worker reports on its runs. A *run* is one attempt at a task. Workers in this process and
-//! outside it use the same calls.
+//! The calls with which a worker reports on its [runs](super). Workers in this process and outside it use the same
+//! calls.
 
 use gossip_core::kv::KvError;
 use gossip_core::{Instant, Node};

@@ -1,7 +1,7 @@
 //! Runs tasks by calling a handler function of the application.
 //!
-//! The task state machine sends each registered worker *orders* to run or stop a task. A *run* is one attempt at a
-//! task, and occupies one of the worker's *slots*. A *seat* is the id of a registered worker.
+//! The task state machine sends orders to each registered worker. See [`super::clients`] for orders and seats, and
+//! [`crate::tasks`] for runs and slots.
 
 use std::collections::BTreeMap;
 use std::fmt;

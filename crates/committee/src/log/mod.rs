@@ -1,8 +1,8 @@
 //! The write-ahead log of a voting member: its replay after a restart, and the checkpoints that shorten it.
 //!
 //! The log begins with a *checkpoint*, a copy of the whole replicated state. The decisions since then follow, with the
-//! inputs of the consensus on each. A *height* is the number of a decision. A new checkpoint is written once the rest
-//! of the log is about as long as the last one, so checkpoints cost about as much as the decisions do.
+//! inputs of the consensus on each [height](crate::committee). A new checkpoint is written once the rest of the log is
+//! about as long as the last one, so checkpoints cost about as much as the decisions do.
 //!
 //! In Byzantine mode (`Faults::Lies`) all members also copy the state at the same heights, so that their copies can be
 //! compared. Such a state is called *common*. While the state is small, that is every 64 heights, as version 0.1.1

@@ -1,19 +1,14 @@
 //! This member's claims to locks and roles, and the lease that keeps them alive.
 //!
-//! A *claim* is a request for a lock or a *role*, which is a lock whose holder is the leader of an election. The
-//! *registry* is the state machine that the committee replicates. It has a queue of claims for each lock, and the first
-//! claim holds the lock. This file is the client's side: it turns claims into commands for the registry, and decides
-//! when the application may rely on a lock.
+//! This file is the client's side: it turns claims into commands for the registry, and decides when the application may
+//! rely on a lock. See [`crate::registry`] and [`crate::committee`] for the terms.
 //!
-//! All claims of a member share one *session* in the registry, and that session has one *lease*: the time after which
-//! the registry drops the claims. Each accepted claim, release or renewal extends the lease. This member counts the
-//! lease from the time at which it submitted that command. So the lease ends on this member before it ends in the
-//! registry.
+//! This member counts the lease from the time at which it submitted the command that extended it. So the lease ends on
+//! this member before it ends in the registry.
 //!
-//! - The *committee* is the group of members that vote on the order of commands. A command that has its place in that
-//!   order is *decided*. From its submission until then it is *in flight*.
-//! - A *fencing token* is a number that is higher for each later holder of a lock.
-//! - A *generation* is one run of a member's program. Commands call it `life`.
+//! - A command that has its place in the committee's order is *decided*. From its submission until then it is *in
+//!   flight*.
+//! - Commands call a generation `life`.
 //! - A claim's *local number* counts from 1 in each generation. Its *registry number* is the local number plus the
 //!   session's offset, so that it differs from the numbers of earlier generations.
 //! - The *node's clock* gives `now`. It may stand still while the machine is suspended. The *lease clock* is the node's

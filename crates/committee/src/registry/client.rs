@@ -1,14 +1,13 @@
 //! The client of the registry: the interface through which a member uses locks, elections and agreed keys.
 //!
-//! The *committee* is the group of members that vote, each from its *seat*. It replicates the *registry*, the state
-//! machine with the locks and keys. [`Client`] wraps this member's [`Committee`] layer, and adds three things:
+//! [`Client`] wraps this member's [`Committee`] layer, and adds three things:
 //!
 //! - It matches each decided command to the call that submitted it. A *ticket* identifies a call until its result
 //!   comes.
-//! - It submits this member's *claims* (requests for locks and roles), and renews the *lease* that they share.
+//! - It submits this member's claims, and renews the lease that they share.
 //! - It retries failed writes to the log, and keeps the member from voting while the disk fails.
 //!
-//! To *found* a committee is to create the cluster's first one. [`Client::advance`] runs after each input.
+//! [`Client::advance`] runs after each input. See [`crate::registry`] and [`crate::committee`] for the terms.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

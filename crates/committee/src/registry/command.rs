@@ -1,6 +1,6 @@
 //! The commands of the registry, and their encoding: one byte for the kind, followed by the fields.
 //!
-//! A *claim* is a request for a lock or a role. A *generation* is one run of a member's program.
+//! See [`crate::registry`] for claims, and [`crate::committee`] for generations.
 
 use gossip_core::NodeId;
 

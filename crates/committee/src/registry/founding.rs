@@ -1,7 +1,6 @@
 //! The client's calls that choose the members of the committee, the group that votes.
 //!
-//! To *found* a committee is to create the cluster's first one. A key in the gossiped key-value store then announces
-//! it.
+//! Once a committee is [founded](crate::registry), a key in the gossiped key-value store announces it.
 
 use std::time::Duration;
 

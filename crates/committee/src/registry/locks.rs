@@ -1,12 +1,6 @@
 //! The table of locks and roles, as the committee (the members that vote) replicates it.
 //!
-//! A *role* is a lock whose holder is the leader of an election. A *claim* is a member's request for a lock or a role.
-//! Each lock has a queue of claims, and the first one holds it. Each new holder gets a *fencing token*, a number that
-//! is higher than all earlier ones.
-//!
-//! All claims of a member belong to one *session*, which has a time limit, its *lease*. Each claim, release and renewal
-//! extends that lease. If it runs out, all claims of the session end. A session belongs to one *generation*, that is
-//! one run of the member's program.
+//! See [`crate::registry`] for the terms. A session belongs to one [generation](crate::committee).
 //!
 //! Every member that has a copy of the table applies the same commands in the same order, so nothing here reads a local
 //! clock. `now_ms` is the *decided time*: a clock in milliseconds that the committee advances with each decision.

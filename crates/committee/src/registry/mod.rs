@@ -3,6 +3,13 @@
 //! The committee puts [`Command`]s into one order, and each replica applies them to its [`Registry`]. A command gives
 //! its sender a [`Reply`], and tells all replicas what it did by [`Change`]s. A member uses the registry through a
 //! [`Client`]. The *height* of a decision is its position in that order.
+//!
+//! - A *role* is a lock whose holder is the leader of an election.
+//! - A *claim* is a member's request for a lock or a role. Each lock has a queue of claims, and the first one holds it.
+//! - Each new holder gets a *fencing token*, a number that is higher than all earlier ones.
+//! - All claims of a member belong to one *session*, which has a time limit, its *lease*. Each accepted claim, release
+//!   or renewal extends the lease. If it runs out, all claims of the session end.
+//! - To *found* a committee is to create the cluster's first one.
 
 mod checks;
 mod claims;

@@ -1,8 +1,8 @@
 //! This member's commands, from their submission to their result.
 //!
 //! A command goes to the *leader*, the member that proposes the next batch. If no result comes, it is retransmitted to
-//! all *seats*, the voting members. A *window* limits the bytes in flight. The caller gets a *ticket*, which the result
-//! carries too. Commands are numbered within a *generation*, one run of the member's program.
+//! all seats. A *window* limits the bytes in flight. The caller gets a *ticket*, which the result carries too. Commands
+//! are numbered within a generation. See [`crate::committee`] for seats and generations.
 
 pub(crate) mod pending;
 pub(crate) mod reading;

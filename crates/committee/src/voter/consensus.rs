@@ -4,7 +4,8 @@
 //! This file gives it timers, signatures and retransmission, and collects its inputs for the write-ahead log. It does
 //! no I/O: the caller drains `records` and `messages`.
 //!
-//! - A *seat* is a voting member (a validator). Its *place* is its index in the list of seats.
+//! See [`crate::committee`] for seats (validators), and [`crate::voter`] for places and the modes of `Faults`.
+//!
 //! - A height takes one or more *rounds*. In each, one seat proposes a value. The seats then *prevote* and *precommit*,
 //!   either for that value or for *nil*. A quorum of precommits for a value decides it.
 //! - *This seat* is the local member. A *quorum* is a majority of the seats, or over two thirds in Byzantine mode.
@@ -12,7 +13,7 @@
 //! - A height is *idle* until this seat enters its first round.
 //! - A *spare* vote is one without which round 0 should still reach a quorum. Its seat sends it only if the height is
 //!   still undecided after a delay, to save traffic.
-//! - `Faults::Lies` is the Byzantine mode, in which everything is signed. `Faults::Crashes` tolerates only crashes.
+//! - In Byzantine mode everything is signed.
 //! - `Cx` holds no data. It only names the types of votes, values and seats for the Malachite library.
 //!
 //! Each function that returns an `Option<Decision>` returns `Some` if the height is decided by that call.

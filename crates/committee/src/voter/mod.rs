@@ -1,8 +1,8 @@
-//! The voter: the role of a member that has a *seat*, that is a vote in the committee.
+//! The voter: the role of a member that has a seat. See [`crate::committee`] for seats, decisions and heights.
 //!
-//! The seats agree on one *batch* of commands after the other. Each such *decision* has a *height*, its position in the
-//! log, and takes one or more *rounds*. The voter collects commands in a *pool*, starts a height when there is work,
-//! and checks proposals. It runs one [`Consensus`] for each height, and passes its output to the log and the network.
+//! The seats agree on one *batch* of commands after the other. Each decision takes one or more rounds. The voter
+//! collects commands in a *pool*, starts a height when there is work, and checks proposals. It runs one [`Consensus`]
+//! for each height, and passes its output to the log and the network.
 //!
 //! - A seat's *place* is its index in the list of seats.
 //! - *Decided time* is the committee's own clock. Each batch advances it by the time that its proposer has measured.

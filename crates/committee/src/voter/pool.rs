@@ -1,6 +1,6 @@
 //! The pool: commands that a voting member has received, and that wait to be proposed in a batch.
 //!
-//! Each member numbers its commands within its *generation*, one run of its program. The committee accepts them only
+//! Each member numbers its commands within its [generation](crate::committee). The committee accepts them only
 //! in that order, without gaps. Several functions take `next_number`. Given a member and a generation, it returns the
 //! number that the committee accepts next, or `None` if that generation is outdated.
 

@@ -1,4 +1,4 @@
-//! How a member gets its *seat*, that is its vote in the committee, and how it learns of a change of the seats.
+//! How a member gets its [seat](crate::committee), and how it learns of a change of the seats.
 //!
 //! A member is *wanted* once the committee has decided that it shall have a seat. It then starts a log, and submits a
 //! command that takes the seat.

@@ -1,8 +1,6 @@
 //! The interface between a member and its disk: what the member reads at startup, and the writes that it requests.
 //!
-//! The *driver* is the code that runs the member and does its I/O. Keys and tasks are each stored as a *snapshot* of the
-//! whole state, and a *journal* of the later changes. A journal consists of numbered *batches*. A snapshot *covers* a
-//! batch if it already holds that batch's changes.
+//! See [`crate::disk`] for the driver, snapshots, journals and batches.
 
 /// Everything that a member has on its disk. The default is a new, empty disk.
 #[derive(Clone, Debug, Default)]

@@ -1,4 +1,4 @@
-//! Tracks the appends to one journal, a file of numbered *batches* of changes. The keys and the tasks each have one.
+//! Tracks the appends to one [journal](super). The keys and the tasks each have one.
 //!
 //! At most one append is in flight. Changes that happen meanwhile share the next one (group commit). The batches of a
 //! failed append stay in memory, and are appended again.

@@ -1,16 +1,15 @@
-//! Decides when the node's keys and member list are written to disk. The *node* is the state machine of the gossip
-//! protocols. The *driver* is the code that runs it: the driver does the I/O and reports the result.
+//! Decides when the node's keys and member list are written to disk. See [`crate::member`] for the node, and
+//! [`crate::disk`] for the driver, snapshots, journals and batches.
 //!
-//! There are two files. The *snapshot* holds the whole state. The *journal* holds the changes since then, in numbered
-//! *batches*. A local write is appended at once if its caller waits for it. All other changes are appended within a
+//! A local write is appended to the journal at once if its caller waits for it. All other changes are appended within a
 //! second. A new snapshot is taken when the journal has grown as long as the last snapshot, so the average cost of a
 //! write does not grow with the number of keys.
 //!
 //! A caller that waits for its write gets a *ticket*, which is a sequence number. The result of an append applies to
 //! all tickets that were issued before the append began.
 //!
-//! A snapshot *covers* a batch if it holds the batch's changes, so that the journal can drop the batch. A *refusal*
-//! records why and since when the writes to a file fail. A *generation* is the number of one run of the member.
+//! A *refusal* records why and since when the writes to a file fail. A *generation* is the number of one run of the
+//! member.
 
 use std::time::Duration;
 

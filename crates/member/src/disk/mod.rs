@@ -1,6 +1,10 @@
 //! Decides what a member writes to its disk, and when. This module does no I/O: it hands each [`Write`] to the
 //! *driver*, the code that runs the member, and the driver reports the result.
 //!
+//! Keys and tasks are each stored in two files. The *snapshot* holds the whole state. The *journal* holds the later
+//! changes, in numbered *batches*. A snapshot *covers* a batch if it already holds that batch's changes. The journal
+//! can then drop the batch.
+//!
 //! Whatever depends on a write waits for that result. Changes that happen together share a write. A failed write is
 //! retried, and a [`Refusal`] records the failure until a write succeeds.
 

@@ -2,9 +2,8 @@
 //! failed.
 //!
 //! There are three queues:
-//! - *Copies* are task records for the members that replicate them. Only the ids are queued, so the latest state is
-//!   sent.
-//! - *Reports* tell a task's owner about a run. The latest report for each task and worker is retried until it is
+//! - [Copies](crate::task) go to replicas. Only the ids are queued, so the latest state is sent.
+//! - [Reports](crate::task) go to owners. The latest report for each task and worker is retried until it is
 //!   acknowledged.
 //! - All other messages are queued as encoded bytes.
 

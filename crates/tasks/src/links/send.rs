@@ -1,8 +1,6 @@
 //! The flush, which hands queued messages to the node, and the handling of their acks and losses.
 //!
-//! A task's *owner* is the member that assigns it to workers. A *report* tells the owner about a run. A *copy* is a
-//! task's record for one of its *keepers*, the members that replicate it. A message that is too long for one packet
-//! becomes a *transfer*, which is sent in fragments.
+//! See [`crate::task`] for owners, keepers, copies and reports, and [`super::long`] for transfers.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

@@ -1,11 +1,8 @@
 //! The owner role: it queues tasks, assigns them to workers, and decides how they end.
 //!
-//! A task's *origin* is the member where it was submitted. Its *keepers* are the members that store its record. The
-//! first keeper is the *owner*, and the others are replicas. The origin is the owner for as long as it is alive.
+//! See [`crate::task`] for origins, owners, keepers and runs, and [`crate::worker`] for offers.
 //!
-//! - An *offer* tells a worker that tasks for a skill are waiting.
-//! - A *run* is one execution of a task.
-//! - A task that was restored from disk is *deferred* until the replicas have sent their records of it.
+//! A task that was restored from disk is *deferred* until the replicas have sent their records of it.
 
 mod auction;
 mod checks;

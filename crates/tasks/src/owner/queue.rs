@@ -1,8 +1,7 @@
 //! The owner's queue of the waiting tasks for one skill.
 //!
-//! The queue also tracks its *offers*: the messages that tell workers that tasks are waiting. A new task causes a few
-//! offers at once. While tasks keep waiting, further offers go out in *rounds* of growing size. A task's *audience* is
-//! the set of workers that meet its further requirements, such as tags.
+//! The queue also tracks its [offers](crate::worker). A new task causes a few offers at once. While tasks keep waiting,
+//! further offers go out in *rounds* of growing size. See `routing/offers.rs` for a task's audience.
 
 use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet};

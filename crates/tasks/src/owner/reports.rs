@@ -1,17 +1,12 @@
 //! Routes reports to the owner of their task, and handles them there.
 //!
-//! A task's *owner* is the member that assigns it to workers and decides how it ends. A *report* tells the owner about
-//! the progress or the end of a *run*, which is one execution of the task. A cancellation travels as a report too.
-//! Members can briefly disagree about who the owner is. So a member that gets a report about a task that it does not
-//! own forwards the report. Each forwarding is one *hop*.
+//! See [`crate::task`] for owners, keepers, runs, reports and outcomes.
 //!
-//! The runs of a task are numbered from 1. That number is a run's *start number*, `start` in the code. A run is
-//! *current* if the owner's record of the task names the run's worker and start number. Any other run is *outdated*.
+//! A cancellation travels as a report too. Members can briefly disagree about who the owner is. So a member that gets a
+//! report about a task that it does not own forwards the report. Each forwarding is one *hop*.
 //!
-//! A task ends with the outcome *lost* if its worker or owner disappears and the task may not be retried.
-//!
-//! *Replicas* are the other members that store a copy of the task's record. Together with the owner they are its
-//! *keepers*.
+//! A run is *current* if the owner's record of the task names the run's worker and start number. Any other run is
+//! *outdated*.
 
 use alloc::string::String;
 use alloc::sync::Arc;

@@ -1,8 +1,7 @@
 //! The owner assigns waiting tasks to the workers that request them.
 //!
-//! A task's *owner* is the member that queues it. A worker requests tasks with a `Take` message, and the owner responds
-//! with a `Give` message. Each assignment is a *start*, and counts as one of the task's tries. Some tasks need a
-//! [permit](super::permits) first.
+//! A worker requests tasks with a `Take` message, and the [owner](crate::task) responds with a `Give` message. Each
+//! assignment is a start, and counts as one of the task's tries. Some tasks need a [permit](super::permits) first.
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -1,15 +1,12 @@
 //! Task submission, from the call until the replicas have responded.
 //!
-//! A task's *origin* is the member at which it was submitted. Its *owner* is the member that assigns it to workers. At
-//! first the origin is the owner. It stores a record of the task, queues the task for a worker, and sends a copy of the
-//! record to a few other members, the *replicas*. The owner and the replicas are the task's *keepers*.
+//! At first the origin is the owner. It stores a record of the task, queues the task for a worker, and sends a copy of
+//! the record to a few replicas. See [`crate::task`] for these roles, and [`crate::store`] for logs and generations.
 //!
 //! A submission is *pending* until each replica has stored or refused its copy. Then the application gets the event
 //! [`News::Kept`].
 //!
-//! - A member's *generation* changes each time that it restarts.
-//! - A *log* is the table of the task records from one generation of an origin.
-//! - [`Extras`] are the optional settings of a task, such as a start delay or an idempotency key.
+//! [`Extras`] are the optional settings of a task, such as a start delay or an idempotency key.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

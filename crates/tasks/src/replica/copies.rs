@@ -1,6 +1,6 @@
 //! Tracks which replicas hold a copy of a task.
 //!
-//! The *keepers* of a task are the members that should store it: its owner and the replicas.
+//! See [`crate::task`] for keepers and replicas.
 
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 

@@ -1,16 +1,12 @@
 //! Replication of task records, and failover to a new owner.
 //!
-//! A task's *origin* is the member at which it was submitted. All tasks of one origin are stored by the same few
-//! members, their *keepers*. The first keeper is the *owner*, which assigns the tasks to workers. The others are
-//! *replicas*. Keepers send each other *copies* of their records, and merge the copies that they receive. When the
-//! owner fails, the next keeper takes over.
+//! All tasks of one origin have the same few keepers. Keepers send each other copies of their records, and merge the
+//! copies that they receive. When the owner fails, the next keeper takes over.
 //!
-//! - A member's *generation* changes each time that it restarts.
-//! - A *log* is the table of the task records from one generation of an origin.
-//! - A *tombstone*, or *mark*, says that some tasks have ended and that their records are deleted.
+//! See [`crate::task`] for these roles, runs and outcomes, and [`crate::store`] for logs, generations and tombstones.
+//!
 //! - A member *drains* while it hands its tasks over before it leaves the cluster.
-//! - A *run* is one execution of a task. A record's field `starts` counts the runs so far.
-//! - An *outcome* is how a task has ended, such as done, failed, or *lost* because its worker or owner disappeared.
+//! - A record's field `starts` counts the runs so far.
 //! - The *rank* of an outcome resolves conflicts. If a task has two different outcomes, the higher rank wins.
 
 pub(crate) mod copies;

@@ -1,8 +1,11 @@
 //! The in-memory store of task records, with indexes for their timers and an account of their memory.
 //!
-//! A task's *origin* is the member where it was submitted. The records from one generation of an origin form a *log*. A
-//! log is stored by a few members, its *keepers*. One of them is the *owner*, which assigns the tasks to workers. When
-//! an ended task's record is deleted, a tombstone (a *mark*) remains, so that an old copy cannot start the task again.
+//! See [`crate::task`] for origins, owners and keepers.
+//!
+//! - A member's *generation* changes each time that it restarts.
+//! - A *log* is the table of the task records from one generation of an origin. A few keepers store it.
+//! - A *tombstone*, or *mark*, says that a range of tasks has ended. It outlasts their deleted records, so that an old
+//!   copy cannot start a task again.
 
 mod check;
 pub(crate) mod ends;

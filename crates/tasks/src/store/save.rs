@@ -3,11 +3,10 @@
 //! This module does no I/O. The application writes the encoded bytes to disk: a snapshot of all tasks, followed by a
 //! journal of changes. Both are sequences of entries. An entry is a record, the removal of a record, or a tombstone.
 //!
-//! - A *tombstone* (the type [`Mark`]) says that a range of tasks has ended. It outlasts their deleted records.
-//! - A task's *input* is its payload. An input or result is *large* if it is longer than [`LARGE`] bytes. The journal
-//!   has each large input only once.
-//! - A task's *replicas* are the other members that store a copy of its record.
-//! - The *retention time* is how long a member stores the result or the tombstone of a task that has ended.
+//! A [tombstone](super) has the type [`Mark`]. The journal has each large input only once. See [`crate::task`] for
+//! large inputs and replicas.
+//!
+//! The *retention time* is how long a member stores the result or the tombstone of a task that has ended.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;

@@ -2,8 +2,7 @@
 //!
 //! Integers are varints. Members share no clock, so times are milliseconds before or after the moment of encoding.
 //!
-//! A task's *owner* is the member that assigns it to workers. A *transfer* sends a long message in fragments. Its
-//! *body* is the task's input or result, and its *head* is the rest of the message.
+//! See [`crate::task`] for owners, and [`crate::links::long`] for a transfer's body and head.
 
 mod notes;
 mod reader;

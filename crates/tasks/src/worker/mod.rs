@@ -1,20 +1,19 @@
 //! The worker role: it requests tasks, hands them to the application, and reports the results.
 //!
-//! A task's *owner* is the member that queues it. Owner and worker exchange these messages:
+//! See [`crate::task`] for owners, replicas, skills, inputs and runs. Owner and worker exchange these messages:
 //!
 //! 1. `Offer`: the owner says that tasks for a skill are waiting.
 //! 2. `Take`: the worker requests tasks for its free slots.
-//! 3. `Give`: the owner assigns tasks. Each one begins a *run*, one execution of the task.
+//! 3. `Give`: the owner assigns tasks. Each one begins a run.
 //! 4. `Reports`: the worker sends the progress or the result of a run.
 //!
-//! - A *skill* is a kind of work, such as `ocr`.
-//! - A *registered worker* is one that the application has added at this member, such as a process. `seat` is its id.
+//! - A *registered worker* is one that the application has added at this member, such as a process. It has a list of
+//!   skills and a number of slots. A *seat* is such a worker, and `seat` is its id.
 //! - A *slot* of a registered worker runs one task at a time.
-//! - The runs of a task are numbered from 1. That number is a run's *start number*, `start` in the code.
-//! - A task's *input* is its payload. It is *large* if it is longer than [`LARGE`] bytes.
+//! - A member's *advert* is its entry in the key-value store, with the skills and slots of all its workers.
+//! - A worker is *hot* while it takes no tasks because its CPU load is too high.
 //! - A *part* is a piece of output that a run streams to the owner before it ends.
 //! - A *retry instruction* is the application's choice of whether and when a failed task runs again.
-//! - A task's *replicas* are the other members that store a copy of the owner's record of it.
 
 mod failures;
 mod parts;

@@ -1,7 +1,6 @@
 //! Registers and removes the application's workers, and advertises them to the other members.
 //!
-//! A *seat* is the id of one registered worker. The *advert* is this member's entry in the key-value store, with the
-//! skills and slots of all its workers. A worker is *hot* while it takes no tasks because the CPU load is too high.
+//! See [`crate::worker`] for seats, adverts and hot workers.
 
 use core::time::Duration;
 

@@ -1,13 +1,8 @@
 //! Tracks the workers at this member: their free slots, the offers that they have received, and their running tasks.
 //!
-//! - A *seat* is one worker that the application has registered at this member, such as a process. It has a list of
-//!   skills and a number of slots.
-//! - A *skill* is a kind of work, such as `ocr`.
-//! - A *slot* runs one task at a time.
-//! - An *owner* is a member that queues tasks. It sends an *offer* to say that tasks for a skill are waiting.
-//! - A *request* asks an owner for tasks. It reserves one free slot for each of them until the response arrives.
-//! - A *run* is one execution of a task. The runs of a task are numbered from 1, and that is their *start number*.
-//! - A *report* tells the owner about the progress or the end of a run.
+//! A *request* asks an owner for tasks. It reserves one free slot for each of them until the response arrives.
+//!
+//! See [`crate::worker`] for seats, slots and offers, and [`crate::task`] for owners, skills, runs and reports.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;

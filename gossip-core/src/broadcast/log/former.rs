@@ -1,9 +1,8 @@
 //! Repairs the messages that an origin sent before it restarted.
 //!
-//! An *origin* is the member that published a message, and a *generation* is one run of it. A generation is *former*
-//! once this node has heard of a later one. Its messages are left out of the fingerprints that members compare, so a
-//! member that has missed one does not notice that. Therefore the members that hold such messages announce them unasked,
-//! in a digest of their own.
+//! A [generation](crate::membership) of an [origin](crate::broadcast) is *former* once this node has heard of a later
+//! one. Its messages are left out of the fingerprints that members compare, so a member that has missed one does not
+//! notice that. Therefore the members that hold such messages announce them unasked, in a digest of their own.
 //!
 //! The record of a former generation is *closed* when its messages have left the history. Its messages count as known
 //! from then on, so that none is delivered twice.

@@ -1,7 +1,7 @@
-//! The delivery state of each recent message, its *flight*: which neighbours have it, and whose acks are pending.
+//! The delivery state of each recent message, its flight.
 //!
-//! A *place* is a message's position in the history. A *slot* numbers the link to a neighbour, and `Slots` is a set of
-//! links. The *send window* limits the bytes that are sent and not yet acked.
+//! `Slots` is a set of links. See [`crate::broadcast`] for flights, places and slots, and [`push`](super) for the send
+//! window.
 
 use core::cmp::Reverse;
 use core::time::Duration;

@@ -1,7 +1,7 @@
 //! Pushes new messages to neighbours, and retransmits them (the eager push of Plumtree: Leitão et al., SRDS 2007).
 //!
-//! A *neighbour* is a member to which this node has a link, and a *slot* numbers that link. The links that belong to
-//! the spanning tree are its *branches*. Each link has an *outbox*, the queue of what waits to be sent over it.
+//! The links that belong to the spanning tree are its *branches*. Each link has an *outbox*, the queue of what waits to
+//! be sent over it.
 //!
 //! A neighbour acks each message. Without an ack the message is sent once more. After that the neighbour is only asked
 //! whether it has the message, which is cheaper. Each transmission and each such query is an *attempt*. A neighbour
@@ -9,14 +9,9 @@
 //!
 //! The *retransmission budget* limits retransmissions: each ack adds one to it, and each retransmission takes one.
 //!
-//! The *history* holds the recent messages, and a *place* is a position in it. A *short id* is the 4-byte form of a
-//! message's id. A message's *flight* records which neighbours have it, and which acks are pending. A *manifest* is a
-//! message that describes a large payload, which follows in parts.
+//! The *send window* limits the bytes that are sent and not yet acked.
 //!
-//! The *uplink* is this node's own network link. The *send window* limits how much may be in flight without an ack.
-//!
-//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
-//! generator, the event queue, the counters, and the estimates of the uplink.
+//! See [`crate::broadcast`] for the other terms, and [`crate::protocol::Cx`] for `cx` and the uplink.
 
 pub(super) mod flights;
 pub(super) mod lazy;

@@ -1,5 +1,6 @@
-//! Handles what neighbours send: pushed messages, acks, announcements and requests. A *neighbour* is a member to which
-//! this node has a link, and a *slot* numbers that link. A *place* is a message's position in the history.
+//! Handles what neighbours send: pushed messages, acks, announcements and requests.
+//!
+//! See [`crate::broadcast`] for neighbours, slots and places.
 
 use crate::broadcast::accept::Arrival;
 use crate::broadcast::message::MessagePlace;

@@ -1,6 +1,7 @@
-//! The *outbox* of a link: the messages that wait to be sent to one neighbour, and the control entries, such as acks
-//! and requests, each of which is a 4-byte *short id* of a message. They are sent together, so that packets are few and
-//! full. A *place* is a message's position in the history, and its *class* is its urgency.
+//! The outbox of a link: the messages that wait to be sent to one neighbour, and the control entries, such as acks and
+//! requests. They are sent together, so that packets are few and full. Each control entry is the short id of a message.
+//!
+//! A message's *class* is its urgency. See [`crate::broadcast`] for short ids and places.
 
 use alloc::vec::Vec;
 

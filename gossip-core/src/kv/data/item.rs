@@ -1,7 +1,6 @@
-//! An *item* is all that a member knows of one key: its content, the writes that made it, and its expiry time.
+//! The item of one key. See [`crate::kv`] for items, dots and heads.
 //!
-//! The store keeps an item as a [`Held`], which is compact in the common case of one plain value. A *dot* names one write
-//! by its writer and counter. The *heads* of an item are its latest writes: several only after concurrent writes.
+//! The store keeps an item as a [`Held`], which is compact in the common case of one plain value.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

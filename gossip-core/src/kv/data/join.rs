@@ -2,17 +2,10 @@
 //!
 //! The merge is the *join* of a CRDT: it gives the same result in any order, and repeating it changes nothing.
 //!
-//! - An *item* is all that one member knows of one key: its content, and the writes that made it.
-//! - A *dot* names one write by its writer and a counter. A *writer* is one run, or *generation*, of a member.
-//! - The *heads* of an item are its latest writes. There are several only after concurrent writes.
-//! - The *context* is the set of all dots that this node has seen. A write that is in the context but not in the store
-//!   was overwritten or deleted, so a join does not bring it back.
 //! - A write is *stable* when every member is known to have seen it.
-//! - A *tombstone* is the item of a deleted key.
 //! - A *signed key* has an owner, the only member that may write it. The owner signs each value.
 //!
-//! `cx` holds the state that the node's protocols share: the time (`now`), this node's identity (`me`), the
-//! configuration, the member list (`table`), the cluster's hash key (`hashes`), the event queue and the statistics.
+//! See [`crate::kv`] for the other terms, and [`crate::protocol::Cx`] for `cx`.
 
 use core::time::Duration;
 

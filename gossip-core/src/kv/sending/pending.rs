@@ -1,7 +1,7 @@
 //! Tracks the local changes of large keys until they are broadcast, so that a message can carry only the change.
 //!
-//! A change applies to a *base*: the key's latest writes (its *heads*) before the change. A receiver that lacks the base
-//! ignores the change, and gets the whole key later by anti-entropy. A *dot* names one write by its writer and counter.
+//! A change applies to a *base*: the key's heads before the change. A receiver that lacks the base ignores the change,
+//! and gets the whole key later by anti-entropy. See [`crate::kv`] for heads and dots.
 
 use alloc::vec::Vec;
 

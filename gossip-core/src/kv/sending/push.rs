@@ -1,11 +1,9 @@
 //! Spreads new writes as rumours if the broadcast tree is not in use, and converts keys to and from their wire form.
 //!
 //! A *rumour* is a write that this node pushes to a few random members. Each member to which it is new pushes it on in
-//! the same way (rumour mongering, infect and die). *Anti-entropy*, the comparison of state between two members, repairs
-//! what a member has missed.
+//! the same way (rumour mongering, infect and die). Anti-entropy repairs what a member has missed.
 //!
-//! An *item* is all that a member knows of one key. An *entry* is a key with its item on the wire. A *dot* names one
-//! write by its writer and counter.
+//! An *entry* is a key with its item on the wire. See [`crate::kv`] for items, dots and anti-entropy.
 
 use gossip_collections::VecDeque;
 use gossip_crdt::{Codec as _, Dot, Stamp};

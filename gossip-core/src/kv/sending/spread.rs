@@ -1,14 +1,12 @@
 //! Sends this node's new writes to all members as broadcast messages, and applies the messages of other members.
 //!
 //! A node numbers its writes with a counter. A message holds one *delta*: the writes in a range of counters, without
-//! those that were overwritten meanwhile. Delivery is best effort. *Anti-entropy*, the comparison of state between two
-//! members, repairs what a member has missed.
+//! those that were overwritten meanwhile. Delivery is best effort. Anti-entropy repairs what a member has missed.
 //!
-//! A *writer* is one run of a member, and an *item* is the stored state of one key. A *flush* hands the unsent writes
-//! to the broadcast protocol, in one or more messages. The *send timer*, `push_at`, is the time of the next flush.
+//! A *flush* hands the unsent writes to the broadcast protocol, in one or more messages. The *send timer*, `push_at`,
+//! is the time of the next flush.
 //!
-//! `cx` holds the state that the node's protocols share: the time (`now`), this node's identity (`me`), the
-//! configuration, the member list (`table`), the cluster's hash key (`hashes`), the event queue and the statistics.
+//! See [`crate::kv`] for the other terms, and [`crate::protocol::Cx`] for `cx`.
 //!
 //! Every member has to handle every message, which costs far more than one more write in a message. So messages are
 //! paced:

@@ -1,6 +1,6 @@
-//! The state of each probe in flight. A *check* holds the pings that were sent to one member, and the deadline of the
-//! next step if no ack arrives. *Helpers* are other members that are asked to ping it. *Observers* are the members that
-//! decide whether it has failed.
+//! The state of each probe in flight. A check holds the pings that were sent to one member, and the deadline of the
+//! next step if no ack arrives. See [`super::detect`] for checks, helpers and claims, and [`super::observers`] for
+//! observers.
 //!
 //! | stage | steps |
 //! |---|---|
@@ -8,7 +8,7 @@
 //! | indirect | ping, ask helpers, wait; repeated while too few helpers reply |
 //! | suspected | ping each quarter of a period and notify the observers, until one gets an ack or enough confirm |
 //!
-//! Gossip that a member is down, a *claim*, is verified without helpers: by three or more direct pings.
+//! A claim that a member is down is verified without helpers: by three or more direct pings.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

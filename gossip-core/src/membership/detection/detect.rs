@@ -13,13 +13,9 @@
 //! this node verifies with its own pings. The other is a broken *promise*: a ping can say when its sender will ping
 //! again, and that ping did not arrive.
 //!
-//! An `index` is the row of a member in the member table. An *intent* is a queued request to send a packet. A *relay*
-//! forwards packets to a member that cannot be reached directly. A member's *profile* lists the relays that reach it.
-//! The *uplink* is this node's own network link. A *generation* is one run of a member. A node is *deaf* if it receives
-//! from nobody.
+//! An `index` is the row of a member. A node is *deaf* if it receives from nobody.
 //!
-//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
-//! generator, the event queue, the counters, and the estimates of the uplink.
+//! See [`crate::membership`] for the other terms, and [`crate::protocol::Cx`] for `cx` and the uplink.
 
 use core::time::Duration;
 

@@ -1,8 +1,7 @@
 //! Chooses the member that this node pings in each period (`probe_interval`).
 //!
-//! Each member has a few *observers*: the members that decide whether it has failed. This node pings its own observers
-//! in turn. Each such ping carries a *promise*: the time until the next ping to that observer. So an observer notices
-//! at once when this node falls silent.
+//! This node pings its own [observers](super::observers) in turn. Each such ping [promises](super::promises) the time
+//! until the next ping to that observer. So an observer notices at once when this node falls silent.
 //!
 //! Every fifth ping goes to a random member instead. A *round* is a shuffled list of all live members, and these pings
 //! work through it (SWIM §4.3). So every member is pinged by somebody, even if its observers have failed.

@@ -1,6 +1,6 @@
-//! The evidence against a suspected member. An *accuser* is a member that got no ack from the suspect. Only accusers
-//! that are *observers* of the suspect count as confirmations. Observers are ranked by a hash, and the members next in
-//! rank are *spares*, which are asked if too few observers confirm.
+//! The evidence against a suspected member. Only [accusers](super::quorum) that are [observers](super::observers) of
+//! the suspect count as confirmations. Observers are ranked by a hash, and the members next in rank are *spares*, which
+//! are asked if too few observers confirm.
 
 use core::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Long messages: those that fit into no packet go in pieces.
+//! Long messages: those that fit into no packet go in pieces, as a *transfer*.
 //!
 //! ```text
 //! sender                          receiver

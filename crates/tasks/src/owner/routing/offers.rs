@@ -1,8 +1,8 @@
 //! Decides which workers are told about waiting tasks, and which task each worker may take.
 //!
-//! The *owner* of a task is the member that queues it, and a *skill* is a kind of work. Workers pull their tasks. The
-//! owner has a queue for each skill, and sends an *offer* ("tasks are waiting") to a few workers with that skill. A
-//! worker with a free slot then requests tasks.
+//! Workers pull their tasks. The owner has a queue for each skill, and sends an offer to a few workers with that skill.
+//! A worker with a free slot then requests tasks. See [`crate::task`] for owners and skills, and [`crate::worker`] for
+//! offers and hot workers.
 //!
 //! - A task may require more than one skill, or tags, or a minimum trust score. Its *audience* is the set of workers
 //!   that meet those requirements. A task that requires only one skill has no audience: any worker with it will do.
@@ -11,7 +11,6 @@
 //!   only if no other worker could run it.
 //! - A *trial* is an exception for a worker that is avoided only because of other members' ratings. It gets a task now
 //!   and then, so false ratings cannot take all its work away.
-//! - A worker is *hot* while it takes no tasks because its CPU load is too high.
 //! - A worker is *backed off* while the owner gives it no tasks of a skill because its last ones have failed.
 
 use alloc::collections::BTreeSet;
