@@ -151,7 +151,7 @@ async fn record_skipped_messages<P: Address>(shared: &Shared<P>) {
         shared.runtime.sleep(SKIPPED_INTERVAL).await;
         shared.intake.record_skipped();
     }
-    future::pending().await
+    future::pending::<()>().await;
 }
 
 /// Logs the node's events until it stops. Also notes when this member has joined, and where the others see it.
