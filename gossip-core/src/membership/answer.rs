@@ -286,7 +286,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    #[cold]
+    #[cfg_attr(feature = "fast", cold)]
     fn notify_down_sender(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex) {
         // A recheck is a datagram to the member's address. It cannot replace the verdict on other paths.
         let can_recheck = from.is_known() && from.lane == Lane::Datagram;
