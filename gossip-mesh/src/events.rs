@@ -140,7 +140,7 @@ impl<P: Address> Events<P> {
         if missing.is_empty() {
             self.report(recent);
         } else {
-            backlog.await_missing(self.shared.now(), missing, recent.into_iter().map(|kept| (kept.sent, kept)));
+            backlog.await_missing(self.shared.now(), missing, recent);
         }
     }
 
@@ -214,7 +214,7 @@ impl<P: Address> Events<P> {
         if let Some(backlog) = &mut self.backlog {
             let pass = |kept: StoredMessage| {
                 backlog.note_arrival(kept.id());
-                backlog.take(now, past.joined, kept.sent, !past.is_new(&kept), kept)
+                backlog.take(now, past.joined, !past.is_new(&kept), kept)
             };
             messages = messages.into_iter().filter_map(pass).collect();
         } else {
@@ -259,8 +259,8 @@ impl<P: Address> Events<P> {
                     let now = self.shared.now();
                     self.ready
                         .extend(self.arrivals.take_due(now).into_iter().map(Event::Member).map(EventBatch::Other));
-                    let sorted = self.backlog.as_mut().map(|backlog| backlog.take_due(now));
-                    self.report(sorted.unwrap_or_default());
+                    let waiting = self.backlog.as_mut().map(|backlog| backlog.take_due(now));
+                    self.report(StoredMessage::sorted(waiting.unwrap_or_default()));
                 }
             }
         }

@@ -106,3 +106,23 @@ fn a_member_that_was_off_gets_a_gap_for_a_payload_that_nobody_holds() {
         Ok(())
     });
 }
+
+#[test]
+fn a_large_payload_outlasts_a_rolling_restart_that_begins_with_its_sender() {
+    Network::run(1, async |net| {
+        let old = net.start(["a", "b", "c"]).await?;
+        publish_all(&net, &old[0]).await?;
+        let mut new = Vec::new();
+        for member in old {
+            member.leave().await;
+            new.push(net.member(member.name()).start().await?);
+            net.sleep(10 * S).await;
+        }
+        assert_eq!(next_lengths(new[2].events_with_history(), 3).await, LENGTHS);
+
+        let of_sender = new[0].events_with_history();
+        new[1].topic("t").publish(vec![7; 3]).await?;
+        assert_eq!(next_lengths(of_sender, 1).await, [3]);
+        Ok(())
+    });
+}

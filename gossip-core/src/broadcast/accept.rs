@@ -218,7 +218,11 @@ impl<P: Peer> Broadcast<P> {
 
         // A message whose content is still being fetched is delivered later. One that this node published before a
         // restart is only stored, for other members to pull.
-        if !self.awaits_content(id) && id.origin != cx.me.id {
+        if id.origin == cx.me.id {
+            let has_payload_to_fetch = |it: &&Message| it.is_in_parts() && it.topic().first() != Some(&0);
+            self.manifests.extend(self.log.history.get(place).filter(has_payload_to_fetch).cloned());
+            self.follow_manifests(cx);
+        } else if !self.awaits_content(id) {
             let kind = if is_cancellation { MessageKind::Cancellation } else { MessageKind::Ordinary };
             self.deliver_if_wanted(cx, place, kind);
         }

@@ -1,4 +1,4 @@
-//! Sorts messages for a reader that wants the history. Just after this member has joined, the others' history arrives
+//! Holds messages for a reader that wants the history. Just after this member has joined, the others' history arrives
 //! in any order. Until it is complete, messages wait here. Then they are reported with the oldest first.
 
 use std::collections::HashSet;
@@ -12,10 +12,10 @@ const HISTORY_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum time after joining, or after a request for old payloads, for which messages are kept back.
 const MAX_HOLD_TIME: Duration = Duration::from_secs(10);
 
-/// Waiting messages, each with the time at which it was sent.
+/// The waiting messages.
 #[derive(Debug)]
 pub(crate) struct Backlog<T> {
-    waiting: Vec<(Instant, T)>,
+    waiting: Vec<T>,
     due: Option<Instant>,
     /// Old messages whose payloads are being fetched.
     missing: HashSet<MessageId>,
@@ -27,12 +27,7 @@ impl<T> Backlog<T> {
     }
 
     /// Holds these messages and all further ones back, until the missing ones have come.
-    pub(crate) fn await_missing(
-        &mut self,
-        now: Instant,
-        missing: HashSet<MessageId>,
-        messages: impl Iterator<Item = (Instant, T)>,
-    ) {
+    pub(crate) fn await_missing(&mut self, now: Instant, missing: HashSet<MessageId>, messages: Vec<T>) {
         self.waiting.extend(messages);
         self.missing = missing;
         self.due = Some(now + MAX_HOLD_TIME);
@@ -44,14 +39,7 @@ impl<T> Backlog<T> {
 
     /// Holds a message back while the history is still arriving, and returns it otherwise. `joined` is when this member
     /// joined the cluster. `is_old` says that the message belongs to the history, and is not new to the application.
-    pub(crate) fn take(
-        &mut self,
-        now: Instant,
-        joined: Option<Instant>,
-        sent: Instant,
-        is_old: bool,
-        message: T,
-    ) -> Option<T> {
+    pub(crate) fn take(&mut self, now: Instant, joined: Option<Instant>, is_old: bool, message: T) -> Option<T> {
         let Some(joined) = joined.filter(|joined| now < *joined + MAX_HOLD_TIME && self.missing.is_empty()) else {
             if self.due.is_none() {
                 return Some(message);
@@ -59,7 +47,7 @@ impl<T> Backlog<T> {
             if self.missing.is_empty() {
                 self.due = Some(now);
             }
-            self.waiting.push((sent, message));
+            self.waiting.push(message);
             return None;
         };
         if self.due.is_none() && now >= joined + HISTORY_IDLE_TIMEOUT && !is_old {
@@ -68,7 +56,7 @@ impl<T> Backlog<T> {
         if is_old || self.due.is_none() {
             self.due = Some((joined + MAX_HOLD_TIME).min(now + HISTORY_IDLE_TIMEOUT));
         }
-        self.waiting.push((sent, message));
+        self.waiting.push(message);
         None
     }
 
@@ -77,14 +65,13 @@ impl<T> Backlog<T> {
         self.due
     }
 
-    /// Removes and returns all waiting messages if their time has come, the oldest first.
+    /// Removes and returns all waiting messages if their time has come.
     pub(crate) fn take_due(&mut self, now: Instant) -> Vec<T> {
         if self.due.take_if(|due| *due <= now).is_none() {
             return Vec::new();
         }
         self.missing.clear();
-        self.waiting.sort_by_key(|(sent, _)| *sent);
-        self.waiting.drain(..).map(|(_, message)| message).collect()
+        std::mem::take(&mut self.waiting)
     }
 }
 
@@ -96,12 +83,12 @@ mod tests {
     fn messages_wait_for_older_ones_after_joining_and_not_for_ever() {
         let (mut backlog, joined) = (Backlog::new(), Some(Instant::ZERO));
         let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
-        let mut keeps = |number, now, is_old| backlog.take(at(now), joined, at(number), is_old, number).is_none();
+        let mut keeps = |number, now, is_old| backlog.take(at(now), joined, is_old, number).is_none();
         assert!(keeps(3, 0, false) && keeps(1, 1, true) && keeps(2, 1, true) && keeps(4, 2, false));
         assert_eq!((backlog.due(), backlog.take_due(at(2))), (Some(at(1) + HISTORY_IDLE_TIMEOUT), vec![]));
-        assert_eq!(backlog.take_due(at(3)), [1, 2, 3, 4]);
-        assert_eq!(backlog.take(at(3), joined, at(0), false, 5), Some(5));
-        assert_eq!(backlog.take(at(10), joined, at(9), true, 9), Some(9));
-        assert_eq!(backlog.take(at(3), None, at(0), true, 5), Some(5), "alone there is no history to come");
+        assert_eq!(backlog.take_due(at(3)), [3, 1, 2, 4]);
+        assert_eq!(backlog.take(at(3), joined, false, 5), Some(5));
+        assert_eq!(backlog.take(at(10), joined, true, 9), Some(9));
+        assert_eq!(backlog.take(at(3), None, true, 5), Some(5), "alone there is no history to come");
     }
 }

@@ -109,9 +109,7 @@ impl Past {
 
     /// The kept messages, sorted by the time at which they were sent.
     pub(crate) fn recent(&self) -> Vec<StoredMessage> {
-        let mut recent = Vec::from(self.recent.clone());
-        recent.sort_by_key(|message| message.sent);
-        recent
+        StoredMessage::sorted(self.recent.clone().into())
     }
 }
 

@@ -29,6 +29,20 @@ impl StoredMessage {
         Self { sent, content: Content::Own { id, topic, payload } }
     }
 
+    /// Sorts messages with the oldest first. Their times are estimates, so those of one sender follow its numbers.
+    pub(crate) fn sorted(mut messages: Vec<Self>) -> Vec<Self> {
+        messages.sort_by_key(Self::id);
+        for of_sender in messages.chunk_by_mut(|a, b| a.id().origin == b.id().origin) {
+            let mut latest = Instant::ZERO;
+            for message in of_sender {
+                latest = latest.max(message.sent);
+                message.sent = latest;
+            }
+        }
+        messages.sort_by_key(|message| message.sent);
+        messages
+    }
+
     /// The unique id.
     pub fn id(&self) -> MessageId {
         match &self.content {
@@ -67,5 +81,24 @@ impl StoredMessage {
 
     pub(crate) fn size(&self) -> usize {
         self.content_len() + MESSAGE_OVERHEAD_BYTES
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_core::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn messages_of_one_sender_keep_its_order_whatever_their_times_say() {
+        let message = |(sender, sequence, micros)| {
+            let id = MessageId { origin: NodeId::from_name(sender), generation: 1, sequence };
+            StoredMessage::own(Instant::from_micros(micros), id, Bytes::new(), Bytes::new())
+        };
+        let arrived = [("a", 4, 50), ("a", 3, 10), ("b", 9, 30), ("a", 2, 11), ("a", 1, 11)].map(message);
+
+        let sorted = StoredMessage::sorted(arrived.into());
+        assert_eq!(sorted.iter().map(|it| it.id().sequence).collect::<Vec<_>>(), [1, 2, 3, 9, 4]);
     }
 }

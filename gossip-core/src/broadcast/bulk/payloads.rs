@@ -124,7 +124,8 @@ impl<P: Peer> Broadcast<P> {
     fn begin_fetches(&mut self, cx: &mut Cx<'_, P>) {
         for head in core::mem::take(&mut self.manifests) {
             // If messages go only to members that want the topic, the neighbours may have no part. The origin has all.
-            let origin = cx.table.find(head.id.origin).filter(|_| self.topics.is_active());
+            let is_own = head.id.origin == cx.me.id;
+            let origin = cx.table.find(head.id.origin).filter(|_| self.topics.is_active() && !is_own);
             let bearer = self.bearer(head.id);
             let (is_filtered, is_busy) = (origin.is_some(), self.flights.is_busy(cx.now));
             let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
@@ -134,12 +135,13 @@ impl<P: Peer> Broadcast<P> {
             if head.topic() == crate::reserved::topic::KV && !self.was_member_at(born) {
                 continue;
             }
-            if let Some(place) = place.filter(|_| self.bulk.skipped.covers(cx.table, born)) {
+            // A sender that has restarted becomes a holder again, because others rely on it.
+            if let Some(place) = place.filter(|_| !is_own && self.bulk.skipped.covers(cx.table, born)) {
                 self.bulk.skipped.insert(place, self.log.history.places().start);
                 continue;
             }
             let is_owed = self.was_member_at(born) || self.log.heads.is_owed(head.id.origin(), head.id.sequence);
-            let awaited = head.topic().first() != Some(&0) && is_owed;
+            let awaited = head.topic().first() != Some(&0) && is_owed && !is_own;
             self.bulk.begin(cx, head, Circumstances { bearer, is_filtered, is_busy, born, awaited }, near);
         }
     }
@@ -185,7 +187,9 @@ impl<P: Peer> Broadcast<P> {
             return;
         }
         for message in core::mem::take(&mut self.bulk.complete) {
-            self.report(cx, message);
+            if message.id.origin != cx.me.id {
+                self.report(cx, message);
+            }
         }
         let mut lost = core::mem::take(&mut self.bulk.lost);
         lost.sort_unstable();
