@@ -21,3 +21,28 @@ struct Driving;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/membership.md")]
 struct Membership;
+
+/// Compiles the code in the README.
+#[cfg(doctest)]
+#[doc = include_str!("../../README.md")]
+struct Readme;
+
+/// Compiles the code on the page about keys.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/keys.md")]
+struct Keys;
+
+/// Compiles the code on the page about messages.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/messages.md")]
+struct Messages;
+
+/// Compiles the code on the page about tasks.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/tasks.md")]
+struct Tasks;
+
+/// Compiles the code on the page about the committee.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/committee.md")]
+struct Committee;
