@@ -2,11 +2,18 @@
 
 use std::process::Command;
 
-fn help(path: &str, width: usize) -> String {
+pub(crate) fn help(path: &str, width: usize) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_gossip"));
     let output = command.args(path.split_whitespace()).arg("-h").env("COLUMNS", width.to_string()).output().unwrap();
     assert!(output.status.success(), "{path}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
+}
+
+/// Returns the commands that a help lists.
+pub(crate) fn subcommands(help: &str) -> impl Iterator<Item = &str> {
+    let listed = help.lines().skip_while(|line| *line != "Commands:").take_while(|line| !line.is_empty());
+    let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    names.filter(|name| !["", "help"].contains(name))
 }
 
 #[test]
@@ -46,9 +53,7 @@ fn no_help_has_ragged_lines_at_any_width() {
             text = help(&path, width);
             assert_eq!(ragged(&text, width), None, "`gossip {path} -h` at {width} columns:\n{text}");
         }
-        let listed = text.lines().skip_while(|line| *line != "Commands:").take_while(|line| !line.is_empty());
-        let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-        paths.extend(names.filter(|name| !["", "help"].contains(name)).map(|name| format!("{path} {name}")));
+        paths.extend(subcommands(&text).map(|name| format!("{path} {name}")));
     }
     assert!(seen > 60, "{seen} commands");
 }

@@ -22,7 +22,7 @@ pub(crate) fn blocks(page: &str, language: &str) -> Vec<String> {
 }
 
 /// Repeats `attempt` until it succeeds, as a reader would who waits a moment between commands.
-fn eventually<T>(line: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
+pub(crate) fn eventually<T>(line: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
         match attempt() {
@@ -157,6 +157,17 @@ fn the_commands_of_the_start_page_work_and_leave_nothing_running() {
 fn the_program_of_the_readme_is_the_example_of_gossip_mesh() {
     let example = fs::read_to_string(root().join("gossip-mesh/examples/hello.rs")).unwrap();
     assert_eq!(blocks("README.md", "rust"), [example]);
+}
+
+#[test]
+fn the_figures_of_the_readme_are_those_of_the_benchmarks() {
+    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+    let benchmarks = fs::read_to_string(root().join("docs/benchmarks.md")).unwrap();
+    let (_, table) = readme.split_once("## Figures\n\n").unwrap();
+
+    for row in table.lines().take_while(|line| !line.is_empty()).skip(2) {
+        assert!(benchmarks.contains(row), "docs/benchmarks.md has no row that begins with {row}");
+    }
 }
 
 #[test]

@@ -43,7 +43,7 @@ pub(crate) struct AgentArgs {
     /// unspecified (0.0.0.0, [::]) the local address of the route to the first contact
     #[arg(long, value_name = "ADDR")]
     pub(crate) advertise: Option<String>,
-    /// Member to join through, HOST or HOST:PORT. Repeatable, or separated by commas: one that answers is enough
+    /// Seed node to join through, HOST or HOST:PORT. Repeatable, or separated by commas: one that answers is enough
     #[arg(long, value_name = "CONTACT", value_delimiter = ',')]
     pub(crate) join: Vec<String>,
     /// Committee to found, unless the cluster has one: a number of seats, or names with commas between them. Give all

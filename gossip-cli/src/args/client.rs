@@ -73,7 +73,7 @@ const PUBLISH_EXAMPLES: &str = "\
 Examples:
   gossip publish deploy --text 'v1.4.2 is out'
   gossip publish config new.json --wait-coverage 0.99 --timeout 5s
-  tar c site | gossip publish site --class bulk
+  tar cz site | gossip publish site --class bulk
   gossip publish alarm --text fire --class urgent
   gossip publish load --text 0.7 --key web-1 --expires 10s
   tail -f app.log | gossip publish log --each-line
@@ -101,10 +101,10 @@ Examples:
   gossip subscribe deploy
   gossip subscribe deploy --history   recent messages, too
   gossip subscribe --count 1 --json   wait for the next message of any topic
-  gossip subscribe site --count 1 --json | jq -r 'select(.event == \"message\").payload_hex' | xxd -r -p | tar x
+  gossip subscribe site --count 1 --json | jq -r 'select(.event == \"message\").payload_hex' | xxd -r -p | tar xz
 
 If a message is not UTF-8 text, its first bytes are shown as hexadecimal digits, with its length. With
---json the field `payload_hex` has all bytes.
+--json the field `payload_hex` has all bytes. Text is in `payload` instead. A gzip file is never text.
 
 Missed messages are reported on standard error, or with --json as an object: `lagged` if this reader was
 too slow, `gap` if messages of a member can no longer be obtained.
@@ -238,7 +238,7 @@ pub(crate) enum ClientCommand {
     Workers(WorkersArgs),
     /// Show the trust in workers, and where it comes from
     Trust(TrustArgs),
-    /// Name the members that own a key
+    /// Rank the members for a routing key, by rendezvous hashing
     Owners(OwnersArgs),
 }
 
@@ -290,7 +290,7 @@ pub(crate) struct RttArgs {
 #[derive(Args, Debug)]
 #[command(after_help = JOIN_EXAMPLES)]
 pub(crate) struct JoinArgs {
-    /// Members to join through, HOST or HOST:PORT; one that answers is enough
+    /// Members to join through (seed nodes), HOST or HOST:PORT; one that answers is enough
     #[arg(required = true, value_name = "CONTACT", value_delimiter = ',')]
     pub(crate) contacts: Vec<String>,
 }

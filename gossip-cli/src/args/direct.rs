@@ -13,7 +13,7 @@ Examples:
   gossip send web-1 note.txt
   echo hello | gossip send web-1
 
-The message must fit one datagram; it may have 64 KiB if both agents have a stream lane. It is repeated
+The message must fit one datagram; it may have almost 64 KiB if both agents have a stream lane. It is repeated
 until the member acknowledges it, for at most direct.timeout (5 s by default). If it is not delivered, the
 command prints the reason and ends with exit code 1.";
 const INBOX_EXAMPLES: &str = "\

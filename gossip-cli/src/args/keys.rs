@@ -10,7 +10,7 @@ Examples:
   gossip set greeting hello
   gossip set --own port 8080          this member's own key: others see it as @NAME/port
   gossip set config - < config.json   read the value from standard input: text or bytes
-  gossip set leader web-1 --wait majority --timeout 2s
+  gossip set release v2 --wait majority --timeout 2s
   gossip set banner 'back at five' --if-absent --expires 30m
   gossip set config v2 --if-version 0011aabb.115593420800000123.42
   gossip set highest 97 --type max    keep the higher number
@@ -46,7 +46,7 @@ const ELEMENTS_EXAMPLES: &str = "\
 Examples:
   gossip add tags/web-1 blue canary
   gossip remove tags/web-1 blue
-  gossip add revoked key-7 --type strict-set
+  gossip add admins anna --type strict-set   a concurrent removal wins
 
 If an element is added and removed at the same time, it is in a set, but not in a strict-set. If the key
 has another type, nothing is written and the exit code is 1.";
@@ -110,7 +110,7 @@ The whole file is checked first. If anything in it is wrong, nothing is imported
 keys, which are written as @NAME/KEY, and leaves out those of other members.";
 const EXPORT_EXAMPLES: &str = "\
 Examples:
-  gossip export > backup.json
+  gossip export > keys.json
   gossip export --prefix services/
   gossip export --all                 own keys, too, as @NAME/KEY
 
@@ -187,7 +187,7 @@ pub(crate) struct HowArgs {
     /// Write this member's own key, which no other member can change
     #[arg(long)]
     pub(crate) own: bool,
-    /// Remove the key everywhere after this time, such as 500ms or 10s, unless it is written again. Default: never
+    /// TTL: remove the key everywhere after this time, such as 10s, unless it is written again. Default: never
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) expires: Option<Duration>,
     #[command(flatten)]

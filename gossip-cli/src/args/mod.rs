@@ -147,7 +147,7 @@ const KEYGEN_EXAMPLES: &str = "\
 Examples:
   gossip keygen /etc/gossip/keyring
   gossip agent --bind 0.0.0.0 --join seed.example.net --keyring /etc/gossip/keyring
-  umask 077; gossip keygen new && cat new keyring > both     the new key first, to begin a key change
+  umask 077; gossip keygen new && cat new keyring > both     the new key first, to begin a key rotation
   gossip keygen --identity /etc/gossip/identity              for one member; never copy this file
 
 Copy the keyring to all members. Only its owner may read it. docs/security.md explains how to encrypt a running
@@ -158,7 +158,8 @@ Examples:
   gossip keygen --identity admission                  once; keep this file away from the members
   gossip admit admission 5f0c8a9b… >> identity        for each new member, whose file `identity` has this id
 
-Members with a line `admit ID` in their members file accept members with a certificate by the key pair of that id.";
+Members with a line `admit ID` in their members file accept members with a certificate by the key pair of that id.
+If the cluster has a label, give it with --cluster.";
 
 const CHECK_EXAMPLES: &str = "\
 Examples:

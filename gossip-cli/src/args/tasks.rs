@@ -20,7 +20,8 @@ Examples:
   gossip submit --can chat --key customer-7 --text hello
 
 Guarantees:
-  - A task is safe when its id is printed without a warning: this agent and two others have it.
+  - A task is safe when its id is printed without a warning: this agent and two others have it. A cluster of \
+    one or two members keeps fewer copies, and does not warn of that.
   - It runs at least once. It starts again only if it failed, if its worker failed, restarted or does not \
     answer, or in a partition. GOSSIP_TASK is the same each time, so a worker can recognise it.
   - One result is kept. With --retries 0 it starts at most once, and ends as `lost` if that start is interrupted.
