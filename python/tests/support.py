@@ -12,8 +12,10 @@ import unittest
 from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Any, TypeVar
+from unittest import mock
 
-from gossip_mesh import Mesh
+from gossip_mesh import Mesh, NotFound
+from gossip_mesh._http import Connection
 
 T = TypeVar("T")
 
@@ -45,6 +47,18 @@ async def eventually(check: Callable[[], Awaitable[object]]) -> None:
 def agent_pid(mesh: Mesh) -> int:
     assert mesh._agent and mesh._agent._process
     return mesh._agent._process.pid
+
+
+def without_pools() -> contextlib.AbstractContextManager[object]:
+    """Makes agents answer the request for a pool as those up to 0.1.3 do."""
+    send = Connection.send
+
+    async def refuse_pools(connection: Connection, request: bytes) -> None:
+        if request.startswith(b"POST /v1/tasks/work/pool"):
+            raise NotFound("there is no such route")
+        await send(connection, request)
+
+    return mock.patch.object(Connection, "send", refuse_pools)
 
 
 class Case(unittest.IsolatedAsyncioTestCase):

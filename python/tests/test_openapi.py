@@ -16,7 +16,7 @@ import gossip_mesh
 from gossip_mesh import Fail, Mesh, Retry, TaskFailed, TaskOptions, current_task
 from gossip_mesh._http import Connection
 
-from .support import Case, agent_pid, eventually, soon, take
+from .support import Case, agent_pid, eventually, soon, take, without_pools
 
 TYPES = {str: {"string"}, bool: {"boolean"}, int: {"integer", "number"}, float: {"number"}, list: {"array"}}
 
@@ -116,8 +116,9 @@ class OpenApiTest(Case):
         with mock.patch.object(Connection, "send", autospec=True, side_effect=Connection.send) as send:
             a = await self.member("a", tags={"x": "y"})
             b = await self.member("b")
-            b.worker("w")(str)
-            await soon(a.run("w"))
+            with without_pools():
+                b.worker("w")(str)
+                await soon(a.run("w"))
             await b.close()
             with self.assertRaisesRegex(TaskFailed, "was lost"):
                 await soon(use_everything(a))

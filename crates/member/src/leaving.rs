@@ -57,10 +57,8 @@ impl Leaving {
             *self = if tasks.is_settled() { Self::Settled } else { Self::TimedOut };
             return None;
         }
-        for worker in tasks.seats().collect::<Vec<_>>() {
-            // An advert that cannot be withdrawn goes when the node leaves.
-            _ = tasks.stop_work(node, now, worker);
-        }
+        // An advert that cannot be withdrawn goes when the node leaves.
+        _ = tasks.stop_all_work(node, now);
         *self = Self::Reporting(now + REPORT_TIME);
         Some(Output::WorkStopped)
     }

@@ -10,7 +10,7 @@ use gossip_core::{Identity, NodeId};
 
 use crate::replica::placement::{Candidate, Choice, Site, choose};
 use crate::task::{MAX_SKILLS, Skill};
-use crate::worker::slots::Seat;
+use crate::worker::registry::Registry;
 
 /// Maximum number of skills in an advert, and of its sets. Versions up to 0.1.2 read only [`MAX_SKILLS`] of them.
 pub(crate) const MAX_ADVERTISED: usize = 256;
@@ -29,16 +29,20 @@ pub struct Advert {
 impl Advert {
     /// The advert of some seats as text: `slots=4 can=ocr,translate sets=ocr,translate hot=ocr`. `sets` has the skills
     /// of each seat with several, and `hot` those whose seats all pause.
-    pub(crate) fn encode<'a>(seats: &(impl Iterator<Item = &'a Seat> + Clone)) -> Option<String> {
+    /// `adopts=1` says that a pool outlives the member.
+    pub(crate) fn encode(registry: &Registry) -> Option<String> {
+        let seats = registry.values().filter(|seat| seat.slots > 0);
         let skills = seats.clone().flat_map(|seat| &seat.skills);
         // The advert stays the same while a worker on standby reserves one task after the other.
-        let slots =
-            seats.clone().filter(|seat| !seat.is_standby()).map(|seat| u32::from(seat.slots)).sum::<u32>().max(1);
+        let slots = registry.total_slots().max(1);
         let can = Some(list(skills.clone())).filter(|can| !can.is_empty())?;
         let sets = seats.clone().filter(|seat| seat.skills.len() > 1).map(|seat| list(seat.skills.iter()));
         let sets = sets.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(";");
-        let hot = list(skills.filter(|skill| seats.clone().all(|seat| seat.is_hot || !seat.has_skill(skill))));
-        let words = [("sets", sets), ("hot", hot)].into_iter().filter(|(_, value)| !value.is_empty());
+        let cool: BTreeSet<&Skill> = seats.filter(|seat| !seat.is_hot).flat_map(|seat| &seat.skills).collect();
+        let hot = list(skills.filter(|skill| !cool.contains(skill)));
+        let adopts = if registry.pools.values().any(|pool| pool.outlives_member && pool.slots > 0) { "1" } else { "" };
+        let words = [("sets", sets), ("hot", hot), ("adopts", adopts.into())];
+        let words = words.into_iter().filter(|(_, value)| !value.is_empty());
         Some(words.fold(format!("slots={slots} can={can}"), |text, (name, value)| format!("{text} {name}={value}")))
     }
 
@@ -95,6 +99,8 @@ pub(crate) struct Cluster {
     sets: BTreeMap<NodeId, Vec<Vec<Skill>>>,
     /// The skills for which a worker takes no tasks because of its load.
     hot: BTreeMap<NodeId, Vec<Skill>>,
+    /// The workers that adopt runs after their restart.
+    adopters: BTreeSet<NodeId>,
     /// Grows when the workers or their tags change.
     pub(crate) revision: u64,
     /// The live workers with each skill, ascending.
@@ -122,6 +128,7 @@ impl Cluster {
             adverts: BTreeMap::new(),
             sets: BTreeMap::new(),
             hot: BTreeMap::new(),
+            adopters: BTreeSet::new(),
             revision: 0,
             workers_by_skill: BTreeMap::new(),
             replica_sets: BTreeMap::new(),
@@ -170,6 +177,7 @@ impl Cluster {
         self.draining.retain(is_known);
         self.silent.retain(is_known);
         self.passed_over.retain(is_known);
+        self.adopters.retain(is_known);
         self.adverts.retain(|id, _| is_known(id));
         self.sets.retain(|id, _| is_known(id));
         self.hot.retain(|id, _| is_known(id));
@@ -224,6 +232,8 @@ impl Cluster {
         let (sets, hot) = (lists(text.unwrap_or_default(), "sets="), lists(text.unwrap_or_default(), "hot=").pop());
         _ = if sets.is_empty() { self.sets.remove(&id) } else { self.sets.insert(id, sets) };
         _ = if let Some(hot) = hot { self.hot.insert(id, hot) } else { self.hot.remove(&id) };
+        let adopts = !lists(text.unwrap_or_default(), "adopts=").is_empty();
+        _ = if adopts { self.adopters.insert(id) } else { self.adopters.remove(&id) };
         match text.and_then(Advert::decode) {
             Some(advert) => _ = self.adverts.insert(id, advert),
             None => _ = self.adverts.remove(&id),
@@ -263,6 +273,11 @@ impl Cluster {
 
     pub(crate) fn is_hot(&self, worker: NodeId, skill: &Skill) -> bool {
         self.hot.get(&worker).is_some_and(|hot| hot.iter().any(|hot| skill.parts().any(|part| part == &**hot)))
+    }
+
+    /// Whether a worker may adopt a run after its restart.
+    pub(crate) fn adopts(&self, worker: NodeId) -> bool {
+        self.adopters.contains(&worker)
     }
 
     pub(crate) fn has_hot_workers(&self) -> bool {

@@ -100,6 +100,7 @@ impl<P: Peer> Layer<P> for Tasks {
             _ = self.advertise(node, now);
         }
         self.worker.handle_timeout(now);
+        self.expire_pools();
         self.handle_owner_timeouts();
         self.repeat_copies();
         self.owner.plan_due_offer_rounds(now);
@@ -199,6 +200,7 @@ impl Tasks {
         let mut came_up = Vec::new();
         let mut left = BTreeSet::new();
         for (member, change) in changes {
+            let has_drained = change == MemberChange::Left || !self.cluster.stays(member.id);
             let is_new = match change {
                 MemberChange::Up | MemberChange::Flapping => {
                     came_up.push(member.id);
@@ -214,7 +216,7 @@ impl Tasks {
                 _ => false,
             };
             if is_new {
-                changed.push(member.id);
+                changed.push((member.id, has_drained));
             }
         }
         if !self.cluster.has_changed {
@@ -222,7 +224,7 @@ impl Tasks {
         }
 
         // A member that is gone or has restarted has lost its offers and its runs.
-        for id in changed {
+        for (id, has_drained) in changed {
             self.worker.forget_owner(id);
             self.outbox.forget(id);
             self.greetings.forget(id);
@@ -233,6 +235,9 @@ impl Tasks {
             // The advert may have arrived before the member, as from a restored key-value store. No event reports it
             // then.
             self.read_advert(node, id);
+            if has_drained {
+                self.note_planned_stop(id);
+            }
             self.handle_lost_worker(id);
         }
 
@@ -334,6 +339,9 @@ impl Tasks {
         let stored = || node.kv().get(Scope::Own(id), ADVERT_KEY).map(|entry| entry.value);
         let own = (id == self.me.id).then(|| self.worker.advert());
         self.cluster.advertise(id, own.as_ref().map_or_else(stored, |own| own.as_deref().map(str::as_bytes)));
+        if self.cluster.adopts(id) {
+            self.mark_adoptable_runs(id);
+        }
     }
 }
 

@@ -49,3 +49,5 @@ pub use tasks::Tasks;
 pub use trouble::Trouble;
 pub use trust::{Experience, Opinion, RateError, Score, Trust, Verdict};
 pub use usage::Usage;
+pub use worker::pools::{PoolError, PoolState, PoolWorker};
+pub use worker::ticket::Ticket;

@@ -273,6 +273,8 @@ pub struct Record {
     pub(crate) own_claim: Option<Claim>,
     /// Number of starts that were given back, and so have used no try.
     pub(crate) returned_starts: u32,
+    /// Whether the latest run may outlive its worker's generation.
+    pub(crate) adoption: Adoption,
     /// Whether the record stems from some member's disk, and has met no copy of a member that stayed up.
     pub(crate) is_unconfirmed: bool,
     /// Whether a member that is no keeper in this member's view may have a copy.
@@ -310,6 +312,15 @@ impl Moment {
     }
 }
 
+/// Whether the next generation of a worker may adopt a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Adoption {
+    Impossible,
+    Possible,
+    /// It is possible, and the worker has stopped as planned. So the run uses no try if it is not adopted.
+    AfterDrain,
+}
+
 /// The state of the permit that a task with [`Task::needs_permit`] must get before each start. For a task
 /// that [records its start](Record::records_its_start), the keepers and the disk give the permit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -344,6 +355,7 @@ impl Record {
             claims: None,
             own_claim: None,
             returned_starts: 0,
+            adoption: Adoption::Impossible,
             is_unconfirmed: false,
             may_have_other_owner: true,
             submitted_before: Duration::ZERO,

@@ -2,6 +2,7 @@
 
 mod cluster;
 
+mod adoption;
 mod budgets;
 mod claims;
 mod delays;

@@ -2,7 +2,7 @@
 
 use gossip_core::{Instant, Layer};
 use gossip_sim::world::Application;
-use gossip_tasks::{News, Task, Tasks, TasksConfig};
+use gossip_tasks::{News, PoolState, PoolWorker, Skill, Task, Tasks, TasksConfig};
 
 use crate::budgets::alone;
 use crate::cluster::{Cluster, MS, S, skill};
@@ -69,4 +69,33 @@ fn a_broken_worker_leaves_the_backlog_to_a_busy_one() {
         }
     }
     assert_eq!((tasks.counters().done, tasks.counters().failed), (60, 0));
+}
+
+#[test]
+fn the_workers_of_a_pool_share_its_limit_and_work_spreads_over_the_pools() {
+    let (mut node, mut tasks) = alone(TasksConfig::default());
+    let skills: Vec<Skill> = (0..6).map(|number| format!("job{number}").parse().unwrap()).collect();
+    let mut state = PoolState::default();
+    state.slots = Some(2);
+    for (number, skill) in (0..).zip(&skills) {
+        let mut worker = PoolWorker::default();
+        worker.skills = vec![skill.clone()];
+        worker.slots = 4;
+        state.workers.insert(number, worker);
+    }
+    let pools = [false; 2].map(|outlives_member| tasks.open_pool(outlives_member).unwrap());
+    pools.iter().for_each(|pool| tasks.update_pool(&mut node, Instant::ZERO, *pool, &state).unwrap());
+    let [first, second] = pools.map(|pool| tasks.pool_seats(pool).unwrap().clone());
+    assert_eq!(tasks.workers().next().unwrap().1.slots, 4);
+
+    let submit = |skill| tasks.submit(&mut node, Instant::ZERO, Task::new(skill, b"")).unwrap();
+    let ids: Vec<_> = skills.into_iter().map(submit).collect();
+    assert_eq!(workers_of_runs(&mut tasks), [first[&0], second[&1], first[&2], second[&3]]);
+    tasks.end(&mut node, Instant::ZERO, ids[1], Ok(b""));
+    assert_eq!(workers_of_runs(&mut tasks), [second[&4]]);
+
+    // A removed worker frees its slot of the pool.
+    state.workers.remove(&0);
+    tasks.update_pool(&mut node, Instant::ZERO, pools[0], &state).unwrap();
+    assert_eq!(workers_of_runs(&mut tasks), [first[&5]]);
 }

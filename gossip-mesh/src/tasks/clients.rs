@@ -45,12 +45,23 @@ pub enum Order {
     Stop(TaskId),
 }
 
+/// The channel to the workers of one process.
+#[derive(Debug)]
+pub(super) struct PoolChannel {
+    pub(super) orders: mpsc::UnboundedSender<(u32, Order)>,
+    /// The number of each worker in its process, by its id.
+    pub(super) numbers: BTreeMap<u64, u32>,
+    /// Whether the CPU load is measured for the pool.
+    pub(super) is_metered: bool,
+}
+
 /// The callers that wait for task events. A caller locks this before the node and registers itself before it unlocks,
 /// so no event is delivered before its receiver is known.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
     /// The channel to each registered worker, by its id.
     seats: BTreeMap<u64, mpsc::UnboundedSender<Order>>,
+    pub(super) pools: BTreeMap<u64, PoolChannel>,
     /// The registered workers that have announced a planned stop.
     stopping: BTreeSet<u64>,
     /// For each task, the event collectors of the batches that submitted it.
@@ -89,6 +100,8 @@ impl Clients {
         if let Some(sender) = self.seats.get(&seat) {
             // The worker may have stopped already.
             _ = sender.send(order);
+        } else if let Some(pool) = self.pools.values().find(|pool| pool.numbers.contains_key(&seat)) {
+            _ = pool.orders.send((pool.numbers[&seat], order));
         }
     }
 
@@ -129,6 +142,7 @@ impl Clients {
     /// Closes the channels of all registered workers, which ends their streams of orders.
     pub(crate) fn dismiss_workers(&mut self) {
         self.seats.clear();
+        self.pools.clear();
     }
 
     /// Accepts no more tasks or workers, and wakes the submitters that still wait.

@@ -13,8 +13,8 @@ use crate::error::{Error, Result};
 use crate::transport::Address;
 
 /// Duration of the measurement before a worker begins.
-const FIRST_SAMPLE: Duration = Duration::from_millis(250);
-const INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const FIRST_SAMPLE: Duration = Duration::from_millis(250);
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Processor time that was used, and the time that was there: of the machine, and of the container if it has a quota.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +35,7 @@ impl Meter {
         Ok(Self { began, times: times(began).ok_or_else(unknown)?, load: None })
     }
 
-    fn sample(&mut self) -> u8 {
+    pub(super) fn sample(&mut self) -> u8 {
         let now = times(self.began).unwrap_or(self.times);
         let shares = now.iter().zip(self.times).map(|(now, then)| (now.0 - then.0) / (now.1 - then.1));
         let sample = 100.0 * shares.filter(|share| share.is_finite()).fold(0.0, f64::max).min(1.0);

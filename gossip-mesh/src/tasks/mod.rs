@@ -11,6 +11,7 @@ mod clients;
 mod lifetime;
 mod load;
 mod parts;
+mod pools;
 mod runs;
 mod submission;
 mod summary;

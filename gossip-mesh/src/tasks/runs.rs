@@ -3,7 +3,7 @@
 
 use gossip_core::kv::KvError;
 use gossip_core::{Instant, Node};
-use gossip_tasks::{Retry, Skill, TaskId, Tasks};
+use gossip_tasks::{PoolError, Retry, Skill, TaskId, Tasks};
 
 use super::Queue;
 use crate::error::Error;
@@ -83,8 +83,7 @@ impl<P: Address> Queue<P> {
         if self.with(|tasks, _, _| tasks.has_room_for(skills)) {
             return Ok(());
         }
-        Err(Error::invalid(format!("the workers of one member may have {} skills together", Tasks::MAX_SKILLS))
-            .hint("stop another worker, or start a further member"))
+        Err(Error::invalid(PoolError::TooManySkills).hint("stop another worker, or start a further member"))
     }
 
     /// Adds a part to the result of a run. Returns the length of all its parts.
@@ -92,8 +91,20 @@ impl<P: Address> Queue<P> {
     /// # Errors
     /// If the run is over, or its result gets too long.
     pub fn add_part(&self, run: Run, part: &[u8]) -> Result<usize, RunError> {
+        self.add_part_at(run, None, part)
+    }
+
+    /// As [`Self::add_part`]. With an `offset`, the part is added only if the earlier ones have that length.
+    ///
+    /// # Errors
+    /// As [`Self::add_part`].
+    pub fn add_part_at(&self, run: Run, offset: Option<usize>, part: &[u8]) -> Result<usize, RunError> {
         self.with(|tasks, node, now| {
             run.check(tasks)?;
+            let length = tasks.streamed(run.id);
+            if offset.is_some_and(|offset| offset != length) {
+                return Ok(length);
+            }
             tasks.part(node, now, run.id, part).ok_or_else(|| RunError::TooLong(tasks.max_payload()))
         })
     }

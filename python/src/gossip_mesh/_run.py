@@ -8,7 +8,8 @@ import inspect
 import signal
 import threading
 import traceback
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Generator, Iterator
+from concurrent.futures import Future
 from typing import Any
 
 from ._calls import declaration_of
@@ -74,7 +75,6 @@ class Function:
         self.signature = Signature(call, is_strict=declaration_of(call) is not None)
         self.signature.check()
         self.is_async = inspect.iscoroutinefunction(call) or inspect.isasyncgenfunction(call)
-        self.client = client
         self.loop = client.loop
         self.context = contextvars.copy_context()
 
@@ -125,16 +125,28 @@ class Run:
     """`ended` gets the fields of the task's end when the user's code has returned, in the thread of that code."""
 
     def __init__(
-        self, order: Json, function: Function, client: Client, threads: Threads, ended: Callable[["Run", Json], None]
+        self,
+        order: Json,
+        function: Function,
+        client: Client,
+        threads: Threads,
+        ended: Callable[["Run", Json], None],
+        add_part: Callable[["Run", bytes], Coroutine[Any, Any, None]],
     ) -> None:
         self.task = CurrentTask(order, client)
         self.timeout: float | None = order["timeout_ms"] / 1000 if order.get("timeout_ms") else None
         self.timer: asyncio.TimerHandle | None = None
         # Whether the user's loop has yet to see that the run was stopped.
         self.awaits_loop = False
+        # Whether the agent waits for the end of this run.
+        self.is_awaited = True
+        # A restarted agent adopts the run by its ticket, and needs its parts again. `output_pool` has all of them.
+        self.ticket: str = order.get("ticket", "")
+        self.output = bytearray()
+        self.output_pool: str | None = None
         self._data = from_field("data", order)
         self._function = function
-        self._client = client
+        self._add_part = add_part
         self._threads = threads
         self._ended = ended
         self._has_parts = False
@@ -193,7 +205,7 @@ class Run:
             for part in parts:
                 if self.task.is_stopped:
                     break
-                start_service(self._send(self._client, _converted(encode_part, part))).result()
+                self._send(part).result()
         return self._end_of_parts()
 
     def _to_loop(self, produce: Callable[[], Any]) -> None:
@@ -227,13 +239,12 @@ class Run:
     async def _stream_parts(self, parts: AsyncIterator[object]) -> Json:
         async with contextlib.aclosing(parts) if isinstance(parts, AsyncGenerator) else contextlib.nullcontext():
             async for part in parts:
-                await self._send(self._function.client, _converted(encode_part, part))
+                await asyncio.wrap_future(self._send(part))
         return self._end_of_parts()
 
-    async def _send(self, client: Client, data: bytes) -> None:
+    def _send(self, part: object) -> Future[None]:
         self._has_parts = True
-        fields = to_field("data", data) | {"task": self.task.id, "try": self.task.attempt}
-        await client.call("POST /v1/tasks/part", **fields)
+        return start_service(self._add_part(self, _converted(encode_part, part)))
 
     def _end_of_parts(self) -> Json:
         is_empty_list = not self._has_parts and self._function.signature.yields_records

@@ -1,6 +1,7 @@
 """The workers of a mesh."""
 
 import asyncio
+import functools
 from collections.abc import Callable
 from concurrent.futures import Future
 from types import ModuleType
@@ -9,6 +10,7 @@ from typing import Any, TypeVar
 from ._calls import Skills, declared_in, skill_names
 from ._http import Client, log
 from ._loops import in_service, start_service
+from ._pool import Pool
 from ._run import Function
 from ._session import Session
 from ._worker import Worker
@@ -25,6 +27,12 @@ class Workers(Session):
     def __init__(self, client: Client) -> None:
         super().__init__(client)
         self._workers: dict[Worker, asyncio.Task[None]] = {}
+        self._slots: int | None = None
+        self._outlives_agent = False
+
+    @functools.cached_property
+    def _pool(self) -> Pool:
+        return Pool(self._service_api, self._slots, outlives_agent=self._outlives_agent)
 
     def worker(self, skill: Skills, *, slots: int = 1, max_load: int | None = None) -> Callable[[F], F]:
         """Decorates a function that runs the tasks of a skill, `slots` at a time. A generator streams its result.
@@ -36,7 +44,7 @@ class Workers(Session):
 
         def register(function: F) -> F:
             self.api.check_open()
-            new = Worker(self._service_api, Function(function, self.api), skill_names(skill), slots, max_load)
+            new = Worker(self._pool, Function(function, self.api), skill_names(skill), slots, max_load)
             for old in self._workers:
                 if not old.is_retired and old.is_replaced_by(new):
                     log.warning("a new function replaces the worker for %s", ",".join(old.skills))

@@ -20,6 +20,7 @@ from ._loops import in_service, tell
 from ._messages import Messages, tag_list
 from ._run import CURRENT
 from ._signals import StopSignals
+from ._slots import check_slots
 from ._tasks import Tasks
 from ._values import Json
 from .errors import Error, InvalidInput, Unconfirmed
@@ -71,6 +72,7 @@ class Mesh(Keys, Messages, Tasks, Committee):
         self.address = client.address
         self.name = ""
         self._agent = agent
+        self._outlives_agent = agent is None
         # The thread of an executor keeps it alive while it has open calls.
         self._executors: weakref.WeakSet[Executor] = weakref.WeakSet()
         self._has_had_grace = False
@@ -86,12 +88,14 @@ class Mesh(Keys, Messages, Tasks, Committee):
         data_dir: str | os.PathLike[str] | None = None,
         args: Sequence[str] = (),
         wait: bool = True,
+        slots: int | None = None,
     ) -> Opening:
         """Starts an agent that ends with this program. With `wait`, it returns when the member is ready.
 
         The default invite is GOSSIP_INVITE. Without one, the agent founds a new sealed cluster: see `invite`.
-        `args` are further options of `gossip agent`.
+        `args` are further options of `gossip agent`. `slots` limits the tasks that all workers of the mesh run at a time.
         """
+        check_slots(slots)
         if invite is not None and not invite.strip():
             raise InvalidInput("the invite is empty", "pass the line of `gossip invite`, or None to found a cluster")
         given = {"name": name, "bind": bind, "data-dir": data_dir}
@@ -107,6 +111,7 @@ class Mesh(Keys, Messages, Tasks, Committee):
             secret = invite or await asyncio.to_thread(found, find_binary(), options)
             agent = Agent(secret, options, [*args, *(f"--tag={tag}" for tag in tag_list(tags))])
             mesh = cls(Client(agent.socket), agent)
+            mesh._slots = slots
             is_named = name is not None or any(it.startswith(("--name", "--id", "--config")) for it in args)
             return await mesh._open(60, invite if wait else None, is_new=not (invite and is_named))
 
@@ -114,15 +119,24 @@ class Mesh(Keys, Messages, Tasks, Committee):
 
     @classmethod
     def connect(
-        cls, address: str | os.PathLike[str] | None = None, *, token: str | None = None, patience: float = 60
+        cls,
+        address: str | os.PathLike[str] | None = None,
+        *,
+        token: str | None = None,
+        patience: float = 60,
+        slots: int | None = None,
     ) -> Opening:
         """Uses a running agent: at the path of its socket, at an http:// URL, or where the command finds it.
 
         Later calls wait for up to `patience` while the agent restarts or is busy.
+        `slots` limits the tasks that all workers of the mesh run at a time.
         """
+        check_slots(slots)
 
         async def connect() -> Mesh:
-            return await cls(Client(os.fspath(address or default_socket()), token), None)._open(patience, None)
+            mesh = cls(Client(os.fspath(address or default_socket()), token), None)
+            mesh._slots = slots
+            return await mesh._open(patience, None)
 
         return Opening(connect())
 

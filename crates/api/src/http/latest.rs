@@ -6,5 +6,5 @@ pub use super::types::members::grown::{Member, Members};
 pub use super::types::tasks::grown::{
     BatchEvent, SubmitTask, SubmitTasks, Task, TaskAccepted, TaskEnded, TaskRefused, Tasks,
 };
-pub use super::types::workers::grown::{EndTask, EndTasks, SetSlots, Worker, Workers};
+pub use super::types::workers::grown::{AddPart, EndTask, EndTasks, SetSlots, Worker, Workers};
 pub use super::types::*;

@@ -234,6 +234,8 @@ routes! {
     GET "/v1/snapshot" as "saveSnapshot": SaveSnapshot => Text, BYTES, like ListKeys;
     POST "/v1/snapshot/restore" as "restoreSnapshot": RestoreSnapshot => SnapshotRestored, JSON, like ImportKeys;
     POST "/v1/tasks/standby" as "standBy": StandBy => Lines<Order>, LINES, like ReserveTask;
+    POST "/v1/tasks/work/pool" as "openPool": OpenPool => Lines<PoolOrder>, LINES, like Work;
+    PUT "/v1/tasks/work/pool" as "updatePool": UpdatePool => Pool, JSON, like SetSlots;
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //!
 //! A task that was restored from disk is *deferred* until the replicas have sent their records of it.
 
+mod adoption;
 mod auction;
 mod checks;
 mod claiming;
@@ -21,12 +22,12 @@ pub(crate) mod routing;
 pub(crate) mod starts;
 mod submitting;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_core::{Instant, NodeId};
+use gossip_core::{Identity, Instant, NodeId};
 
 use self::auction::Auction;
 use self::checks::Checks;
@@ -88,6 +89,10 @@ pub(crate) struct Owner {
     retries: Retries,
     /// The timers for asking workers whether they still run their tasks.
     checks: Checks,
+    /// The runs that wait for their adoption, each with its deadline and its worker. The earliest comes first.
+    orphans: VecDeque<(Instant, TaskId, Identity)>,
+    /// Tasks with an adoptable run that the replicas do not know of, and when they are told.
+    unreplicated_starts: Option<(Instant, Vec<TaskId>)>,
     /// The tasks that were restored from disk, and the queries to their replicas.
     recovery: Recovery,
     /// The tasks that this member leaves undecided while it may be cut off.
@@ -198,6 +203,8 @@ impl Owner {
         let others = [
             self.checks.poll_timeout(),
             self.retries.poll_timeout(),
+            self.orphans.front().map(|(at, ..)| *at),
+            self.unreplicated_starts.as_ref().map(|(at, _)| *at),
             self.recovery.deadline,
             self.review_at,
             self.starts.review_at,
@@ -357,22 +364,19 @@ impl Tasks {
                 self.end_by_guess(id, Outcome::Lost, self.me.id, b"its owner disappeared, and it may have started");
             }
             State::Waiting => self.wait_for_worker(id),
-            State::Running(worker) if !self.cluster.is_live_generation(worker) => self.handle_lost_run(id, worker.id),
+            State::Running(worker) if !self.cluster.is_live_generation(worker) => self.handle_orphaned_run(id, worker),
             State::Running(_) => self.owner.checks.schedule_inherited(self.now, id),
             State::Ended { .. } => (),
         }
     }
 
-    /// Treats the runs at `worker` as lost, if the generation of it that was running them has failed or left.
+    /// Handles the runs at `worker`, if the generation of it that was running them has failed or left.
     pub(crate) fn handle_lost_worker(&mut self, worker: NodeId) {
         let runs: Vec<TaskId> = self.store.running_at(worker).collect();
         for id in runs {
-            let assigned_worker = self.store.get(id).and_then(Record::worker);
-            if self.store.owns(id.origin)
-                && !self.is_deferred(id)
-                && assigned_worker.is_some_and(|worker| !self.cluster.is_live_generation(worker))
-            {
-                self.handle_lost_run(id, worker);
+            let Some(assigned) = self.store.get(id).and_then(Record::worker) else { continue };
+            if self.store.owns(id.origin) && !self.is_deferred(id) && !self.cluster.is_live_generation(assigned) {
+                self.handle_orphaned_run(id, assigned);
             }
         }
     }
@@ -380,6 +384,8 @@ impl Tasks {
     /// Handles the timers for retries, for picking the best worker, for checking runs and for probing workers.
     pub(crate) fn handle_owner_timeouts(&mut self) {
         self.review_held_tasks();
+        self.give_up_orphans();
+        self.replicate_due_starts();
         self.handle_retries();
         self.close_due_auctions();
         self.check_runs();

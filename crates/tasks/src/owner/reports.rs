@@ -18,7 +18,7 @@ use crate::links::outbox::Sent;
 use crate::news::News;
 use crate::owner::evidence::RunOutcome;
 use crate::retry::{self, Retry};
-use crate::task::{Outcome, State, TaskId};
+use crate::task::{Adoption, Outcome, Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Message, Report, ReportKind};
 
@@ -68,7 +68,7 @@ impl Tasks {
     fn handle_report(&mut self, report: Report) {
         let Report { id, start, worker, kind, .. } = report;
         let Some(record) = self.store.get(id) else { return };
-        let is_current_run = record.worker() == Some(worker) && record.starts == start;
+        let is_current_run = (record.worker() == Some(worker) || may_adopt(record, worker)) && record.starts == start;
 
         match kind {
             ReportKind::Running(progress) => self.handle_running_report(id, start, worker, progress),
@@ -80,7 +80,8 @@ impl Tasks {
                 self.handle_result(id, worker.id, result);
             }
             ReportKind::Failed(reason) if is_current_run => self.handle_failure(id, worker.id, &reason),
-            ReportKind::Gone if is_current_run => self.handle_lost_run(id, worker.id),
+            // A new generation does not know the runs whose processes have yet to connect.
+            ReportKind::Gone if is_current_run && !may_adopt(record, worker) => self.handle_lost_run(id, worker.id),
             ReportKind::Declined => {
                 let skill = record.task.skill.clone();
                 self.on_give_failed(worker.id, id, start, GiveFailure::NotStarted);
@@ -98,10 +99,12 @@ impl Tasks {
     fn handle_running_report(&mut self, id: TaskId, start: u32, worker: Identity, progress: String) {
         let Some(record) = self.store.get(id) else { return };
         let lacks_live_worker = record.worker().is_none_or(|assigned| !self.cluster.is_live_generation(assigned));
+        let is_live = self.cluster.is_live_generation(worker);
+        let is_adoptable = record.adoption != Adoption::Impossible || self.cluster.adopts(worker.id);
         match record.state {
             // This member did not know of the run, for example because it has just become the owner. Record the run, so
             // that the task does not start a second time.
-            State::Waiting | State::Running(_) if lacks_live_worker && self.cluster.is_live_generation(worker) => {
+            State::Waiting | State::Running(_) if lacks_live_worker && is_live || may_adopt(record, worker) => {
                 self.owner.held.remove(&id);
                 self.dequeue(id);
                 let now = self.now;
@@ -109,7 +112,15 @@ impl Tasks {
                     record.state = State::Running(worker);
                     record.since = now;
                     record.starts = record.starts.max(start);
+                    record.adoption = if is_adoptable { Adoption::Possible } else { Adoption::Impossible };
                 });
+                if is_adoptable {
+                    self.replicate_start_later(id);
+                }
+                // The report may have overtaken the news of the worker's restart.
+                if !is_live {
+                    self.handle_orphaned_run(id, worker);
+                }
                 self.owner.checks.schedule_regular(now);
                 self.replicate_if_draining(id);
             }
@@ -123,6 +134,7 @@ impl Tasks {
             }
             // The task was declared lost, but it still runs. Let it finish: its result will replace that outcome.
             State::Ended { outcome: Outcome::Lost, .. } => {}
+            State::Ended { .. } if worker == self.me => self.stop_run(id),
             State::Ended { .. } => self.queue_message(worker.id, &Message::Stop(id), Sent::FireAndForget),
             State::Waiting | State::Running(_) => {}
         }
@@ -174,4 +186,10 @@ impl Tasks {
             _ => self.retry(id),
         }
     }
+}
+
+/// Whether `worker` is a later generation of the task's worker, and the run may have outlived the restart.
+fn may_adopt(record: &Record, worker: Identity) -> bool {
+    let is_earlier = |assigned: Identity| assigned.id == worker.id && assigned.generation < worker.generation;
+    record.adoption != Adoption::Impossible && record.worker().is_some_and(is_earlier)
 }

@@ -15,7 +15,7 @@ use crate::links::outbox::Sent;
 use crate::news::Why;
 use crate::owner::evidence::{Evidence, RunOutcome};
 use crate::size::LARGE;
-use crate::task::{Permit, Record, Skill, State, Task, TaskId};
+use crate::task::{Adoption, Permit, Record, Skill, State, Task, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{GIVE_HEADER, Given, Message, given_len};
 use crate::worker::slots::Offer;
@@ -122,13 +122,17 @@ impl Tasks {
         // If a local run crashes this member, the next owner must still count it against the task's retry limit.
         if *worker == self.me || self.cluster.is_draining {
             self.replicate(id);
+        } else if self.cluster.adopts(worker.id) {
+            self.replicate_start_later(id);
         }
 
         let now = self.now;
+        let adoption = if self.cluster.adopts(worker.id) { Adoption::Possible } else { Adoption::Impossible };
         self.store.change(id, |record| {
             record.starts = record.starts.saturating_add(1);
             record.state = State::Running(*worker);
             record.since = now;
+            record.adoption = adoption;
             record.is_unconfirmed = false;
             Given { id, start: record.starts, task: Task { skill: skill.clone(), ..record.task.clone() } }
         })

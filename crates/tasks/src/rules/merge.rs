@@ -46,16 +46,20 @@ impl Record {
             self.starts = other.starts;
             self.returned_starts = other.returned_starts;
             self.since = other.since;
+            self.adoption = other.adoption;
         }
         is_later
     }
 
     /// Takes the claims and times of another unfinished copy. Returns whether this one has changed.
     pub(crate) fn merge_details(&mut self, other: &Self, now: Instant) -> bool {
-        let details = |it: &Self| (it.claims.clone(), it.extras.delay(), it.is_unconfirmed, it.age(now));
+        let details = |it: &Self| (it.claims.clone(), it.extras.delay(), it.is_unconfirmed, it.age(now), it.adoption);
         let before = details(self);
         if let Some(claims) = &other.claims {
             self.claims.get_or_insert_default().merge(claims);
+        }
+        if self.worker().is_some() && self.worker() == other.worker() && self.starts == other.starts {
+            self.adoption = self.adoption.max(other.adoption);
         }
         if other.extras.delay() > self.extras.delay() {
             self.extras.lengthen_delay(other.extras.delay());

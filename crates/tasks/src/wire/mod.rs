@@ -421,9 +421,13 @@ mod tests {
         assert_eq!(Message::Unstarted(id).encode(NOW), [&[16], id_bytes].concat());
 
         let record = Record { claims: Some(claims), returned_starts: 2, is_unconfirmed: true, ..record };
+        let adoptable = Record { adoption: crate::task::Adoption::AfterDrain, ..record.clone() };
+        let adoptable = Message::Copies(vec![(id, adoptable)]);
+        assert!(adoptable.encode(NOW).ends_with(&[10, 0, 12, 1, 1, 0]));
+
         let copy = Message::Copies(vec![(id, record)]);
         assert!(copy.encode(NOW).ends_with(&[&[16, 6, 9][..], &bytes, &[8, 1, 2, 10, 0, 0]].concat()));
-        for message in [message, copy] {
+        for message in [message, copy, adoptable] {
             assert_eq!(Message::decode(NOW, &message.encode(NOW)), Some(message));
         }
     }

@@ -7,21 +7,23 @@ use gossip_collections::varint;
 
 use crate::extras::{Extras, MAX_EXTRAS_LEN};
 use crate::rules::claims::{Claims, MAX_CLAIMS_LEN};
-use crate::task::Record;
+use crate::task::{Adoption, Record};
 
 const CLAIMS: u8 = 6;
 const RETURNED_STARTS: u8 = 8;
 const UNCONFIRMED: u8 = 10;
+const ADOPTION: u8 = 12;
 /// Maximum length of extras with notes.
-pub(super) const MAX_LEN: usize = MAX_EXTRAS_LEN + MAX_CLAIMS_LEN + 12;
+pub(super) const MAX_LEN: usize = MAX_EXTRAS_LEN + MAX_CLAIMS_LEN + 15;
 
 impl Record {
     pub(crate) fn has_notes(&self) -> bool {
-        !self.has_ended() && (self.claims.is_some() || self.returned_starts > 0 || self.is_unconfirmed)
+        let is_adoptable = self.adoption != Adoption::Impossible;
+        !self.has_ended() && (is_adoptable || self.claims.is_some() || self.returned_starts > 0 || self.is_unconfirmed)
     }
 
     pub(crate) fn without_notes(&self) -> Self {
-        Self { claims: None, returned_starts: 0, is_unconfirmed: false, ..self.clone() }
+        Self { claims: None, returned_starts: 0, is_unconfirmed: false, adoption: Adoption::Impossible, ..self.clone() }
     }
 
     pub(super) fn extras_with_notes(&self) -> Extras {
@@ -38,6 +40,9 @@ impl Record {
         if self.is_unconfirmed {
             extras.set(UNCONFIRMED, &[]);
         }
+        if self.adoption != Adoption::Impossible {
+            extras.set(ADOPTION, &[u8::from(self.adoption == Adoption::AfterDrain)]);
+        }
         extras
     }
 
@@ -50,8 +55,14 @@ impl Record {
             self.returned_starts = varint::decode(bytes).ok()?.0.try_into().ok()?;
         }
         self.is_unconfirmed = self.extras.get(UNCONFIRMED).is_some();
+        self.adoption = match self.extras.get(ADOPTION) {
+            None => Adoption::Impossible,
+            Some([0]) => Adoption::Possible,
+            Some([1]) => Adoption::AfterDrain,
+            Some(_) => return None,
+        };
 
-        for tag in [CLAIMS, RETURNED_STARTS, UNCONFIRMED] {
+        for tag in [CLAIMS, RETURNED_STARTS, UNCONFIRMED, ADOPTION] {
             if self.extras.get(tag).is_some() {
                 self.extras = self.extras.without(tag);
             }

@@ -17,10 +17,13 @@
 
 mod failures;
 mod parts;
+pub(crate) mod pools;
+pub(crate) mod registry;
 mod seats;
 pub(crate) mod slots;
+pub(crate) mod ticket;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -47,6 +50,8 @@ pub(crate) struct Worker {
     inputs: BTreeMap<TaskId, Arc<[u8]>>,
     /// The output that each running task has streamed so far.
     parts: Parts,
+    /// The runs that go on in their processes while this member stops.
+    detached: BTreeSet<TaskId>,
 }
 
 impl Worker {
@@ -67,8 +72,8 @@ impl Worker {
 
     /// Sets the slots of all registered workers to zero, so that they take no further task.
     pub(crate) fn close_slots(&mut self) {
-        for seat in self.slots.seats.values_mut() {
-            seat.slots = 0;
+        for seat in self.slots.seats.ids().collect::<Vec<_>>() {
+            self.slots.seats.set_slots(seat, 0);
         }
     }
 
@@ -108,7 +113,8 @@ impl Worker {
     }
 
     pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
-        self.slots.poll_timeout(now)
+        let expiries = self.slots.seats.pools.values().filter_map(|pool| pool.expires_at);
+        expiries.chain(self.slots.poll_timeout(now)).min()
     }
 }
 
@@ -229,7 +235,7 @@ impl Tasks {
         let runs = self.worker.slots.running.iter().filter(|(_, run)| run.seat == seat);
         let ends: Vec<_> = runs.map(|(id, run)| (*id, has_not_begun || is_planned && run.is_repeatable)).collect();
 
-        self.worker.slots.seats.remove(&seat);
+        self.worker.slots.seats.remove(seat);
         for (id, goes_back) in ends {
             self.end_run(id, if goes_back { ReportKind::Declined } else { ReportKind::Gone });
         }
@@ -240,7 +246,8 @@ impl Tasks {
     /// that does not run here is reported as gone, unless a report about it is still queued or in flight.
     pub(crate) fn handle_run_check(&mut self, runs: Vec<(TaskId, u32)>) {
         for (id, start) in runs {
-            if !self.worker.slots.running.contains_key(&id) && !self.outbox.has_report((id, self.me.id)) {
+            let goes_on = self.is_running(id) || self.worker.detached.contains(&id);
+            if !goes_on && !self.outbox.has_report((id, self.me.id)) {
                 self.report_to_owner(id, start, ReportKind::Gone);
             }
         }

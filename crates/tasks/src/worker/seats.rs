@@ -14,11 +14,6 @@ use crate::tasks::{ADVERT_KEY, Tasks};
 /// Time after which an advert expires, because a worker that is killed cannot delete it. It is renewed after half of that.
 const ADVERT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 const ADVERT_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
-/// A hot worker resumes below this CPU load, or below three quarters of its limit if that is less.
-const RESUME_LOAD_PERCENT: u8 = 30;
-/// A hot worker also resumes once the load has been within its limit for this long. Otherwise a steady load just below
-/// the limit would pause it for ever.
-const RESUME_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Tasks {
     /// Registers a worker that runs up to `slots` tasks at a time. Returns its id, which
@@ -85,7 +80,7 @@ impl Tasks {
             Err(KvError::TooLarge { max: node.config().kv.max_value })
         };
         if advertised.is_err() {
-            self.worker.slots.seats.remove(&seat);
+            self.worker.slots.seats.remove(seat);
         }
         self.run_command(node, now, |tasks| tasks.owner.plan_offers(skills));
         advertised.map(|()| seat)
@@ -103,14 +98,14 @@ impl Tasks {
         slots: u16,
     ) -> Result<(), KvError> {
         let slots = if self.cluster.is_draining { 0 } else { slots };
-        self.worker.slots.seats.entry(seat).and_modify(|seat| seat.slots = slots);
+        self.worker.slots.seats.set_slots(seat, slots);
         self.run_command(node, now, |_| ());
         self.advertise(node, now)
     }
 
     /// Returns the ids of the registered workers.
     pub fn seats(&self) -> impl Iterator<Item = u64> {
-        self.worker.slots.seats.keys().copied()
+        self.worker.slots.seats.ids()
     }
 
     /// Removes a worker. Its running tasks start elsewhere if they have a retry left. After [`Tasks::leave`] it is the
@@ -171,13 +166,10 @@ impl Tasks {
         load: u8,
         limit: u8,
     ) -> Result<Option<bool>, KvError> {
-        let Some(seat) = self.worker.slots.seats.get_mut(&seat) else { return Ok(None) };
-        if load > limit {
-            seat.overloaded_at = now;
-        }
-        let is_cool = load < RESUME_LOAD_PERCENT.min(limit - limit / 4) || now >= seat.overloaded_at + RESUME_TIMEOUT;
-        let is_hot = load > limit || seat.is_hot && !is_cool;
-        if core::mem::replace(&mut seat.is_hot, is_hot) != is_hot {
+        let Some(seat) = self.worker.slots.seats.get_mut(seat) else { return Ok(None) };
+        let has_changed = seat.handle_load(now, load, limit);
+        let is_hot = seat.is_hot;
+        if has_changed {
             let advertised = self.advertise(node, now);
             self.run_command(node, now, |_| ());
             advertised?;

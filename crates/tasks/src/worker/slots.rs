@@ -13,6 +13,8 @@ use core::time::Duration;
 use gossip_core::{Identity, Instant, NodeId};
 
 use super::failures::Failures;
+use super::registry::{Registry, Seat, SeatMode};
+use super::ticket::Ticket;
 use crate::cluster::Advert;
 use crate::retry::Retry;
 use crate::task::{Skill, Task, TaskId};
@@ -55,46 +57,6 @@ struct FreeSlots {
     count: u16,
 }
 
-/// A worker that the application has registered at this member, such as a process.
-#[derive(Debug)]
-pub(crate) struct Seat {
-    pub(crate) skills: Vec<Skill>,
-    /// How many tasks it runs at a time.
-    pub(crate) slots: u16,
-    /// The number of slots that run a task, or are reserved for a request in flight.
-    busy_slots: u16,
-    /// Whether it takes tasks continuously, once, or not at all.
-    mode: SeatMode,
-    /// Whether it has stopped taking tasks because the CPU load is too high.
-    pub(crate) is_hot: bool,
-    /// When the CPU load was last above the limit at which this worker stops taking tasks.
-    pub(crate) overloaded_at: Instant,
-}
-
-impl Seat {
-    /// Whether this worker has `skill`. For a comma-separated list of skills, it must have all of them.
-    pub(crate) fn has_skill(&self, skill: &Skill) -> bool {
-        skill.parts().all(|required| self.skills.iter().any(|offered| **offered == *required))
-    }
-
-    pub(crate) fn is_standby(&self) -> bool {
-        self.mode == SeatMode::Standby
-    }
-}
-
-/// How many tasks a registered worker takes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SeatMode {
-    /// It takes a new task whenever a slot is free.
-    Continuous,
-    /// It takes a single task. The task goes back to its owner unless the application accepts it.
-    SingleTask,
-    /// It has accepted its single task, and takes no other.
-    SingleTaskAccepted,
-    /// It takes no task, and only advertises its skills.
-    Standby,
-}
-
 /// A request for tasks that has been sent to an owner and awaits its response.
 #[derive(Debug)]
 struct Request {
@@ -134,10 +96,7 @@ pub(crate) struct Run {
 /// The slots of all workers at this member, and the offers, requests and runs that fill them.
 #[derive(Debug, Default)]
 pub(crate) struct Slots {
-    /// The registered workers, by id.
-    pub(crate) seats: BTreeMap<u64, Seat>,
-    /// The id of the worker that was registered last.
-    last_seat_id: u64,
+    pub(crate) seats: Registry,
     /// The offers, each as its owner and skill. Requests go to these owners in round-robin order, front first.
     offers: VecDeque<(NodeId, Skill)>,
     /// Offers for skills that no registered worker has. Their owners have seen an outdated list of this member's
@@ -153,35 +112,33 @@ pub(crate) struct Slots {
 impl Slots {
     /// Registers a worker that takes a task whenever one of its slots is free. Returns its id.
     pub(crate) fn register_worker(&mut self, skills: Vec<Skill>, slots: u16) -> u64 {
-        self.register_with_mode(skills, slots, SeatMode::Continuous)
+        self.register(Seat::new(skills, slots, SeatMode::Continuous))
     }
 
-    fn register_with_mode(&mut self, skills: Vec<Skill>, slots: u16, mode: SeatMode) -> u64 {
-        self.last_seat_id += 1;
-        let seat = Seat { skills, slots, busy_slots: 0, mode, is_hot: false, overloaded_at: Instant::ZERO };
-        self.seats.insert(self.last_seat_id, seat);
+    pub(crate) fn register(&mut self, seat: Seat) -> u64 {
+        let id = self.seats.insert(seat);
 
         // The new worker may have the skills for offers that nobody could serve so far.
         for (owner, skill) in core::mem::take(&mut self.unmatched_offers) {
             self.handle_offer(owner, &skill, Offer::Available);
         }
-        self.last_seat_id
+        id
     }
 
     /// Registers a worker that takes a single task. Returns its id.
     pub(crate) fn register_single_task_worker(&mut self, skills: Vec<Skill>) -> u64 {
-        self.register_with_mode(skills, 1, SeatMode::SingleTask)
+        self.register(Seat::new(skills, 1, SeatMode::SingleTask))
     }
 
     /// Registers a worker that advertises its skills but takes no task. Returns its id.
     pub(crate) fn register_standby_worker(&mut self, skills: Vec<Skill>) -> u64 {
-        self.register_with_mode(skills, 1, SeatMode::Standby)
+        self.register(Seat::new(skills, 1, SeatMode::Standby))
     }
 
     /// Records that the application has accepted task `id`, if its worker is registered for a single task. From now on
     /// the run counts against the task's retry limit.
     pub(crate) fn accept_single_task(&mut self, id: TaskId) {
-        let seat = self.running.get(&id).and_then(|run| self.seats.get_mut(&run.seat));
+        let seat = self.running.get(&id).and_then(|run| self.seats.get_mut(run.seat));
         if let Some(seat) = seat.filter(|seat| seat.mode == SeatMode::SingleTask) {
             seat.mode = SeatMode::SingleTaskAccepted;
         }
@@ -189,22 +146,22 @@ impl Slots {
 
     /// Whether the worker is registered for a single task and has not accepted one yet.
     pub(crate) fn has_yet_to_accept_task(&self, seat: u64) -> bool {
-        self.seats.get(&seat).is_some_and(|seat| seat.mode == SeatMode::SingleTask)
+        self.seats.get(seat).is_some_and(|seat| seat.mode == SeatMode::SingleTask)
     }
 
     /// Encodes the skills and slots of all registered workers for other members. `None` if no worker has a slot.
     pub(crate) fn advert(&self) -> Option<String> {
-        Advert::encode(&self.seats.values().filter(|seat| seat.slots > 0))
+        Advert::encode(&self.seats)
     }
 
     /// Returns the registered workers that can take a task for `skill` now.
     fn free_slots(&self, skill: &Skill) -> impl Iterator<Item = FreeSlots> {
         let takes_tasks = |seat: &Seat| seat.slots > 0 && !seat.is_hot && !seat.is_standby();
-        let able = self.seats.iter().filter(move |(_, seat)| takes_tasks(seat) && seat.has_skill(skill));
+        let able = self.seats.with_skill(skill).filter(move |(_, seat)| takes_tasks(seat));
         // If all of them fail, the fault is in the tasks.
-        let all_fail = able.clone().all(|(id, _)| self.failures.yields(*id, skill));
-        able.filter(move |(id, _)| all_fail || !self.failures.yields(**id, skill))
-            .map(|(id, seat)| FreeSlots { seat: *id, count: seat.slots.saturating_sub(seat.busy_slots) })
+        let all_fail = able.clone().all(|(id, _)| self.failures.yields(id, skill));
+        able.filter(move |(id, _)| all_fail || !self.failures.yields(*id, skill))
+            .map(|(id, seat)| FreeSlots { seat: id, count: self.seats.free_slots(seat) })
             .filter(|free| free.count > 0)
     }
 
@@ -219,7 +176,7 @@ impl Slots {
         match (offer, queued_index) {
             (Offer::Available, Some(_)) => {}
             (Offer::Available, None) => {
-                if self.seats.values().any(|seat| seat.has_skill(skill)) {
+                if self.seats.with_skill(skill).next().is_some() {
                     self.offers.push_back((owner, skill.clone()));
                 } else if self.unmatched_offers.len() < MAX_UNMATCHED_OFFERS {
                     self.unmatched_offers.insert((owner, skill.clone()));
@@ -237,7 +194,7 @@ impl Slots {
     /// Returns the next request to make, for the first offer that a free slot can serve. If the offer's owner is
     /// remote, this reserves the slots. The offer moves to the back of the queue, so that all owners are asked in turn.
     pub(crate) fn next_request(&mut self, local_id: NodeId, now: Instant) -> Option<NextRequest> {
-        if self.seats.values().all(|seat| seat.busy_slots >= seat.slots) {
+        if self.seats.is_full() {
             return None;
         }
 
@@ -267,7 +224,7 @@ impl Slots {
         let Some(free) = free.filter(|free| free.count >= slots && !self.requests.contains_key(&owner)) else {
             return false;
         };
-        self.seats.entry(free.seat).and_modify(|seat| seat.busy_slots += slots);
+        self.seats.occupy(free.seat, slots);
         self.requests
             .insert(owner, Request { seat: free.seat, slots, timeout_started_at: now, has_newer_offer: false });
         true
@@ -282,9 +239,7 @@ impl Slots {
     /// while the request was in flight. Such an offer may be newer than the response.
     pub(crate) fn finish_request(&mut self, owner: NodeId) -> bool {
         let Some(request) = self.requests.remove(&owner) else { return false };
-        if let Some(seat) = self.seats.get_mut(&request.seat) {
-            seat.busy_slots = seat.busy_slots.saturating_sub(request.slots);
-        }
+        self.seats.release(request.seat, request.slots);
         request.has_newer_offer
     }
 
@@ -324,31 +279,41 @@ impl Slots {
     /// Starts a run of task `id`, with the start number `start`, in a free slot. Returns the id of the registered
     /// worker, or `None` if no slot for its skill is free.
     ///
-    /// It prefers a worker at which the task has not failed, and then the one with the most free slots.
+    /// It prefers a worker at which the task has not failed, then the one with the most free slots, and then the one
+    /// whose process has least to do.
     pub(crate) fn start(&mut self, id: TaskId, start: u32, task: &Task, owner: Identity) -> Option<u64> {
-        let drawbacks = |free: &FreeSlots| (self.failures.has_failed_at(id, free.seat), Reverse(free.count));
+        let drawbacks = |free: &FreeSlots| {
+            (self.failures.has_failed_at(id, free.seat), Reverse(free.count), self.seats.busy_slots_of_pool(free.seat))
+        };
         let seat = self.free_slots(&task.skill).min_by_key(drawbacks)?.seat;
-        self.seats.get_mut(&seat)?.busy_slots += 1;
+        self.insert_run(seat, Ticket::new(id, start, task), owner);
+        Some(seat)
+    }
+
+    /// Records a run at a worker, even if that has no free slot.
+    pub(crate) fn insert_run(&mut self, seat: u64, ticket: Ticket, owner: Identity) {
+        let Ticket { id, start, skill, is_last_try, is_repeatable } = ticket;
+        let progress = String::new();
         let run = Run {
             seat,
             start,
             announced_start: start,
-            skill: task.skill.clone(),
-            is_last_try: start > task.retries.into(),
-            is_repeatable: task.is_repeatable(),
+            skill,
+            is_last_try,
+            is_repeatable,
             owner,
-            progress: String::new(),
+            progress,
             retry: None,
         };
+        self.seats.occupy(seat, 1);
         self.running.insert(id, run);
-        Some(seat)
     }
 
     /// Removes a run, and frees its slot. The slot of a single-task worker stays busy, so that it takes no second task.
     pub(crate) fn end(&mut self, id: TaskId) -> Option<Run> {
         let run = self.running.remove(&id)?;
-        if let Some(seat) = self.seats.get_mut(&run.seat).filter(|seat| seat.mode == SeatMode::Continuous) {
-            seat.busy_slots = seat.busy_slots.saturating_sub(1);
+        if self.seats.get(run.seat).is_some_and(|seat| seat.mode == SeatMode::Continuous) {
+            self.seats.release(run.seat, 1);
         }
         Some(run)
     }

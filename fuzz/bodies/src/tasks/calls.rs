@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::Instant;
-use gossip_tasks::{Extras, LARGE, Needs, Skill, Task, TaskId, Verdict};
+use gossip_tasks::{Extras, LARGE, Needs, PoolState, PoolWorker, Skill, Task, TaskId, Ticket, Verdict};
 
 use super::{Member, NAMED};
 use crate::input::Input;
@@ -99,10 +99,33 @@ fn work(member: &mut Member, now: Instant, input: &mut Input<'_>) {
         (5, _) => _ = tasks.set_slots(node, now, seat, input.below(4) as u16),
         (6, _) => _ = tasks.handle_load(node, now, seat, input.byte(), 80),
         (7, _) => _ = tasks.stop_work(node, now, seat),
+        (9, _) if permits.is_empty() => connect(member, now, input),
         _ => {
             let Some((id, start)) = permits.pop() else { return };
             tasks.permit(node, now, id, start, !input.flag());
         }
+    }
+}
+
+/// A process opens a pool, and may bring a run of any known task. Its connection may break at once.
+fn connect(member: &mut Member, now: Instant, input: &mut Input<'_>) {
+    let Member { node, tasks: Some(tasks), runs, .. } = member else { return };
+    let Some(pool) = tasks.open_pool(input.flag()) else { return };
+
+    let mut worker = PoolWorker::default();
+    worker.skills = vec![skill("s")];
+    worker.slots = 1;
+    if let Some((id, record)) = tasks.iter().filter(|(_, record)| record.starts > 0).nth(input.below(4)) {
+        worker.runs.push(Ticket::new(id, record.starts, &record.task));
+        runs.push(id);
+    }
+    let mut state = PoolState::default();
+    state.workers.insert(0, worker);
+    state.is_stopping = input.flag();
+
+    _ = tasks.update_pool(node, now, pool, &state);
+    if input.flag() {
+        _ = tasks.close_pool(node, now, pool);
     }
 }
 

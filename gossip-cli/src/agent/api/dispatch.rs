@@ -13,7 +13,7 @@ use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
 use super::status::{card, health, info, keyring, metrics, openapi, page};
-use super::{lifecycle, runs, task_batches, task_list, tasks, trust};
+use super::{lifecycle, pools, runs, task_batches, task_list, tasks, trust};
 
 /// Reads the request, passes it to its handler, and returns the response.
 pub(super) async fn answer(
@@ -200,6 +200,8 @@ handlers! {
         CancelTask(request) => tasks::cancel(state, request.task).await?,
         RetryTask(request) => tasks::retry(state, request.task).await?,
         Work(request) => tasks::work(state, &request).await?,
+        OpenPool(request) => pools::open(state, &request)?,
+        UpdatePool(request) => pools::update(state, request).await?,
         ReserveTask(request) => tasks::reserve(state, &request.can)?,
         StandBy(request) => tasks::stand_by(state, &request.can)?,
         AcceptTask(request) => runs::accept(state, request.task)?,

@@ -38,6 +38,8 @@ pub(super) async fn await_start(state: &State, operation: Operation) {
             | Operation::ReserveMessages
             | Operation::Work
             | Operation::StandBy
+            | Operation::OpenPool
+            | Operation::UpdatePool
     );
     let is_snapshot = matches!(operation, Operation::SaveSnapshot | Operation::RestoreSnapshot);
     if let Some(left) =

@@ -11,6 +11,7 @@ mod lifecycle;
 mod members;
 mod messages;
 mod names;
+mod pools;
 mod runs;
 mod state;
 mod status;

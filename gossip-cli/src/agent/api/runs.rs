@@ -6,6 +6,7 @@ use hyper::StatusCode;
 
 use super::error::ApiError;
 use super::http::request::bytes;
+use super::pools;
 use super::state::State;
 use super::task_batches::checked_count;
 use super::tasks::{find, pause, unknown};
@@ -26,11 +27,11 @@ pub(super) fn progress(state: &State, ReportProgress { task, text }: ReportProgr
 
 /// Adds a part to the result of a task.
 pub(super) async fn part(state: &State, request: AddPart) -> Result<Streamed, ApiError> {
-    let AddPart { task, attempt, data, data_hex } = request;
+    let AddPart { task, attempt, data, data_hex, offset, .. } = request;
     let run = Run { id: find(&state.tasks, &task)?, attempt };
     let part = bytes("data", data, data_hex)?;
     state.tasks.room_for_result(part.len()).await;
-    let length = state.tasks.add_part(run, &part).map_err(|error| refused(&task, error))?;
+    let length = state.tasks.add_part_at(run, offset, &part).map_err(|error| refused(&task, error))?;
     Ok(Streamed { task, length })
 }
 
@@ -46,7 +47,14 @@ pub(super) async fn end(state: &State, request: EndTask) -> Result<Ended, ApiErr
 pub(super) async fn end_many(state: &State, request: EndTasks) -> Result<Ends, ApiError> {
     checked_count(request.tasks.len())?;
     let ends = request.tasks.into_iter().map(End::read).collect::<Result<Vec<_>, _>>()?;
+    let check_pool = || request.pool.as_deref().map(|pool| pools::find(state, pool)).transpose();
+    check_pool()?;
     let outcomes = apply(state, &ends).await;
+    if outcomes.iter().any(Result::is_err) {
+        // The runs may have gone with their pool meanwhile. Their results are still needed then.
+        check_pool()?;
+    }
+
     let ended = ends.into_iter().zip(outcomes).map(|(End { task, .. }, outcome)| match outcome {
         Ok(done) => Ended { task, done, error: None },
         Err(error) => Ended { task, done: false, error: Some(error.into_failure().message) },

@@ -273,10 +273,20 @@ pub(super) fn stand_by(state: &State, can: &[String]) -> Result<Stream<api::Orde
     Ok(orders(state, seat, false))
 }
 
-fn seat_skills(state: &State, can: &[String], slots: u16) -> Result<Vec<Skill>, ApiError> {
+/// Parses the skills of a worker.
+pub(super) fn worker_skills(can: &[String]) -> Result<Vec<Skill>, ApiError> {
     let skills = can.iter().map(|text| skill(text)).collect::<Result<Vec<_>, _>>()?;
-    if skills.is_empty() || skills.len() > 16 || slots == 0 {
-        return Err(ApiError::input("a worker needs 1 to 16 skills, and at least one slot"));
+    if (1..=16).contains(&skills.len()) { Ok(skills) } else { Err(invalid_worker()) }
+}
+
+fn invalid_worker() -> ApiError {
+    ApiError::input("a worker needs 1 to 16 skills, and at least one slot")
+}
+
+fn seat_skills(state: &State, can: &[String], slots: u16) -> Result<Vec<Skill>, ApiError> {
+    let skills = worker_skills(can)?;
+    if slots == 0 {
+        return Err(invalid_worker());
     }
     state.tasks.check_skills(&skills).map_err(crate::mesh_error::failure)?;
     Ok(skills)
@@ -307,12 +317,16 @@ fn orders(state: &State, (seat, mut orders): (u64, UnboundedReceiver<Order>), re
 async fn write_order(to: &mut Writer<api::Order>, order: Order) {
     match order {
         Order::Run { id, start, task } => {
-            let (can, timeout_ms) = (task.skill.to_string(), task.timeout.map(millis));
-            let run = Run { task: id.to_string(), can, attempt: start, timeout_ms, ..Run::default() };
-            to.write(&api::Order::Run(run), Some(("data", &task.payload))).await;
+            to.write(&api::Order::Run(describe_run(id, start, &task)), Some(("data", &task.payload))).await;
         }
         Order::Stop(id) => to.write(&api::Order::Stop { task: id.to_string() }, None).await,
     }
+}
+
+/// The order to run a task, without its input.
+pub(super) fn describe_run(id: TaskId, start: u32, task: &gossip_tasks::Task) -> Run {
+    let timeout_ms = task.timeout.map(millis);
+    Run { task: id.to_string(), can: task.skill.to_string(), attempt: start, timeout_ms, ..Run::default() }
 }
 
 /// Changes the number of slots of a program that runs tasks. With none, it gets no more.

@@ -27,7 +27,7 @@ impl Streamer {
                     part.extend(more);
                 }
                 let (data, data_hex) = text_or_hex(part);
-                match client.call(&AddPart { task: task.clone(), attempt, data, data_hex }).await {
+                match client.call(&filled!(AddPart { task: task.clone(), attempt, data, data_hex })).await {
                     Ok(streamed) => length = streamed.length,
                     Err(failure) if is_unknown_request(&failure) => return Ok(0),
                     Err(failure) => return Err(format!("cannot pass the output on: {}", failure.message)),

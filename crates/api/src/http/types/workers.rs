@@ -59,22 +59,6 @@ bodies! {
         /// Text for people. 200 bytes are kept.
         pub text: String,
     }
-
-    /// Stream a part of the result of a task that runs at this agent.
-    ///
-    /// The result is all parts, followed by the output of /v1/tasks/end. Send one part at a time. Status 413: the result is
-    /// too long, and the run has failed.
-    pub struct AddPart {
-        /// Id of the task.
-        pub task: String,
-        /// `try` of the event `run`. The part is refused if the task has started here again since.
-        #[serde(rename = "try")]
-        pub attempt: Option<u32>,
-        /// The part as text.
-        pub data: Option<String>,
-        /// The part as pairs of hexadecimal digits, instead of `data`.
-        pub data_hex: Option<String>,
-    }
 }
 
 variants! {
@@ -169,6 +153,26 @@ grown! {
             pub stopping: bool,
         }
 
+        /// Stream a part of the result of a task that runs at this agent.
+        ///
+        /// The result is all parts, followed by the output of /v1/tasks/end. Send one part at a time. Status 413: the result is
+        /// too long, and the run has failed.
+        pub struct AddPart {
+            /// Id of the task.
+            pub task: String,
+            /// `try` of the event `run`. The part is refused if the task has started here again since.
+            #[serde(rename = "try")]
+            pub attempt: Option<u32>,
+            /// The part as text.
+            pub data: Option<String>,
+            /// The part as pairs of hexadecimal digits, instead of `data`.
+            pub data_hex: Option<String>,
+        } adds {
+            /// The part is added only if the earlier ones have this length, so the request can be repeated.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub offset: Option<usize>,
+        }
+
         /// End a task that runs at this agent.
         pub struct EndTask {
             /// Id of the task.
@@ -193,6 +197,10 @@ grown! {
             /// The ends, as for /v1/tasks/end.
             #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 1024)))]
             pub tasks: Vec<EndTask>,
+        } adds {
+            /// The pool of these runs. Status 404 says that it has closed: bring the runs to a new one, and end them there.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub pool: Option<String>,
         }
     }
 

@@ -1,0 +1,94 @@
+//! A *pool* is the workers of one process. They share one stream, and a limit on their runs.
+
+use super::workers::Run;
+
+bodies! {
+    /// Open a pool for the workers of one process: one JSON object per line, as long as the client reads.
+    ///
+    /// The first line is the event `start`. Then add workers with PUT. If the stream ends, open a new pool, and name the
+    /// runs that go on. The agent adopts them, also after its restart.
+    #[non_exhaustive]
+    pub struct OpenPool {
+        /// The process goes on when the agent stops. Its tasks then wait 20 s for their adoption, before they start elsewhere.
+        #[serde(default)]
+        pub outlives_agent: bool,
+    }
+
+    /// Set the workers of a pool.
+    ///
+    /// The request can be repeated. Status 404: the pool has closed.
+    #[non_exhaustive]
+    pub struct UpdatePool {
+        /// `pool` of the event `start`.
+        pub pool: String,
+        /// All workers. One that is no longer listed is removed.
+        #[cfg_attr(feature = "routes", schemars(length(max = 1024)))]
+        pub workers: Vec<PoolWorker>,
+        /// Number of tasks that they run at a time, together. Default: no limit.
+        pub slots: Option<u16>,
+        /// The process is about to stop as planned. The runs that it has when it goes away use no try.
+        #[serde(default)]
+        pub stopping: bool,
+    }
+
+    /// One worker of a pool. Only its slots can change.
+    #[non_exhaustive]
+    pub struct PoolWorker {
+        /// A number that the client chooses. The worker's orders have it.
+        pub worker: u32,
+        /// Skills of this worker.
+        #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 16)))]
+        pub can: Vec<String>,
+        /// Number of tasks to run at a time. Without slots the worker finishes its tasks, and gets no more.
+        pub slots: u16,
+        /// As for /v1/tasks/work.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 100)))]
+        pub max_load: Option<u8>,
+        /// The `ticket` of each run from an earlier pool whose end is not confirmed. Its parts have to be sent again.
+        #[serde(default)]
+        pub runs: Vec<String>,
+    }
+}
+
+variants! {
+    /// One line for the workers of a pool.
+    #[serde(tag = "event", rename_all = "lowercase")]
+    #[non_exhaustive]
+    pub enum PoolOrder {
+        Start(Pool),
+        Run(PoolRun),
+        Stop(PoolStop),
+        /// A line of a newer version.
+        #[serde(other)]
+        #[cfg_attr(feature = "routes", schemars(skip))]
+        Unknown,
+    }
+}
+
+answers! {
+    #[cfg_attr(feature = "routes", schemars(inline))]
+    #[non_exhaustive]
+    pub struct Pool {
+        /// Id of the pool. No other start of the agent uses it.
+        pub pool: String,
+    }
+
+    #[cfg_attr(feature = "routes", schemars(inline))]
+    #[non_exhaustive]
+    pub struct PoolRun {
+        pub worker: u32,
+        /// Names the run in a later pool.
+        pub ticket: String,
+        #[serde(flatten)]
+        pub run: Run,
+    }
+
+    #[cfg_attr(feature = "routes", schemars(inline))]
+    #[non_exhaustive]
+    pub struct PoolStop {
+        pub worker: u32,
+        /// A task whose result nobody needs any more.
+        pub task: String,
+    }
+}

@@ -1,0 +1,84 @@
+//! Runs whose worker has failed or left, while their process may go on. The owner waits for the worker's next
+//! generation to [adopt](crate::worker::pools) them. Until then their tasks count as running.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_core::{Identity, NodeId};
+
+use super::starts::GiveFailure;
+use crate::task::{Adoption, Record, TaskId};
+use crate::tasks::Tasks;
+
+/// Time for a worker to restart, and for its processes to connect. The tasks of a machine that has failed start so much
+/// later.
+const ADOPTION_TIME: Duration = Duration::from_secs(20);
+/// Replicas learn of an adoptable run within this time. Most short runs have ended by then, and cost no copy.
+const REPLICATION_DELAY: Duration = Duration::from_millis(500);
+
+impl Tasks {
+    /// Plans to tell the replicas of a start. If owner and worker restart together, the next owner has to wait for the run.
+    pub(super) fn replicate_start_later(&mut self, id: TaskId) {
+        let (_, ids) = self.owner.unreplicated_starts.get_or_insert((self.now + REPLICATION_DELAY, Vec::new()));
+        ids.push(id);
+    }
+
+    pub(super) fn replicate_due_starts(&mut self) {
+        let Some((_, ids)) = self.owner.unreplicated_starts.take_if(|(at, _)| *at <= self.now) else { return };
+        for id in ids {
+            if self.store.get(id).is_some_and(|record| record.worker().is_some()) {
+                self.replicate(id);
+            }
+        }
+    }
+
+    /// Marks the runs of a worker whose advert says that it adopts. Its requests may have overtaken that advert.
+    pub(crate) fn mark_adoptable_runs(&mut self, worker: NodeId) {
+        let is_unmarked = |record: &Record| {
+            record.adoption == Adoption::Impossible
+                && record.worker().is_some_and(|it| self.cluster.is_live_generation(it))
+        };
+        let runs = self.store.running_at(worker).filter(|id| self.store.get(*id).is_some_and(is_unmarked));
+        for id in runs.collect::<Vec<_>>() {
+            self.store.change(id, |record| record.adoption = Adoption::Possible);
+            self.replicate_start_later(id);
+        }
+    }
+
+    /// Handles a run at a generation of a worker that is not alive.
+    pub(super) fn handle_orphaned_run(&mut self, id: TaskId, worker: Identity) {
+        if self.store.get(id).is_some_and(|record| record.adoption != Adoption::Impossible) {
+            self.owner.orphans.push_back((self.now + ADOPTION_TIME, id, worker));
+        } else {
+            self.handle_lost_run(id, worker.id);
+        }
+    }
+
+    /// Notes in the records of a worker's runs that it stops as planned.
+    pub(crate) fn note_planned_stop(&mut self, worker: NodeId) {
+        let is_adoptable = |id: &TaskId| self.store.get(*id).is_some_and(|it| it.adoption == Adoption::Possible);
+        for id in self.store.running_at(worker).filter(is_adoptable).collect::<Vec<_>>() {
+            self.store.change(id, |record| record.adoption = Adoption::AfterDrain);
+            self.forward_record(id);
+        }
+    }
+
+    /// Ends the runs that were not adopted in time.
+    pub(super) fn give_up_orphans(&mut self) {
+        while let Some((_, id, worker)) = self.owner.orphans.front().copied().filter(|(at, ..)| *at <= self.now) {
+            self.owner.orphans.pop_front();
+            let Some(record) = self.store.get(id).filter(|record| record.worker() == Some(worker)) else { continue };
+            if self.cluster.is_live_generation(worker) || !self.store.owns(id.origin) || self.is_deferred(id) {
+                continue;
+            }
+
+            if record.adoption == Adoption::AfterDrain && record.task.is_repeatable() {
+                self.on_give_failed(worker.id, id, record.starts, GiveFailure::NotStarted);
+            } else {
+                // An owner that holds the task now does not wait a second time.
+                self.store.change(id, |record| record.adoption = Adoption::Impossible);
+                self.handle_lost_run(id, worker.id);
+            }
+        }
+    }
+}

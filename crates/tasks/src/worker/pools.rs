@@ -1,0 +1,278 @@
+//! A *pool* is the workers of one process, which share a limit on their runs.
+//!
+//! Runs belong to their process, and not to its connection. After a restart of the member or a break of the connection,
+//! the process opens a new pool and names the runs that go on. The member *adopts* them. `owner/adoption.rs` has the
+//! owner's side.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+use core::time::Duration;
+
+use gossip_core::kv::KvError;
+use gossip_core::{Instant, Node, Peer};
+
+use super::registry::{Pool, Seat, SeatMode};
+use super::ticket::Ticket;
+use crate::cluster::Advert;
+use crate::news::News;
+use crate::task::Skill;
+use crate::tasks::Tasks;
+use crate::wire::ReportKind;
+
+/// Time for a process to connect again. The tasks of a process that has crashed start so much later.
+const RECONNECT_TIME: Duration = Duration::from_secs(2);
+
+/// The whole state of a pool, for [`Tasks::update_pool`].
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct PoolState {
+    /// The workers, by numbers that the process chooses. One that is no longer listed is removed.
+    pub workers: BTreeMap<u32, PoolWorker>,
+    /// How many tasks they run at a time, together. `None` sets no limit.
+    pub slots: Option<u16>,
+    /// Whether the process is about to stop as planned. The runs that it then leaves use no try.
+    pub is_stopping: bool,
+}
+
+/// One worker of a pool.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct PoolWorker {
+    /// Its skills. A later update does not change them.
+    pub skills: Vec<Skill>,
+    /// How many tasks it runs at a time.
+    pub slots: u16,
+    /// The limit for [`Tasks::handle_pool_load`]. A later update does not change it.
+    pub max_load: Option<u8>,
+    /// Its runs from an earlier pool, which are adopted when the worker is added. [`News::Stop`] follows for each one
+    /// whose result is no longer needed.
+    pub runs: Vec<Ticket>,
+}
+
+/// The reason why [`Tasks::update_pool`] has added no worker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PoolError {
+    /// The pool is not open.
+    Closed,
+    /// The workers of the member would exceed [`Tasks::MAX_SKILLS`].
+    TooManySkills,
+    /// The advert cannot be written.
+    Advert(KvError),
+}
+
+impl fmt::Display for PoolError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Closed => f.write_str("the pool is not open"),
+            Self::TooManySkills => {
+                write!(f, "the workers of one member may have {} skills together", Tasks::MAX_SKILLS)
+            }
+            Self::Advert(error) => error.fmt(f),
+        }
+    }
+}
+
+impl core::error::Error for PoolError {}
+
+impl Tasks {
+    /// Opens a pool for the workers of one process, and returns its id. `None` after [`Tasks::leave`].
+    ///
+    /// `outlives_member` says that the process goes on when this member stops. Owners then wait 20 s for the member to
+    /// return and adopt the runs, before they start the tasks again.
+    pub fn open_pool(&mut self, outlives_member: bool) -> Option<u64> {
+        (!self.cluster.is_draining).then(|| self.worker.slots.seats.insert_pool(outlives_member))
+    }
+
+    /// Returns the id of each worker in a pool, by its number. `None` if the pool is not open.
+    pub fn pool_seats(&self, pool: u64) -> Option<&BTreeMap<u32, u64>> {
+        self.worker.slots.seats.pools.get(&pool).filter(|pool| pool.expires_at.is_none()).map(|pool| &pool.seats)
+    }
+
+    /// Adds, changes and removes the workers of a pool. It adopts their runs before they get further tasks.
+    /// A repeated call changes nothing.
+    ///
+    /// # Errors
+    /// See [`PoolError`].
+    pub fn update_pool<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        pool: u64,
+        state: &PoolState,
+    ) -> Result<(), PoolError> {
+        let before = self.pool_seats(pool).ok_or(PoolError::Closed)?.clone();
+        let new: Vec<_> = state.workers.iter().filter(|(number, _)| !before.contains_key(number)).collect();
+        let present_skills = self.worker.slots.seats.values().map(|seat| &seat.skills[..]);
+        if !Advert::holds(present_skills.chain(new.iter().map(|(_, worker)| &worker.skills[..]))) {
+            return Err(PoolError::TooManySkills);
+        }
+
+        let mut seats = before.clone();
+        for (number, worker) in &new {
+            seats.insert(**number, self.add_to_pool(now, pool, **number, worker));
+        }
+        self.set_pool_slots(pool, state);
+
+        // Owners can do with an outdated number of slots, but not without the skills.
+        if let Some(error) = self.advertise(node, now).err().filter(|_| !new.is_empty()) {
+            self.run_command(node, now, |tasks| tasks.retain_in_pool(pool, |number| before.contains_key(&number)));
+            return Err(PoolError::Advert(error));
+        }
+
+        self.run_command(node, now, |tasks| {
+            for (number, worker) in new {
+                tasks.owner.plan_offers(&worker.skills);
+                worker.runs.iter().for_each(|ticket| tasks.adopt(seats[number], ticket));
+            }
+            tasks.retain_in_pool(pool, |number| state.workers.contains_key(&number));
+        });
+        Ok(())
+    }
+
+    /// Registers a worker that has no slots yet, and returns its id.
+    fn add_to_pool(&mut self, now: Instant, pool: u64, number: u32, worker: &PoolWorker) -> u64 {
+        let slots = &mut self.worker.slots;
+        let mut seat = Seat::new(worker.skills.clone(), 0, SeatMode::Continuous);
+        seat.pool = Some(pool);
+        seat.max_load = worker.max_load;
+        if let Some((pool, limit)) = slots.seats.pools.get(&pool).zip(worker.max_load) {
+            seat.handle_load(now, pool.load, limit);
+        }
+
+        let id = slots.register(seat);
+        slots.seats.pools.entry(pool).and_modify(|pool| _ = pool.seats.insert(number, id));
+        id
+    }
+
+    fn set_pool_slots(&mut self, pool: u64, state: &PoolState) {
+        let registry = &mut self.worker.slots.seats;
+        let Some(pool) = registry.pools.get_mut(&pool) else { return };
+        let limit = if self.cluster.is_draining { 0 } else { state.slots.unwrap_or(u16::MAX) };
+        pool.slots = limit;
+        pool.is_stopping |= state.is_stopping;
+        for (number, seat) in pool.seats.clone() {
+            registry.set_slots(seat, state.workers.get(&number).map_or(0, |worker| worker.slots.min(limit)));
+        }
+    }
+
+    fn retain_in_pool(&mut self, pool: u64, stays: impl Fn(u32) -> bool) {
+        let Some(pool) = self.worker.slots.seats.pools.get_mut(&pool) else { return };
+        let is_planned = pool.is_stopping || self.cluster.is_draining;
+        let removed: Vec<u64> = pool.seats.iter().filter(|(number, _)| !stays(**number)).map(|(_, id)| *id).collect();
+        pool.seats.retain(|number, _| stays(*number));
+        for seat in removed {
+            self.unregister_worker(seat, is_planned);
+        }
+    }
+
+    /// Records a run that an earlier pool has begun, and reports it to its owner.
+    fn adopt(&mut self, seat: u64, ticket: &Ticket) {
+        let id = ticket.id;
+        let known = self.worker.slots.running.get(&id);
+        if known.is_some_and(|run| run.seat == seat) {
+            return;
+        }
+        let has_started_again = known.is_some_and(|run| run.announced_start != ticket.start);
+        if has_started_again || self.worker.slots.seats.busy_slots_of_pool(seat) == u16::MAX {
+            return self.news.push_back(News::Stop { seat, id });
+        }
+
+        // The earlier pool still has the run if only the connection has broken.
+        let start = known.map_or(ticket.start, |run| run.start);
+        self.stop_run(id);
+
+        let owner = self.cluster.replica_set(id.origin.id).first().copied().unwrap_or(self.me);
+        self.worker.slots.insert_run(seat, ticket.clone(), owner);
+        self.worker.slots.running.entry(id).and_modify(|run| run.start = start);
+        self.report_to_owner(id, start, ReportKind::Running(String::new()));
+    }
+
+    /// Closes the pool of a process whose connection has ended. Unless its stop was planned, a process that outlives the
+    /// member has 2 s to bring its runs to a new pool.
+    ///
+    /// # Errors
+    /// If the advert cannot be written: see [`KvError`].
+    pub fn close_pool<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, pool: u64) -> Result<(), KvError> {
+        let registry = &self.worker.slots.seats;
+        let Some(closing) = registry.pools.get(&pool) else { return Ok(()) };
+        let has_runs = closing.seats.values().any(|seat| registry.busy_slots_of_pool(*seat) > 0);
+        let may_return = has_runs && closing.outlives_member && !closing.is_stopping;
+        let expires_at = if may_return { now + RECONNECT_TIME } else { now };
+
+        self.run_command(node, now, |tasks| {
+            tasks.set_pool_slots(pool, &PoolState { slots: Some(0), ..PoolState::default() });
+            tasks.worker.slots.seats.pools.entry(pool).and_modify(|pool| pool.expires_at = Some(expires_at));
+            tasks.expire_pools();
+        });
+        self.advertise(node, now)
+    }
+
+    pub(crate) fn expire_pools(&mut self) {
+        let pools = self.worker.slots.seats.pools.iter();
+        let expired = pools.filter(|(_, pool)| pool.expires_at.is_some_and(|at| at <= self.now));
+        for pool in expired.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.retain_in_pool(pool, |_| false);
+            self.worker.slots.seats.pools.remove(&pool);
+        }
+    }
+
+    /// Removes all workers and pools at the end of a drain. The runs of processes that outlive this member are left for
+    /// its next start to adopt. The others end as with [`Tasks::give_back`].
+    ///
+    /// # Errors
+    /// If the advert cannot be written: see [`KvError`].
+    pub fn stop_all_work<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), KvError> {
+        self.run_command(node, now, |tasks| {
+            tasks.detach_runs();
+            for seat in tasks.seats().collect::<Vec<_>>() {
+                tasks.unregister_worker(seat, true);
+            }
+            tasks.worker.slots.seats.pools.clear();
+        });
+        self.advertise(node, now)
+    }
+
+    /// Forgets the runs that will go on without this member, and sends no report about them.
+    fn detach_runs(&mut self) {
+        let registry = &self.worker.slots.seats;
+        let goes_on = |pool: &Pool| pool.outlives_member && pool.expires_at.is_none();
+        let pool_of = |seat| registry.pool_of(registry.get(seat)?);
+        let runs = self.worker.slots.running.iter().filter(|(_, run)| pool_of(run.seat).is_some_and(goes_on));
+        for id in runs.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.worker.parts.take(id);
+            self.worker.slots.end(id);
+            self.worker.detached.insert(id);
+        }
+        self.note_planned_stop(self.me.id);
+    }
+
+    /// As [`Tasks::handle_load`], for each worker of a pool that has a limit.
+    ///
+    /// # Errors
+    /// If the advert cannot be written: see [`KvError`]. The workers still pause.
+    pub fn handle_pool_load<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        pool: u64,
+        load: u8,
+    ) -> Result<(), KvError> {
+        let registry = &mut self.worker.slots.seats;
+        let Some(pool) = registry.pools.get_mut(&pool) else { return Ok(()) };
+        pool.load = load;
+
+        let mut has_changed = false;
+        for id in pool.seats.clone().into_values() {
+            let Some(seat) = registry.get_mut(id) else { continue };
+            has_changed |= seat.max_load.is_some_and(|limit| seat.handle_load(now, load, limit));
+        }
+        if !has_changed {
+            return Ok(());
+        }
+        self.run_command(node, now, |_| ());
+        self.advertise(node, now)
+    }
+}
