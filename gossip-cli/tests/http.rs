@@ -125,7 +125,7 @@ fn a_topic_that_begins_with_a_zero_byte_is_refused() {
 }
 
 #[test]
-fn one_connection_too_many_is_closed_and_the_others_are_served() {
+fn a_silent_connection_in_the_reserve_is_closed_and_the_others_are_served() {
     let site = Site::new();
     let agent = start(&site);
     let silent: Vec<TcpStream> = (0..64).map(|_| agent.connect()).collect();
@@ -156,4 +156,20 @@ fn an_error_has_a_kind_over_http_and_in_the_json_of_a_command() {
     assert_eq!(of_post("/v1/join", serde_json::json!({ "contacts": [agent.addr()] }))["kind"], "own_address");
     let printed: serde_json::Value = serde_json::from_str(&agent.run(&["--json", "get", "missing"]).stderr).unwrap();
     assert_eq!((&printed["kind"], &printed["exit"]), (&"not_found".into(), &1.into()));
+}
+
+#[test]
+fn an_integer_may_have_a_point_and_a_wrong_one_names_its_field() {
+    let site = Site::new();
+    let agent = start(&site);
+    let submit = |body| agent.http_json("POST", "/v1/tasks", &body).json();
+    let task = submit(json!({ "can": "v1.0", "data": "\"", "delay_ms": 60000.0, "priority": 3.0 }));
+    assert_eq!((&task["can"], &task["priority"]), (&json!("v1.0"), &json!(3)), "{task}");
+    assert_eq!(agent.http_get("/v1/tasks?limit=1.0").status, 200);
+    for wrong in [1.5, -1.0, 1e300] {
+        assert_eq!(
+            submit(json!({ "can": "a", "delay_ms": wrong, "once": false }))["hint"],
+            "check the field \"delay_ms\""
+        );
+    }
 }

@@ -46,6 +46,7 @@ mod metrics;
 mod mistakes;
 mod mixed_versions;
 mod openapi;
+mod overload;
 mod packaging;
 mod page;
 mod planned_stops;

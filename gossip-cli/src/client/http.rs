@@ -24,6 +24,13 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 /// Maximum length in bytes of an answer, and of a line of one. The longest message takes 192 MiB in JSON by default.
 const MAX_ANSWER: usize = 256 << 20;
 
+/// Time between two attempts to enter the full backlog of the agent's socket.
+const BACKLOG_PAUSE: Duration = Duration::from_millis(20);
+
+/// The hint for an answer without its end.
+pub(super) const CUT_OFF: &str =
+    "the agent may have just stopped, or needed the connection for others: see `gossip status`";
+
 /// Client of the agent at `socket`.
 #[derive(Clone)]
 pub(crate) struct Client {
@@ -79,7 +86,15 @@ impl Client {
     }
 
     async fn connect(&self) -> Result<UnixStream, Failure> {
-        let stream = UnixStream::connect(&self.socket).await.map_err(|error| self.unreachable(&error))?;
+        let connecting = async {
+            loop {
+                match UnixStream::connect(&self.socket).await {
+                    Err(error) if error.kind() == ErrorKind::WouldBlock => tokio::time::sleep(BACKLOG_PAUSE).await,
+                    connected => return connected.map_err(|error| self.unreachable(&error)),
+                }
+            }
+        };
+        let stream = self.with_timeout(connecting).await?;
         if socket::is_temporary(&self.socket) {
             socket::check_folder(&self.socket)?;
         }
@@ -90,7 +105,7 @@ impl Client {
     pub(super) async fn transfer(&self, request: Encoded, file: Bytes) -> Result<Bytes, Failure> {
         let response = self.send_body(self.connect().await?, &request, "application/octet-stream", file).await?;
         let status = response.status();
-        let bytes = response.into_body().collect().await.map_err(|error| self.broken(&error))?.to_bytes();
+        let bytes = self.explain(response.into_body().collect().await).await?.to_bytes();
         if status == StatusCode::OK { Ok(bytes) } else { Err(refusal(status, &bytes)) }
     }
 
@@ -106,8 +121,7 @@ impl Client {
         kind: &str,
         body: Bytes,
     ) -> Result<Response<Incoming>, Failure> {
-        let (mut sender, connection) =
-            http1::handshake(TokioIo::new(stream)).await.map_err(|error| self.broken(&error))?;
+        let (mut sender, connection) = self.explain(http1::handshake(TokioIo::new(stream)).await).await?;
         // The task ends with the answer or with this program. Errors of the connection also appear in the answer.
         task::spawn(connection);
         let request = Request::builder()
@@ -117,7 +131,7 @@ impl Client {
             .header(CONTENT_TYPE, kind)
             .body(Full::new(body))
             .map_err(|error| Failure::failed(format!("cannot ask the agent: {error}")))?;
-        let response = sender.send_request(request).await.map_err(|error| self.broken(&error))?;
+        let response = self.explain(sender.send_request(request).await).await?;
         if response.status() == StatusCode::OK && response.headers().contains_key(PHASE_HEADER) {
             output::warn("the agent has not joined yet, so the cluster may have more or newer keys");
         }
@@ -135,9 +149,19 @@ impl Client {
         }
     }
 
-    fn broken(&self, error: &hyper::Error) -> Failure {
-        Failure::failed(format!("the agent at {} ended the connection: {error}", self.socket.display()))
-            .hint("it may have just stopped: `gossip info` shows whether it is running")
+    /// Converts the error of a connection. Only a socket at which nobody listens means that the agent has stopped.
+    async fn explain<T>(&self, outcome: hyper::Result<T>) -> Result<T, Failure> {
+        let error = match outcome {
+            Ok(value) => return Ok(value),
+            Err(error) => error,
+        };
+        let probe = UnixStream::connect(&self.socket).await;
+        let hint = if probe.is_err_and(|error| self.unreachable(&error).code == Code::NoAgent) {
+            "it may have just stopped: `gossip info` shows whether it is running"
+        } else {
+            "its socket still accepts connections, so it may have too many clients: see its log"
+        };
+        Err(Failure::failed(format!("the agent at {} ended the connection: {error}", self.socket.display())).hint(hint))
     }
 }
 
@@ -188,7 +212,7 @@ async fn collect(body: Incoming) -> Result<Bytes, Failure> {
         if error.is::<LengthLimitError>() {
             return too_long();
         }
-        Failure::failed(format!("the agent's answer ended too early: {error}")).hint("the agent may have just stopped")
+        Failure::failed(format!("the agent's answer ended too early: {error}")).hint(CUT_OFF)
     })
 }
 

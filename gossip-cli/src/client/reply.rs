@@ -7,7 +7,7 @@ use std::ops::Deref;
 use gossip_api::current::{self as api, Entry, Json, Request};
 use serde_json::Value;
 
-use super::http::{Client, Lines, PATIENCE, unreadable};
+use super::http::{CUT_OFF, Client, Lines, PATIENCE, unreadable};
 use crate::exit::Failure;
 use crate::output;
 
@@ -76,8 +76,7 @@ impl Entries {
             }
             let line = tokio::time::timeout(PATIENCE, self.lines.line()).await.unwrap_or(Ok(None))?;
             let line = line.ok_or_else(|| {
-                Failure::failed("the agent's answer ended too early: the list is incomplete")
-                    .hint("the agent may have just stopped")
+                Failure::failed("the agent's answer ended too early: the list is incomplete").hint(CUT_OFF)
             })?;
             let read = |text| serde_json::from_slice::<Value>(text).map_err(|error| unreadable(&error.to_string()));
             match line {

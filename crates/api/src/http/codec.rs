@@ -12,6 +12,9 @@ use serde::{Deserialize as _, Deserializer};
 use serde_json::value::RawValue;
 use serde_json::{Number, Value};
 
+/// Above 2^53 a floating-point number cannot hold every whole number.
+pub(super) const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
+
 /// An answer, or a line of one, that is JSON.
 pub trait Json: Sized {
     /// Converts it to JSON.
@@ -100,8 +103,7 @@ pub fn millis(time: Duration) -> u64 {
 /// Reads a whole number in any form that JSON allows: `5000.0` and `5e3` are 5000, too (RFC 8259, section 6).
 pub(super) fn whole<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
     let Some(number) = Option::<Number>::deserialize(deserializer)? else { return Ok(None) };
-    // Above 2^53 a floating-point number cannot hold every whole number.
-    let exact = |value: &f64| value.fract() == 0.0 && (0.0..=9_007_199_254_740_992.0).contains(value);
+    let exact = |value: &f64| value.fract() == 0.0 && (0.0..=MAX_EXACT).contains(value);
     let whole = number.as_u64().or_else(|| number.as_f64().filter(exact).map(|value| value as u64));
     whole.map(Some).ok_or_else(|| D::Error::custom(format_args!("{number} is not a whole number from 0")))
 }
@@ -199,13 +201,14 @@ impl Scalar for String {
 
 impl Scalar for u64 {
     fn parse(name: &str, text: &str) -> Result<Self, Invalid> {
-        text.parse().map_err(|_| must_be(name, "a whole number", text))
+        let whole = text.parse().ok().or_else(|| super::body::integer(text)?.try_into().ok());
+        whole.ok_or_else(|| must_be(name, "a whole number", text))
     }
 }
 
 impl Scalar for NonZeroU64 {
     fn parse(name: &str, text: &str) -> Result<Self, Invalid> {
-        text.parse().map_err(|_| must_be(name, "a number from 1", text))
+        u64::parse(name, text).ok().and_then(Self::new).ok_or_else(|| must_be(name, "a number from 1", text))
     }
 }
 

@@ -56,7 +56,7 @@ macro_rules! bodies {
             const HAS_BODY: bool = true;
 
             fn read(_: &str, body: &[u8]) -> Result<Self, $crate::Invalid> {
-                serde_json::from_slice(body).map_err(|error| $crate::Invalid::new(format!("the body is invalid: {error}")))
+                $crate::http::body::read(body)
             }
 
             fn body(&self) -> Option<String> {

@@ -5,6 +5,7 @@
 #[macro_use]
 mod declare;
 mod aliases;
+mod body;
 mod codec;
 mod latest;
 #[cfg(feature = "routes")]

@@ -236,6 +236,8 @@ routes! {
     POST "/v1/tasks/standby" as "standBy": StandBy => Lines<Order>, LINES, like ReserveTask;
     POST "/v1/tasks/work/pool" as "openPool": OpenPool => Lines<PoolOrder>, LINES, like Work;
     PUT "/v1/tasks/work/pool" as "updatePool": UpdatePool => Pool, JSON, like SetSlots;
+    POST "/v1/tasks/results" as "watchResults": WatchResults => Lines<ResultEvent>, LINES, like SubmitTasks;
+    PUT "/v1/tasks/results" as "updateResults": UpdateResults => ResultStream, JSON, like SetSlots;
 }
 
 #[cfg(test)]

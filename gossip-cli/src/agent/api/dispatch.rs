@@ -5,15 +5,17 @@ use hyper::body::Bytes;
 
 use super::committee::{agreed, locks, seats, snapshot, votes};
 use super::error::{ApiError, of_long_value};
+use super::http::admission::Class;
 use super::http::answer::{Answer, Reply};
 use super::http::guard::Guard;
 use super::http::request::{Body, check_values};
+use super::http::room::Place;
 use super::keys::{aggregates, diff, import, listing, plain, typed, watch};
 use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
 use super::status::{card, health, info, keyring, metrics, openapi, page};
-use super::{lifecycle, pools, runs, task_batches, task_list, tasks, trust};
+use super::{lifecycle, pools, results, runs, task_batches, task_list, tasks, trust};
 
 /// Reads the request, passes it to its handler, and returns the response.
 pub(super) async fn answer(
@@ -21,7 +23,8 @@ pub(super) async fn answer(
     guard: Guard,
     route: &Route,
     query: &str,
-    body: Body,
+    body: &mut Body,
+    place: &Place,
 ) -> Result<Answer, ApiError> {
     let operation = route.operation();
     if is_for_operators(operation) {
@@ -29,13 +32,14 @@ pub(super) async fn answer(
     }
 
     // Large uploads take turns, to limit the agent's memory. This one keeps its turn until the handler returns.
-    let (_upload_turn, body) = state.uploads.admit(operation, body).await?;
+    let _upload_turn = state.uploads.admit(operation, body).await?;
     let input = match operation {
         Operation::RestoreSnapshot => Input { query, json: Bytes::new(), file: Some(body) },
         _ => Input { query, json: read_body(state, route, body).await?, file: None },
     };
+    place.admit(Class::of(route, query), &state.http)?;
     lifecycle::await_start(state, operation).await;
-    call_handler(state, guard, operation, input).await
+    call_handler(state, guard, place, operation, input).await
 }
 
 /// A request that is not decoded yet.
@@ -43,11 +47,11 @@ struct Input<'a> {
     query: &'a str,
     json: Bytes,
     /// A body that the handler reads by itself.
-    file: Option<Body>,
+    file: Option<&'a mut Body>,
 }
 
 /// Reads the whole body, if the route has one. Fails if it has too many bytes or too many JSON values.
-async fn read_body(state: &State, route: &Route, body: Body) -> Result<Bytes, ApiError> {
+async fn read_body(state: &State, route: &Route, body: &mut Body) -> Result<Bytes, ApiError> {
     let bytes =
         if route.has_body { body.read(|max| body_too_long_error(state, route, max)).await? } else { Bytes::new() };
     check_values(&bytes, max_json_values(route.operation()))?;
@@ -58,7 +62,7 @@ async fn read_body(state: &State, route: &Route, body: Body) -> Result<Bytes, Ap
 /// operation, and every handler returns the response type that its route declares.
 macro_rules! handlers {
     (
-        |$state:ident, $guard:ident, $file:ident|
+        |$state:ident, $guard:ident, $place:ident, $file:ident|
         $(for $clients:ident { $($name:ident($request:pat) => $handler:expr,)* })*
     ) => {
         const _: () = assert!([$($(Operation::$name,)*)*].len() == ROUTES.len(), "a route has no handler");
@@ -74,6 +78,7 @@ macro_rules! handlers {
         async fn call_handler(
             $state: &State,
             $guard: Guard,
+            $place: &Place,
             operation: Operation,
             input: Input<'_>,
         ) -> Result<Answer, ApiError> {
@@ -99,7 +104,7 @@ enum Clients {
 }
 
 handlers! {
-    |state, guard, file|
+    |state, guard, place, file|
 
     for Operators {
         GetInvite(request) => keyring::invite(state, request.contact)?,
@@ -194,9 +199,11 @@ handlers! {
         // Tasks, workers and their ratings
         ListTasks(request) => task_list::list(state, &request).await?,
         SubmitTask(request) => tasks::submit(state, request).await?,
-        SubmitTasks(request) => task_batches::submit(state, request).await?,
+        SubmitTasks(request) => task_batches::submit(state, place, request).await?,
         ShowTask(request) => tasks::show(state, &request.task).await?,
         WatchTask(request) => tasks::watch(state, &request.task, request.parts).await?,
+        WatchResults(request) => results::watch(state, request),
+        UpdateResults(request) => results::update(state, request).await?,
         CancelTask(request) => tasks::cancel(state, request.task).await?,
         RetryTask(request) => tasks::retry(state, request.task).await?,
         Work(request) => tasks::work(state, &request).await?,

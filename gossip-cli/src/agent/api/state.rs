@@ -17,6 +17,8 @@ use gossip_mesh::tasks::Queue;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::http::guard::{Access, Port};
+use super::http::room::Room;
+use super::results::Results;
 use super::uploads::Uploads;
 use crate::agent::feed::Feed;
 use crate::agent::hooks;
@@ -46,6 +48,8 @@ pub(in crate::agent) struct State {
     /// The answer of `/v1/config`.
     pub(super) config: Mutex<Configuration>,
     pub(super) http: Access,
+    pub(super) room: Arc<Room>,
+    pub(super) results: Results,
     pub(super) http_addr: Mutex<[Option<SocketAddr>; 2]>,
     pub(in crate::agent) feed: Feed,
     pub(in crate::agent) changes: Arc<ChangeLog<SocketAddr>>,
@@ -87,6 +91,8 @@ impl State {
             reloads: Reloads::default(),
             config: Mutex::default(),
             http: Access::default(),
+            room: Arc::new(Room::new(mesh)),
+            results: Results::new(),
             http_addr: Mutex::default(),
             changes: Arc::clone(mesh.change_log()),
             hooks: Arc::default(),

@@ -9,6 +9,8 @@ use gossip_mesh::tasks::{Batch, Cursor, Part, Queue, Update, View};
 use gossip_tasks::{Copies, TaskId};
 
 use super::error::ApiError;
+use super::http::admission::Class;
+use super::http::room::Place;
 use super::http::stream::{self, Stream, Writer};
 use super::names::name_of;
 use super::state::State;
@@ -41,11 +43,13 @@ struct Answer {
 }
 
 /// Submits tasks, and streams their ids once they are safe, and their results on request.
-pub(super) async fn submit(state: &State, request: SubmitTasks) -> Result<Stream<BatchEvent>, ApiError> {
+pub(super) async fn submit(state: &State, place: &Place, request: SubmitTasks) -> Result<Stream<BatchEvent>, ApiError> {
     let count = checked_count(request.tasks.len())?;
     let mut all = Vec::with_capacity(count);
-    let mut invalid = None;
-    for body in request.tasks {
+    // An overload refuses each task, as a full queue does. Released clients wait for room after such lines.
+    let mut invalid = request.wait.then(|| place.admit(Class::Wait, &state.http)).and_then(Result::err);
+    let admitted = if invalid.is_none() { request.tasks } else { Vec::new() };
+    for body in admitted {
         match tasks::submission_of(state, body) {
             Ok(submission) => all.push(submission),
             Err(error) => {

@@ -29,7 +29,7 @@ pub(super) const STOPPED: &str = "the agent stopped before all copies were made"
 /// Results up to this length are shown in one piece.
 const SHORT: usize = 64 << 10;
 /// Interval at which a client that watches a task of another member gets its state.
-const REFRESH: Duration = Duration::from_secs(1);
+pub(super) const REFRESH: Duration = Duration::from_secs(1);
 
 /// Submits a task, and answers once it is safe.
 pub(super) async fn submit(state: &State, body: SubmitTask) -> Result<api::Task, ApiError> {
@@ -370,7 +370,7 @@ async fn known(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
 }
 
 /// The error for a task that a look-up has not found.
-fn not_found(queue: &Queue, id: TaskId) -> ApiError {
+pub(super) fn not_found(queue: &Queue, id: TaskId) -> ApiError {
     let error = unknown(&id.to_string());
     if queue.inspect(|view| view.is_in_doubt(id)) {
         return error.hint("it may exist: this agent is still joining, or other members have not answered");

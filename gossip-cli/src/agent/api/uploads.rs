@@ -29,13 +29,12 @@ impl Uploads {
     pub(super) async fn admit(
         &self,
         operation: Operation,
-        body: Body,
-    ) -> Result<(Option<MutexGuard<'_, ()>>, Body), ApiError> {
+        body: &mut Body,
+    ) -> Result<Option<MutexGuard<'_, ()>>, ApiError> {
         let turn = match operation {
             _ if body.announced().is_none_or(|len| len <= LONG) => None,
             Operation::SubmitTask | Operation::SubmitTasks => {
                 let Ok(turn) = tokio::time::timeout(PATIENCE, self.inputs.lock()).await else {
-                    body.skip().await;
                     return Err(busy(
                         "other large inputs are waiting for memory",
                         "try again when some tasks have ended, or raise tasks.max_bytes",
@@ -46,7 +45,10 @@ impl Uploads {
             Operation::EndTask | Operation::EndTasks | Operation::AddPart => Some(self.results.lock().await),
             _ => None,
         };
-        Ok((turn, body))
+        if turn.is_some() {
+            body.hurry();
+        }
+        Ok(turn)
     }
 
     /// Waits until no other snapshot is in memory.

@@ -1,38 +1,41 @@
 //! Tells the agent how tasks have ended. Those that end while a request is in flight share the next one.
 
+use std::sync::Arc;
+
 use gossip_api::current::{EndTask, EndTasks};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
-use crate::client::http::{Client, is_unknown_request};
+use super::reporter::Reporter;
+use crate::exit::Code;
 
 /// No further task is added to a request of this many bytes, or tasks.
 const FULL_BYTES: usize = 256 << 10;
 const FULL_TASKS: usize = 256;
 
-type Waiting = (EndTask, oneshot::Sender<bool>);
+type Waiting = (EndTask, oneshot::Sender<Result<(), String>>);
 
 pub(super) struct Ends {
-    client: Client,
+    reporter: Arc<Reporter>,
     to: mpsc::UnboundedSender<Waiting>,
     /// Locked while a request is in flight.
     waiting: Mutex<mpsc::UnboundedReceiver<Waiting>>,
 }
 
 impl Ends {
-    pub(super) fn new(client: Client) -> Self {
+    pub(super) fn new(reporter: Arc<Reporter>) -> Self {
         let (to, waiting) = mpsc::unbounded_channel();
-        Self { client, to, waiting: Mutex::new(waiting) }
+        Self { reporter, to, waiting: Mutex::new(waiting) }
     }
 
-    /// Returns whether the end counts. The task may have been cancelled meanwhile, or the agent has stopped.
-    pub(super) async fn report(&self, end: EndTask) -> bool {
+    /// Waits for the confirmation. Fails with the reason if the task was cancelled meanwhile, or the agent has stopped.
+    pub(super) async fn report(&self, end: EndTask) -> Result<(), String> {
         let (answer, mut answered) = oneshot::channel();
         _ = self.to.send((end, answer));
         loop {
             let mut waiting = self.waiting.lock().await;
             match answered.try_recv() {
                 Err(oneshot::error::TryRecvError::Empty) => self.send(&mut waiting).await,
-                counts => return counts == Ok(true),
+                outcome => return outcome.unwrap_or_else(|_| Err("the agent's answer lacks the task".into())),
             }
         }
     }
@@ -47,14 +50,29 @@ impl Ends {
             request.tasks.push(end);
             answers.push(answer);
         }
-        match self.client.call(&request).await {
-            Ok(ends) => ends.tasks.iter().zip(answers).for_each(|(end, answer)| _ = answer.send(end.error.is_none())),
-            Err(failure) if is_unknown_request(&failure) => {
-                for (end, answer) in request.tasks.iter().zip(answers) {
-                    _ = answer.send(self.client.call(end).await.is_ok());
+        match self.reporter.call(&request).await {
+            Ok(ends) => {
+                for (end, answer) in ends.typed.tasks.into_iter().zip(answers) {
+                    _ = answer.send(end.error.map_or(Ok(()), Err));
                 }
             }
-            Err(_) => {}
+            // The agent is too old for this route, or refuses one of the ends.
+            Err(failure) if failure.code == Code::Input => {
+                for (end, answer) in request.tasks.into_iter().zip(answers) {
+                    _ = answer.send(self.send_one(end).await);
+                }
+            }
+            Err(failure) => answers.into_iter().for_each(|answer| _ = answer.send(Err(failure.message.clone()))),
         }
+    }
+
+    async fn send_one(&self, end: EndTask) -> Result<(), String> {
+        let Err(failure) = self.reporter.call(&end).await else { return Ok(()) };
+        if failure.code == Code::Input {
+            // Without an end the run would keep its slot. The agent may have ended it by itself.
+            let error = Some(format!("the agent refused the result: {}", failure.message));
+            _ = self.reporter.call(&filled!(EndTask { task: end.task, error })).await;
+        }
+        Err(failure.message)
     }
 }

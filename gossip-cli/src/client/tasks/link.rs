@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use gossip_api::current::{Task, WatchTask, millis};
+use gossip_api::current::{ShowTask, Task, WatchTask, millis};
 use indicatif::ProgressBar;
 
 use super::result::seconds;
@@ -15,6 +15,8 @@ use crate::output;
 
 /// Time between two attempts to reach the agent.
 const PAUSE: Duration = Duration::from_millis(300);
+/// Time between two questions to an agent that refuses waits.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The agent, as all tasks of one command reach it.
 pub(super) struct Link {
@@ -56,6 +58,18 @@ impl Link {
                 Err(failure) if request.parts && is_unknown_field(&failure, "parts") => {
                     request.parts = false;
                     continue;
+                }
+                // An overloaded agent refuses waits, but still answers questions.
+                Err(failure) if failure.code == Code::Busy => {
+                    match self.client.call(&ShowTask { task: task.into() }).await {
+                        Ok(state) if state.state.has_ended() => return Ok(state),
+                        Err(failure) if failure.code != Code::Busy => failure,
+                        _ => {
+                            since = None;
+                            tokio::time::sleep(POLL_INTERVAL).await;
+                            continue;
+                        }
+                    }
                 }
                 // An agent that has just started may not know the task yet, so every refusal may pass.
                 Err(failure) => failure,

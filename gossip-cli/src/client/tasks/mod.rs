@@ -10,6 +10,7 @@ mod ledger;
 mod link;
 mod list;
 mod parts;
+mod reporter;
 mod result;
 mod sender;
 mod submit;

@@ -1,12 +1,16 @@
 //! Parts of a result: a worker passes them on, and a submitter prints them.
 
+use std::sync::Arc;
+
 use gossip_api::current::{AddPart, Run, TaskPart};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::client::http::{Client, is_unknown_request};
+use super::reporter::{PAUSE, Reporter};
+use crate::client::http::is_unknown_request;
 use crate::client::input::text_or_hex;
 use crate::digits;
+use crate::exit::{Code, Failure};
 
 /// No further output is added to a part of this many bytes.
 const FULL: usize = 128 << 10;
@@ -15,7 +19,7 @@ const FULL: usize = 128 << 10;
 pub(super) struct Streamer(JoinSet<Result<usize, String>>);
 
 impl Streamer {
-    pub(super) fn start(client: Client, order: &Run) -> (Self, mpsc::UnboundedSender<Vec<u8>>) {
+    pub(super) fn start(reporter: Arc<Reporter>, order: &Run) -> (Self, mpsc::UnboundedSender<Vec<u8>>) {
         let (to, mut output) = mpsc::unbounded_channel::<Vec<u8>>();
         let (task, attempt, mut streaming) = (order.task.clone(), Some(order.attempt), JoinSet::new());
         streaming.spawn(async move {
@@ -27,8 +31,8 @@ impl Streamer {
                     part.extend(more);
                 }
                 let (data, data_hex) = text_or_hex(part);
-                match client.call(&filled!(AddPart { task: task.clone(), attempt, data, data_hex })).await {
-                    Ok(streamed) => length = streamed.length,
+                match add(&reporter, &filled!(AddPart { task: task.clone(), attempt, data, data_hex }), length).await {
+                    Ok(streamed) => length = streamed,
                     Err(failure) if is_unknown_request(&failure) => return Ok(0),
                     Err(failure) => return Err(format!("cannot pass the output on: {}", failure.message)),
                 }
@@ -43,6 +47,24 @@ impl Streamer {
         let length = self.0.join_next().await.and_then(Result::ok).ok_or("cannot pass the output on")??;
         output.drain(..length.min(output.len()));
         Ok(output)
+    }
+}
+
+/// Adds a part to a result of `length` bytes, and returns the new length.
+async fn add(reporter: &Reporter, part: &AddPart, length: usize) -> Result<usize, Failure> {
+    loop {
+        match reporter.client.try_call(part).await {
+            Ok(Ok(streamed)) => return Ok(streamed.length),
+            Ok(Err(failure)) if failure.code != Code::Busy => return Err(failure),
+            _ => tokio::time::sleep(PAUSE).await,
+        }
+
+        // A part must not arrive twice. The answer to an empty one shows whether it has arrived.
+        let empty = filled!(AddPart { task: part.task.clone(), attempt: part.attempt, data: None, data_hex: None });
+        let streamed = reporter.call(&empty).await?;
+        if streamed.length > length {
+            return Ok(streamed.length);
+        }
     }
 }
 

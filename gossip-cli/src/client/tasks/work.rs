@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::ends::Ends;
 use super::job;
 use super::parts::Streamer;
+use super::reporter::Reporter;
 use super::result::seconds;
 use crate::args::WorkArgs;
 use crate::client::http::{Client, is_unknown_field};
@@ -110,6 +111,7 @@ struct Session<'a> {
     runs: JoinSet<(api::Run, Ended)>,
     /// Requests run beside the session, so that an agent that hangs cannot delay a signal.
     requests: JoinSet<()>,
+    reporter: Arc<Reporter>,
     ends: Arc<Ends>,
     /// Tasks that ended with a shell's exit code for a missing command, as long as all did.
     not_found: Option<BTreeSet<String>>,
@@ -132,6 +134,7 @@ impl Run {
 
 impl<'a> Session<'a> {
     fn new(socket: &'a Path, args: &'a WorkArgs, json: bool, max_result: usize) -> Self {
+        let reporter = Arc::new(Reporter::new(Client::new(socket.into())));
         Self {
             socket,
             args,
@@ -145,7 +148,8 @@ impl<'a> Session<'a> {
             running: HashMap::new(),
             runs: JoinSet::new(),
             requests: JoinSet::new(),
-            ends: Arc::new(Ends::new(Client::new(socket.into()))),
+            ends: Arc::new(Ends::new(Arc::clone(&reporter))),
+            reporter,
             not_found: Some(BTreeSet::new()),
         }
     }
@@ -159,6 +163,7 @@ impl<'a> Session<'a> {
                     Ok(Some(order)) => self.take(order.typed),
                     gone => {
                         (is_connected, self.seat) = (false, None);
+                        self.reporter.close();
                         self.enter(Phase::Stopping);
                         gone.err().into_iter().for_each(|failure| self.fail(failure));
                     }
@@ -167,7 +172,11 @@ impl<'a> Session<'a> {
                 Some(_) = self.requests.join_next() => {}
                 signal = signals.recv() => self.signal(signal),
                 () = sleep_until(give_up.unwrap_or_else(Instant::now)), if give_up.is_some() => {
-                    return STDERR.line("warning: the agent does not answer: tasks whose results it lacks will run again");
+                    // An agent that turns reports away does not hang. A further signal ends that wait.
+                    if self.phase != Phase::Draining || !self.reporter.take_has_repeated() {
+                        return STDERR.line("warning: the agent does not answer: tasks whose results it lacks will run again");
+                    }
+                    give_up = None;
                 }
             }
             self.start_waiting();
@@ -233,15 +242,15 @@ impl<'a> Session<'a> {
 
     /// Asks the agent for no more tasks. After a signal the stop is planned, so the runs that it cuts short use no try.
     fn close_slots(&self) -> impl Future<Output = ()> + use<> {
-        let client = Client::new(self.socket.into());
+        let reporter = Arc::clone(&self.reporter);
         let stopping = self.is_ending && self.failure.is_none();
         let request = self.seat.map(|seat| filled!(SetSlots { seat, slots: 0, stopping }));
         async move {
             let Some(mut request) = request else { return };
-            let mut answer = client.call(&request).await;
+            let mut answer = reporter.call(&request).await;
             if answer.as_ref().is_err_and(|failure| is_unknown_field(failure, "stopping")) {
                 request.stopping = false;
-                answer = client.call(&request).await;
+                answer = reporter.call(&request).await;
             }
             // If the agent is gone, the orders end, too.
             if answer.is_ok() {
@@ -257,7 +266,7 @@ impl<'a> Session<'a> {
         {
             let (task, began) = (order.task.clone(), Instant::now());
             let (streamer, parts) =
-                self.args.stream.then(|| Streamer::start(Client::new(self.socket.into()), &order)).unzip();
+                self.args.stream.then(|| Streamer::start(Arc::clone(&self.reporter), &order)).unzip();
             match job::start(self.args, self.socket, &order, self.max_result, parts) {
                 Ok((control, run)) => {
                     self.running.insert(task, Run { control, began, is_stopped: false, streamer });
@@ -302,11 +311,17 @@ impl<'a> Session<'a> {
             };
             let error = result.as_ref().err().cloned();
             let (result, result_hex) = result.map(text_or_hex).unwrap_or_default();
-            let is_known =
+            let confirmed =
                 ends.report(filled!(EndTask { task: task.clone(), result, result_hex, error: error.clone() })).await;
-            let how = error.as_deref().map_or("done".into(), |reason| format!("failed: {}", printable(reason)));
+            let how = match (&error, &confirmed) {
+                (Some(reason), _) => format!("failed: {}", printable(reason)),
+                (None, Err(reason)) => format!("not confirmed: {}", printable(reason)),
+                (None, Ok(())) => "done".into(),
+            };
             let line = match json {
-                true => json!({ "task": task, "took_ms": took_ms, "error": error, "counts": is_known }).to_string(),
+                true => {
+                    json!({ "task": task, "took_ms": took_ms, "error": error, "counts": confirmed.is_ok() }).to_string()
+                }
                 false => format!("{task} {how} ({})", seconds(took_ms)),
             };
             STDOUT.line(&line);

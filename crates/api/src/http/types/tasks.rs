@@ -120,8 +120,8 @@ grown! {
     bodies {
         /// Submit a task, and answer once it is safe.
         ///
-        /// A task is safe when this agent and two others have it. Some worker with the skill runs it at least once, and one
-        /// result is kept. Status 503: too many tasks have not ended yet.
+        /// A task is safe when this agent has it, and up to two other members that it can reach. Some worker with the skill
+        /// runs it at least once, and one result is kept. Status 503: too many tasks have not ended yet.
         pub struct SubmitTask {
             /// Skill that a worker needs.
             pub can: String,

@@ -29,8 +29,13 @@ pub(crate) async fn save(state: &State) -> Result<Answer, ApiError> {
     Ok(Answer::Snapshot { pieces, is_confirmed })
 }
 
-pub(crate) async fn restore(state: &State, request: RestoreSnapshot, body: Body) -> Result<SnapshotRestored, ApiError> {
+pub(crate) async fn restore(
+    state: &State,
+    request: RestoreSnapshot,
+    body: &mut Body,
+) -> Result<SnapshotRestored, ApiError> {
     let turn = state.uploads.admit_snapshot().await?;
+    body.hurry();
     let bytes = body.read(|max| Some(too_long(max))).await?;
     let read = tokio::task::spawn_blocking(move || Snapshot::from_bytes(&bytes)).await;
     let read = read.map_err(|_| ApiError::failed("the snapshot could not be read"))?;

@@ -2,27 +2,41 @@
 //! gets its answer. hyper either ignores that end, and then never notices that the reader of a stream has gone, or
 //! takes it for a broken connection. So the end is hidden from hyper while an answer other than a stream is in flight.
 //! The reader of the request's body learns of it here, because hyper would let it wait for the rest.
+//!
+//! The same events tell the connection's [`Place`] whether the agent waits for the client.
 
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 use tokio::sync::Notify;
 
+use super::admission;
 use super::answer::AnswerBody;
+use super::room::Place;
+
+/// Maximum time without progress for a transfer that has a turn for which others wait.
+pub(super) const STANDSTILL: Duration = Duration::from_secs(15);
+/// A read or a write of fewer bytes is no progress of a transfer.
+const MIN_PROGRESS: usize = 512;
 
 /// The state of a connection, shared by the side that reads and the side that answers.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Exchange {
     state: Mutex<State>,
     ended: Notify,
+    place: Option<Arc<Place>>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     stage: Stage,
+    output: Output,
+    has_had_request: bool,
+    is_hurried: bool,
     /// Wakes the reader from which the end was hidden.
     reader: Option<Waker>,
 }
@@ -38,11 +52,58 @@ enum Stage {
     Answered,
 }
 
+/// The progress of the latest answer, which may be a stream.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Output {
+    #[default]
+    Flushed,
+    Begun,
+    Complete,
+}
+
 impl Exchange {
+    pub(super) fn new(place: Arc<Place>) -> Self {
+        Self { place: Some(place), ..Self::default() }
+    }
+
+    pub(super) fn has_had_request(&self) -> bool {
+        self.lock().has_had_request
+    }
+
+    /// Whether all answers so far were written whole.
+    pub(super) fn is_flushed(&self) -> bool {
+        self.lock().output == Output::Flushed
+    }
+
+    /// Limits the pauses of this answer's reader to [`STANDSTILL`].
+    pub(super) fn hurry(&self) {
+        self.lock().is_hurried = true;
+    }
+
+    pub(super) fn max_pause(&self) -> Option<Duration> {
+        self.lock().is_hurried.then_some(STANDSTILL)
+    }
+
+    /// Records that bytes were read or written.
+    pub(super) fn transferred(&self, len: usize) {
+        if let Some(place) = self.place.as_ref().filter(|_| len >= MIN_PROGRESS) {
+            place.note_progress();
+        }
+    }
+
+    fn report(&self, stage: admission::Stage) {
+        if let Some(place) = &self.place {
+            place.set_stage(stage);
+        }
+    }
+
     /// Records that a request has arrived. hyper may look for the end before it runs the task that answers, so this is
     /// called before that task exists.
     pub(crate) fn begin(&self) {
-        self.lock().stage = Stage::Answering;
+        let mut state = self.lock();
+        state.stage = Stage::Answering;
+        state.has_had_request = true;
+        state.is_hurried = false;
     }
 
     /// Whether the end of the connection has to be hidden for now. The reader is woken when that is over.
@@ -63,7 +124,16 @@ impl Exchange {
 
     /// Records that all data was written.
     pub(crate) fn flushed(&self) {
-        if self.lock().stage == Stage::Answered {
+        let mut state = self.lock();
+        if state.output == Output::Complete {
+            state.output = Output::Flushed;
+            // The next request may have arrived already.
+            if state.stage != Stage::Answering {
+                self.report(admission::Stage::Receiving);
+            }
+        }
+        if state.stage == Stage::Answered {
+            drop(state);
             self.open();
         }
     }
@@ -89,9 +159,12 @@ pub(crate) struct Answered {
 
 impl Answered {
     pub(crate) fn new(body: AnswerBody, exchange: Arc<Exchange>) -> Self {
+        exchange.lock().output = Output::Begun;
         if body.is_stream() {
             // A stream ends only when its reader goes away.
             exchange.open();
+        } else {
+            exchange.report(admission::Stage::Sending);
         }
         Self { body, exchange }
     }
@@ -99,7 +172,9 @@ impl Answered {
 
 impl Drop for Answered {
     fn drop(&mut self) {
+        self.exchange.report(admission::Stage::Sending);
         let mut state = self.exchange.lock();
+        state.output = Output::Complete;
         if state.stage == Stage::Answering {
             state.stage = Stage::Answered;
         }

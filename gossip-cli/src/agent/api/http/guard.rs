@@ -44,7 +44,7 @@ pub(in crate::agent) enum Port {
 }
 
 /// The kind of a listener, which decides what its clients may do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Guard {
     /// The Unix socket, which only its owner can use, and on request its group.
     Owner,
@@ -67,7 +67,7 @@ pub(crate) enum Refusal {
     Host,
     /// The request is a write without the mark of a program.
     Unmarked,
-    /// The maximum number of connections was open.
+    /// The connection stood still while others needed its place.
     TooMany,
     /// The token is missing or wrong.
     Token,
@@ -75,15 +75,25 @@ pub(crate) enum Refusal {
     ReadOnly,
     /// The socket for applications got a request that is for operators.
     Application,
+    /// The remaining connections are reserved for more urgent requests.
+    Overloaded,
 }
 
 impl Refusal {
-    pub(crate) const ALL: [Self; 7] =
-        [Self::Origin, Self::Host, Self::Unmarked, Self::TooMany, Self::Token, Self::ReadOnly, Self::Application];
+    pub(crate) const ALL: [Self; 8] = [
+        Self::Origin,
+        Self::Host,
+        Self::Unmarked,
+        Self::TooMany,
+        Self::Token,
+        Self::ReadOnly,
+        Self::Application,
+        Self::Overloaded,
+    ];
 
-    /// Whether only an agent with a token, a read-only port or a socket for applications refuses for this reason.
-    pub(crate) const fn needs_option(self) -> bool {
-        matches!(self, Self::Token | Self::ReadOnly | Self::Application)
+    /// Whether `/v1/info` lists this reason only after such a refusal.
+    pub(crate) const fn is_optional(self) -> bool {
+        matches!(self, Self::Token | Self::ReadOnly | Self::Application | Self::Overloaded)
     }
 
     pub(crate) const fn name(self) -> &'static str {
@@ -95,6 +105,7 @@ impl Refusal {
             Self::Token => "token",
             Self::ReadOnly => "read_only",
             Self::Application => "app_socket",
+            Self::Overloaded => "overloaded",
         }
     }
 
@@ -121,7 +132,7 @@ impl Refusal {
                 "a write needs the header `Content-Type: application/json` or `X-Gossip-Request`",
                 "for example: curl -H 'X-Gossip-Request: 1'; the header shows that no web page sent the request",
             ),
-            Self::TooMany => ("too many connections", "close some"),
+            Self::TooMany | Self::Overloaded => ("too many connections", "close some"),
             Self::Token => (
                 "the token is missing or wrong",
                 "send `Authorization: Bearer TOKEN`; in a browser, enter the token as the password",
@@ -181,8 +192,8 @@ impl Guard {
         matches!(self, Self::Owner | Self::Application)
     }
 
-    /// Maximum number of connections. Further ones are closed at once.
-    pub(crate) fn max_connections(self) -> usize {
+    /// Maximum number of requests that wait. Half as many further connections are reserved for other requests.
+    pub(crate) fn max_waits(self) -> usize {
         if self.is_socket() { 1024 } else { 64 }
     }
 
@@ -194,8 +205,8 @@ impl Guard {
             Self::Loopback | Self::Remote => "http_connections",
             Self::ReadOnly => "read_only_connections",
         };
-        Limit::new(name, "connections of clients", (0, self.max_connections()))
-            .with_effect("new connections are closed at once")
+        Limit::new(name, "connections of clients", (0, self.max_waits()))
+            .with_effect("new waits are refused, and idle connections are closed")
             .with_way_back("stop clients that watch or wait, or spread them over more agents")
     }
 
@@ -210,8 +221,8 @@ impl Guard {
         if self == Self::Owner { 2 << 30 } else { self.max_body() }
     }
 
-    /// Time for which a client may read nothing of its answer, which takes memory until it is read. A socket has no
-    /// limit.
+    /// Time for which a client may read nothing of its answer, which takes memory until it is read. At a socket it
+    /// may pause until another client needs its place.
     pub(crate) fn patience(self) -> Option<Duration> {
         (!self.is_socket()).then_some(Duration::from_secs(60))
     }

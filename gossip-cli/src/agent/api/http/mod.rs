@@ -1,5 +1,6 @@
 //! The HTTP server: its listeners, their access rules, and the bodies of requests and answers.
 
+pub(super) mod admission;
 pub(super) mod answer;
 mod exchange;
 pub(super) mod guard;
@@ -7,6 +8,7 @@ pub(super) mod listener;
 mod patient;
 pub(super) mod request;
 mod rights;
+pub(super) mod room;
 mod route;
 pub(super) mod server;
 pub(super) mod stream;

@@ -26,8 +26,16 @@ impl<S> Patient<S> {
         Self { stream, exchange, patience, stalled: None }
     }
 
+    fn watch_write(&mut self, cx: &mut Context<'_>, progress: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        if let Poll::Ready(Ok(len)) = progress {
+            self.exchange.transferred(len);
+        }
+        self.watch(cx, progress)
+    }
+
     fn watch<T>(&mut self, cx: &mut Context<'_>, progress: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        let Some(patience) = self.patience.filter(|_| progress.is_pending()) else {
+        let patience = progress.is_pending().then(|| self.exchange.max_pause().or(self.patience));
+        let Some(patience) = patience.flatten() else {
             self.stalled = None;
             return progress;
         };
@@ -41,6 +49,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
         let this = self.get_mut();
         let (room, before) = (buf.remaining() > 0, buf.filled().len());
         let read = Pin::new(&mut this.stream).poll_read(cx, buf);
+        this.exchange.transferred(buf.filled().len() - before);
         let ended = matches!(read, Poll::Ready(Ok(()))) && room && buf.filled().len() == before;
         if ended && this.exchange.hides_end(cx) { Poll::Pending } else { read }
     }
@@ -50,7 +59,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let progress = Pin::new(&mut this.stream).poll_write(cx, buf);
-        this.watch(cx, progress)
+        this.watch_write(cx, progress)
     }
 
     // With these two hyper sends long chunks without copying them.
@@ -61,7 +70,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let progress = Pin::new(&mut this.stream).poll_write_vectored(cx, bufs);
-        this.watch(cx, progress)
+        this.watch_write(cx, progress)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -98,6 +107,16 @@ mod tests {
         let (_silent, server) = duplex(4);
         let mut server = Patient::new(server, Arc::default(), Some(PATIENCE));
         assert_eq!(server.write_all(b"more than fits").await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_download_with_a_turn_must_not_stand_still_at_a_socket() {
+        let (_silent, server) = duplex(4);
+        let exchange = Arc::<Exchange>::default();
+        exchange.hurry();
+        let mut server = Patient::new(server, exchange, None);
+        let written = tokio::time::timeout(PATIENCE, server.write_all(b"more than fits")).await;
+        assert_eq!(written.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 
     #[tokio::test(start_paused = true)]

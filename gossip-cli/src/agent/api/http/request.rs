@@ -7,9 +7,10 @@ use http_body_util::BodyExt as _;
 use hyper::StatusCode;
 use hyper::body::{Body as _, Bytes, Incoming};
 
-use super::exchange::Exchange;
+use super::exchange::{Exchange, STANDSTILL};
 use crate::agent::api::error::ApiError;
-use crate::digits;
+use crate::exit::Failure;
+use crate::{digits, task};
 
 /// Maximum time that a body may take to arrive.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -23,13 +24,15 @@ pub(crate) struct Body {
     incoming: Incoming,
     max: usize,
     is_wrong: fn(&[u8]) -> bool,
+    /// Maximum time without further bytes.
+    max_pause: Duration,
     exchange: Arc<Exchange>,
 }
 
 impl Body {
     /// At most `max` bytes of the body are read.
     pub(crate) fn new(incoming: Incoming, max: usize, exchange: &Arc<Exchange>) -> Self {
-        Self { incoming, max, is_wrong: |_| false, exchange: Arc::clone(exchange) }
+        Self { incoming, max, is_wrong: |_| false, max_pause: Duration::MAX, exchange: Arc::clone(exchange) }
     }
 
     /// Once `is_wrong` holds for the bytes so far, the rest is not kept. The parser then refuses that beginning.
@@ -42,23 +45,39 @@ impl Body {
         usize::try_from(self.incoming.size_hint().exact()?).ok().filter(|len| *len <= self.max)
     }
 
-    /// Reads the body without keeping it, so that its client gets to read the answer.
-    pub(crate) async fn skip(mut self) {
-        _ = tokio::time::timeout(PATIENCE, async { while let Some(Ok(_)) = self.incoming.frame().await {} }).await;
+    /// Gives up on a client that stands still, because this request has a turn for which others wait.
+    pub(crate) fn hurry(&mut self) {
+        self.max_pause = STANDSTILL;
+    }
+
+    /// Discards the unread rest in the background. Otherwise the client's writes would fail before it reads the answer.
+    pub(crate) fn skip_rest(self) {
+        let mut incoming = self.incoming;
+        let mut left = self.max.saturating_mul(SKIPPED);
+        if incoming.is_end_stream() || incoming.size_hint().lower() > left as u64 {
+            return;
+        }
+        task::spawn(tokio::time::timeout(PATIENCE, async move {
+            while left > 0
+                && let Ok(Some(Ok(frame))) = tokio::time::timeout(STANDSTILL, incoming.frame()).await
+            {
+                left = left.saturating_sub(frame.data_ref().map_or(0, Bytes::len));
+            }
+        }));
     }
 
     /// Reads the body. If it is longer than this listener accepts, `too_long` gets that limit and may return a better
     /// error, such as one with the limit for values. Users know that one, but not the limit for requests.
-    pub(crate) async fn read(mut self, too_long: impl FnOnce(usize) -> Option<ApiError>) -> Result<Bytes, ApiError> {
+    pub(crate) async fn read(&mut self, too_long: impl FnOnce(usize) -> Option<ApiError>) -> Result<Bytes, ApiError> {
         let exchange = Arc::clone(&self.exchange);
         let collected = tokio::select! {
             biased;
-            collected = self.collect() => collected.map_err(|error| format!("cannot read the body: {error}")),
-            () = exchange.ended() => Err("the connection ended inside the body".into()),
-            () = tokio::time::sleep(PATIENCE) => Err(format!("the body did not arrive within {PATIENCE:?}")),
+            collected = self.collect() => collected,
+            () = exchange.ended() => Err(ApiError::input("the connection ended inside the body")),
+            () = tokio::time::sleep(PATIENCE) => Err(ApiError::input(format!("the body did not arrive within {PATIENCE:?}"))),
         };
         let max = self.max;
-        collected.map_err(ApiError::input)?.ok_or_else(|| {
+        collected?.ok_or_else(|| {
             too_long(max).unwrap_or_else(|| {
                 ApiError::input(format!("the request is too long: its body may have at most {max} bytes"))
                     .with_status(StatusCode::PAYLOAD_TOO_LARGE)
@@ -69,26 +88,37 @@ impl Body {
 
     /// Returns `None` for a body that is too long. It is read to its end without being kept, because many clients read
     /// no answer before they have sent all (RFC 9112, section 9.6).
-    async fn collect(&mut self) -> Result<Option<Bytes>, gossip_mesh::BoxError> {
+    async fn collect(&mut self) -> Result<Option<Bytes>, ApiError> {
         let least = usize::try_from(self.incoming.size_hint().lower()).unwrap_or(usize::MAX);
         let skipped = self.max.saturating_mul(SKIPPED);
         let mut kept = (least <= self.max).then(Vec::new);
         let mut len = 0;
         while least.max(len) <= skipped
-            && let Some(frame) = self.incoming.frame().await
+            && let Some(frame) =
+                tokio::time::timeout(self.max_pause, self.incoming.frame()).await.map_err(|_| stood_still())?
         {
-            let data = frame?.into_data().unwrap_or_default();
+            let data = frame.map_err(unreadable)?.into_data().unwrap_or_default();
             len += data.len();
             kept.take_if(|_| len > self.max);
             if let Some(bytes) = kept.as_mut().filter(|bytes| !(self.is_wrong)(bytes)) {
                 // An announcement alone takes little memory.
                 let expected = if len > TRUSTED { least } else { least.min(TRUSTED) };
-                bytes.try_reserve(expected.max(len) - bytes.len())?;
+                bytes.try_reserve(expected.max(len) - bytes.len()).map_err(unreadable)?;
                 bytes.extend_from_slice(&data);
             }
         }
         Ok(kept.map(Bytes::from))
     }
+}
+
+fn unreadable(error: impl std::fmt::Display) -> ApiError {
+    ApiError::input(format!("cannot read the body: {error}"))
+}
+
+fn stood_still() -> ApiError {
+    let failure = Failure::busy(format!("the body stood still for {STANDSTILL:?}, and has lost its turn"));
+    ApiError::from(failure.hint("nothing was changed: send the request again"))
+        .with_status(StatusCode::SERVICE_UNAVAILABLE)
 }
 
 /// Refuses JSON with more than `max` values, before it is decoded.

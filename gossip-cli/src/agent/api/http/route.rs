@@ -6,13 +6,15 @@ use gossip_api::current::{Operation, PHASE_HEADER, ROUTES, Route, UNCONFIRMED_HE
 use gossip_mesh::committee::Snapshot;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
 use tokio::sync::mpsc;
 
 use super::answer::{Answer, AnswerBody};
 use super::exchange::Exchange;
 use super::guard::Guard;
-use super::request;
+use super::request::Body;
+use super::room::Place;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::state::State;
 use crate::agent::api::{dispatch, lifecycle};
@@ -24,12 +26,23 @@ pub(crate) async fn respond(
     guard: Guard,
     request: Request<Incoming>,
     exchange: &Arc<Exchange>,
+    place: &Place,
 ) -> Response<AnswerBody> {
-    let uri = request.uri().clone();
-    let reads_keys = request.method() == Method::GET && matches!(uri.path(), "/v1/key" | "/v1/keys");
+    let (head, body) = request.into_parts();
+    let uri = &head.uri;
+    let route = guard.check(&head, &state.http).and_then(|()| route(&head.method, uri.path()));
+    let mut body = if route.as_ref().is_ok_and(|route| route.operation() == Operation::RestoreSnapshot) {
+        Body::new(body, guard.max_snapshot(), exchange).cut_if(Snapshot::has_wrong_header)
+    } else {
+        Body::new(body, guard.max_body(), exchange)
+    };
+    let answer = async { answer(&state, guard, route?, &head, &mut body, place).await }.await;
+    body.skip_rest();
+
+    let reads_keys = head.method == Method::GET && matches!(uri.path(), "/v1/key" | "/v1/keys");
     let mut policy = const { HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'") };
     let mut is_unconfirmed = false;
-    let (status, kind, body) = match answer(&state, guard, request, exchange).await {
+    let (status, kind, body) = match answer {
         Ok(Answer::Json(value)) => (StatusCode::OK, "application/json", AnswerBody::json(&value)),
         Ok(Answer::Text(kind, text)) => (StatusCode::OK, kind, AnswerBody::Whole(Some(text.into()))),
         Ok(Answer::Page { html, policy: own }) => {
@@ -39,6 +52,7 @@ pub(crate) async fn respond(
         Ok(Answer::Pieces(kind, pieces)) => (StatusCode::OK, kind, AnswerBody::Pieces(pieces)),
         Ok(Answer::Snapshot { pieces, is_confirmed }) => {
             is_unconfirmed = !is_confirmed;
+            exchange.hurry();
             (StatusCode::OK, "application/octet-stream", AnswerBody::Pieces(pieces))
         }
         Ok(Answer::Stream(lines)) => (StatusCode::OK, "application/x-ndjson", AnswerBody::Lines(lines)),
@@ -68,22 +82,16 @@ pub(crate) async fn respond(
 async fn answer(
     state: &State,
     guard: Guard,
-    request: Request<Incoming>,
-    exchange: &Arc<Exchange>,
+    route: &Route,
+    head: &Parts,
+    body: &mut Body,
+    place: &Place,
 ) -> Result<Answer, ApiError> {
-    let (head, body) = request.into_parts();
-    guard.check(&head, &state.http)?;
-    let route = route(&head.method, head.uri.path())?;
     // HEAD asks for the headers only, so no stream begins and nothing is taken out of the inbox.
     if head.method == Method::HEAD && route.is_stream() {
         return Ok(Answer::Stream(mpsc::channel(1).1));
     }
-    let body = if route.operation() == Operation::RestoreSnapshot {
-        request::Body::new(body, guard.max_snapshot(), exchange).cut_if(Snapshot::has_wrong_header)
-    } else {
-        request::Body::new(body, guard.max_body(), exchange)
-    };
-    dispatch::answer(state, guard, route, head.uri.query().unwrap_or_default(), body).await
+    dispatch::answer(state, guard, route, head.uri.query().unwrap_or_default(), body, place).await
 }
 
 /// The methods that a path allows. GET always comes with HEAD (RFC 9110, section 9.1).

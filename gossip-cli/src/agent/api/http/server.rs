@@ -12,13 +12,15 @@ use hyper::header::{HeaderValue, IF_NONE_MATCH, WWW_AUTHENTICATE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
+use super::admission::Shortage;
 use super::exchange::{Answered, Exchange};
 use super::guard::{CARD, Guard};
 use super::patient::Patient;
+use super::room::{Place, overloaded};
 use super::route::respond;
 use super::token::CHALLENGES;
 use crate::agent::api::state::State;
@@ -29,6 +31,10 @@ use crate::task::{self, Work};
 const PATIENCE: Duration = Duration::from_secs(1);
 /// Maximum time for a client to send the head of a request, and for a connection to wait for its next request.
 const HEADER_PATIENCE: Duration = Duration::from_secs(30);
+/// Maximum time for the first request of a connection that takes a reserved place.
+const RESERVED_PATIENCE: Duration = Duration::from_secs(2);
+/// Maximum time for writing the reason to a connection that has to make room.
+const FAREWELL_PATIENCE: Duration = Duration::from_millis(20);
 
 /// A source of connections.
 pub(crate) trait Accept: Send + Sync + 'static {
@@ -72,15 +78,21 @@ async fn accept(
         gauge.set(connections.len());
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok(_) if connections.len() >= guard.max_connections() => state.http.refuse_connection(),
                 Ok(stream) => {
-                    let served: Work<()> = Box::pin(serve(stream, guard, Arc::clone(&state), stopped.clone()));
+                    let place = tokio::select! {
+                        place = state.room.enter(guard) => Arc::new(place),
+                        _ = stopped.changed() => break,
+                    };
+                    while connections.try_join_next().is_some() {}
+                    let is_reserved = connections.len() >= guard.max_waits();
+                    let serving = serve(stream, guard, place, is_reserved, Arc::clone(&state), stopped.clone());
+                    let served: Work<()> = Box::pin(serving);
                     connections.spawn(served);
                 }
                 Err(error) => {
                     // Most likely there are no file descriptors left. Connections that end free some.
                     tracing::warn!("cannot accept a connection: {error}");
-                    tokio::time::sleep(Duration::from_millis(100)).await;
+                    state.room.make_room(guard).await;
                 }
             },
             Some(_) = connections.join_next() => {}
@@ -94,20 +106,56 @@ async fn accept(
     let _ = tokio::time::timeout(PATIENCE, finished).await;
 }
 
+/// Serves a connection until it ends, or has to make room.
 async fn serve(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    mut stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     guard: Guard,
+    place: Arc<Place>,
+    is_reserved: bool,
+    state: Arc<State>,
+    stopped: watch::Receiver<bool>,
+) {
+    let exchange = Arc::new(Exchange::new(Arc::clone(&place)));
+    let stays_silent = async {
+        tokio::time::sleep(RESERVED_PATIENCE).await;
+        !exchange.has_had_request()
+    };
+    let requests =
+        answer_requests(&mut stream, guard, Arc::clone(&place), Arc::clone(&exchange), Arc::clone(&state), stopped);
+    let may_be_asking = tokio::select! {
+        biased;
+        () = requests => return,
+        () = place.evicted() => exchange.is_flushed(),
+        true = stays_silent, if is_reserved => false,
+    };
+
+    state.http.refuse_connection();
+    if may_be_asking {
+        // A client whose request is on its way learns that it may send it again.
+        let body = overloaded(Shortage::Connections).body().to_string();
+        let head = "HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\nconnection: close";
+        let answer = format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        _ = tokio::time::timeout(FAREWELL_PATIENCE, stream.write_all(answer.as_bytes())).await;
+    }
+}
+
+async fn answer_requests(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send,
+    guard: Guard,
+    place: Arc<Place>,
+    exchange: Arc<Exchange>,
     state: Arc<State>,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let exchange = Arc::<Exchange>::default();
     let stream = Patient::new(stream, Arc::clone(&exchange), guard.patience());
     let service = service_fn(move |request| {
-        let (state, exchange) = (Arc::clone(&state), Arc::clone(&exchange));
+        let state = Arc::clone(&state);
+        let exchange = Arc::clone(&exchange);
+        let place = Arc::clone(&place);
         exchange.begin();
         async move {
             let card = (request.uri().path() == CARD).then(|| request.headers().get(IF_NONE_MATCH).cloned());
-            let mut answer = respond(state, guard, request, &exchange).await;
+            let mut answer = respond(state, guard, request, &exchange, &place).await;
             if let Some(known) = card {
                 card::allow_caching(&mut answer, known.as_ref());
             }

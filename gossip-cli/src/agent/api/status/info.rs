@@ -22,7 +22,7 @@ pub(crate) fn show(state: &State) -> Info {
     let tasks = state.tasks.inspect(|view| counts(view.tasks()));
     let queries = state.mesh.query_stats();
     let on_query = handlers(&state.queries, queries.running, queries.waiting, queries.refused);
-    let refusals = Refusal::ALL.iter().filter(|refusal| !refusal.needs_option() || state.http.count(**refusal) > 0);
+    let refusals = Refusal::ALL.iter().filter(|refusal| !refusal.is_optional() || state.http.count(**refusal) > 0);
     let reloads = &state.reloads;
     state.handle.inspect(|node, _| {
         let identity = node.identity();

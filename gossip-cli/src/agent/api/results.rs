@@ -1,0 +1,241 @@
+//! Streams that bring the results of many tasks over one connection.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use gossip_api::current::{ResultEnded, ResultEvent, ResultPart, ResultRefused, ResultStream};
+use gossip_api::current::{TaskPart, UpdateResults, WatchResults};
+use gossip_mesh::Mesh;
+use gossip_mesh::tasks::{Cursor, Queue, View};
+use gossip_tasks::TaskId;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::sleep;
+
+use super::error::ApiError;
+use super::http::stream::{self, Stream, Writer};
+use super::names::name_of;
+use super::state::State;
+use super::tasks::{REFRESH, not_found, unknown};
+use crate::exit::Failure;
+use crate::{digits, task};
+
+/// Maximum number of tasks in all streams together.
+const MAX_AWAITED: usize = 1 << 17;
+/// No id of a task is longer than this number of bytes.
+const MAX_ID_LEN: usize = 128;
+/// Maximum number of lines that are queued for one reader.
+const MAX_QUEUED: usize = 256;
+/// Minimum time between two repeated questions of one stream to other members.
+const QUESTION_GAP: Duration = Duration::from_millis(2);
+
+/// A line, and the result that belongs into it.
+type Line = (ResultEvent, Option<Arc<[u8]>>);
+
+/// The open streams.
+pub(super) struct Results {
+    streams: Mutex<Streams>,
+    room: Arc<Semaphore>,
+}
+
+#[derive(Default)]
+struct Streams {
+    opened: u64,
+    by_name: HashMap<String, mpsc::Sender<UpdateResults>>,
+}
+
+impl Results {
+    pub(super) fn new() -> Self {
+        Self { streams: Mutex::default(), room: Arc::new(Semaphore::new(MAX_AWAITED)) }
+    }
+
+    fn streams(&self) -> MutexGuard<'_, Streams> {
+        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Opens a stream.
+pub(super) fn watch(state: &State, request: WatchResults) -> Stream<ResultEvent> {
+    let (update_sender, updates) = mpsc::channel(1);
+    let mut streams = state.results.streams();
+    streams.opened += 1;
+    let name = format!("{}-{}", state.run(), streams.opened);
+    streams.by_name.retain(|_, stream| !stream.is_closed());
+    streams.by_name.insert(name.clone(), update_sender);
+
+    let (line_sender, lines) = mpsc::channel(MAX_QUEUED);
+    let (to, answer) = stream::writer();
+    let mut session = Session {
+        to,
+        room: Arc::clone(&state.results.room),
+        source: Arc::new(Source { mesh: state.mesh.clone(), lines: line_sender, question_turn: Semaphore::new(1) }),
+        followers: JoinSet::new(),
+        by_task: HashMap::new(),
+    };
+    task::spawn(async move {
+        session.to.write(&ResultEvent::Start(filled!(ResultStream { stream: name })), None).await;
+        session.add(request.tasks).await;
+        session.run(updates, lines).await;
+    });
+    answer
+}
+
+/// Adds tasks to a stream, and removes others.
+pub(super) async fn update(state: &State, request: UpdateResults) -> Result<ResultStream, ApiError> {
+    let stream = request.stream.clone();
+    let ended =
+        || ApiError::not_found(format!("no stream `{stream:.80}` is open")).hint("open one by POST /v1/tasks/results");
+    let session = state.results.streams().by_name.get(&stream).cloned().ok_or_else(ended)?;
+    session.send(request).await.map_err(|_| ended())?;
+    Ok(filled!(ResultStream { stream }))
+}
+
+/// One stream, with a follower for each of its tasks.
+struct Session {
+    to: Writer<ResultEvent>,
+    room: Arc<Semaphore>,
+    source: Arc<Source>,
+    /// Each one returns the id of its task.
+    followers: JoinSet<String>,
+    by_task: HashMap<String, AbortHandle>,
+}
+
+impl Session {
+    async fn run(&mut self, mut updates: mpsc::Receiver<UpdateResults>, mut lines: mpsc::Receiver<Line>) {
+        let mesh = self.source.mesh.clone();
+        let mut stopped = std::pin::pin!(mesh.stopped());
+        while !lines.is_empty() || self.to.flush().await {
+            tokio::select! {
+                Some((line, result)) = lines.recv() => {
+                    self.to.write(&line, result.as_deref().map(|result| ("result", result))).await;
+                }
+                Some(update) = updates.recv() => {
+                    update.remove.iter().for_each(|task| self.remove(task));
+                    self.add(update.add).await;
+                }
+                Some(ended) = self.followers.join_next() => {
+                    // The task may have got a new follower meanwhile.
+                    if let Ok(task) = ended && self.by_task.get(&task).is_some_and(AbortHandle::is_finished) {
+                        self.by_task.remove(&task);
+                    }
+                }
+                () = self.to.closed() => return,
+                _ = &mut stopped, if lines.is_empty() => return,
+            }
+        }
+    }
+
+    async fn add(&mut self, tasks: Vec<String>) {
+        for task in tasks {
+            self.remove(&task);
+            if let Err(error) = self.start_follower(task.clone()) {
+                self.to.write(&refusal(task, error), None).await;
+            }
+        }
+    }
+
+    fn remove(&mut self, task: &str) {
+        if let Some(follower) = self.by_task.remove(task) {
+            follower.abort();
+        }
+    }
+
+    fn start_follower(&mut self, task: String) -> Result<(), ApiError> {
+        let partial = TaskId::partial(&task).filter(|_| task.len() <= MAX_ID_LEN).ok_or_else(|| unknown(&task))?;
+        let permit = Arc::clone(&self.room).try_acquire_owned().map_err(|_| {
+            Failure::busy(format!("the agent's clients await {MAX_AWAITED} tasks")).hint("poll GET /v1/tasks/show")
+        })?;
+
+        let source = Arc::clone(&self.source);
+        let key = task.clone();
+        let follower = self.followers.spawn(async move {
+            if let Err(error) = source.follow(&task, partial).await {
+                // The reader may have gone away.
+                _ = source.lines.send((refusal(task.clone(), error), None)).await;
+            }
+            drop(permit);
+            task
+        });
+        self.by_task.insert(key, follower);
+        Ok(())
+    }
+}
+
+/// The state that the followers of one stream share.
+struct Source {
+    mesh: Mesh,
+    lines: mpsc::Sender<Line>,
+    question_turn: Semaphore,
+}
+
+impl Source {
+    /// Queues the lines of one task, up to its end.
+    async fn follow(&self, task: &str, partial: TaskId) -> Result<(), ApiError> {
+        let queue = self.mesh.task_queue();
+        let id = locate(&queue, task, partial).await?;
+        let mut changes = queue.watch(id);
+        let mut cursor = Cursor::default();
+        loop {
+            let is_elsewhere = queue.fetch(id).await;
+            // The lines are made only when there is room for them, so a slow reader holds few results in memory.
+            let Ok(places) = self.lines.reserve_many(2).await else { return Ok(()) };
+            let news = queue.inspect(|view| {
+                let may_exist = view.tasks().get(id).is_some() || view.tasks().is_fetching(id);
+                may_exist.then(|| (part_line(view, id, task, &mut cursor), end_line(view, id, task)))
+            });
+            let (part, end) = news.ok_or_else(|| not_found(&queue, id))?;
+            let has_ended = end.is_some();
+            places.zip(part.into_iter().chain(end)).for_each(|(place, line)| place.send(line));
+            if has_ended {
+                return Ok(());
+            }
+
+            // Only the origin of a task has news of it.
+            if is_elsewhere || id.origin.id != self.mesh.id() {
+                sleep(REFRESH).await;
+                let _turn = self.question_turn.acquire().await;
+                sleep(QUESTION_GAP).await;
+            } else {
+                changes.changed().await;
+            }
+        }
+    }
+}
+
+/// Finds the whole id of a task. The answer may queue behind thousands of others.
+async fn locate(queue: &Queue, task: &str, partial: TaskId) -> Result<TaskId, ApiError> {
+    loop {
+        match queue.locate(task).await {
+            Some(id) => return Ok(id),
+            None if queue.inspect(|view| view.tasks().is_fetching(partial)) => sleep(QUESTION_GAP).await,
+            None => return Err(not_found(queue, partial)),
+        }
+    }
+}
+
+fn part_line(view: &View<'_>, id: TaskId, task: &str, cursor: &mut Cursor) -> Option<Line> {
+    let part = cursor.read(view.tasks(), id)?;
+    let (data, data_hex) = digits::split(&part.data);
+    let part = TaskPart { index: None, attempt: part.attempt, offset: part.offset, data, data_hex };
+    Some((ResultEvent::Part(filled!(ResultPart { task: task.into(), part })), None))
+}
+
+fn end_line(view: &View<'_>, id: TaskId, task: &str) -> Option<Line> {
+    let record = view.tasks().get(id)?;
+    let gossip_tasks::State::Ended { by, result, .. } = &record.state else { return None };
+    let state = crate::agent::tasks::state(record);
+    let worker = name_of(&view.node.members(), *by);
+    Some((ResultEvent::Ended(filled!(ResultEnded { task: task.into(), state, worker })), Some(Arc::clone(result))))
+}
+
+fn refusal(task: String, error: ApiError) -> ResultEvent {
+    let Failure { code, message, hint, kind } = error.into_failure();
+    ResultEvent::Refused(filled!(ResultRefused {
+        task,
+        error: message,
+        hint,
+        exit: code.number(),
+        kind: kind.name().into()
+    }))
+}
