@@ -99,7 +99,7 @@ async def use_everything(a: Mesh) -> None:
     task = await a.submit("s", "x")
     await a.task(task.id).status()
     await steer_retries(a)
-    await task.result()
+    await asyncio.gather(task.result(), *(a.task(task.id).result() for _ in range(3)))
     await asyncio.gather(task.rate(True), a.trust())
     options = TaskOptions(retries=0, timeout=60, expires=60, priority=1, once=False, best=True, key="k")
     options |= TaskOptions(tags={"x": "y"}, share=50, min_trust=0.5, delay=1, idempotency_key="i")

@@ -5,7 +5,8 @@ import weakref
 from collections import deque
 
 from ._http import Client
-from ._submitter import Spawn, has_ended
+from ._outcomes import Spawn
+from ._submitter import has_ended
 from ._ticket import Ticket
 from .errors import Error, NotFound
 
@@ -41,6 +42,8 @@ class Collector:
         """Returns whether to ask again. Errors are left to `Task.result`, which asks by itself and raises them."""
         if ticket is None or ticket.outcome is not None:
             return False
+        if ticket.followers:
+            return True
         try:
             task = await self._client.call("GET /v1/tasks/show", task=ticket.id)
         except Error as error:

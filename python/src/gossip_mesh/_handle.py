@@ -39,7 +39,7 @@ class TaskStatus:
 
 
 class Task(Generic[T]):
-    """A submitted task. It goes on if nobody waits for it. The handle keeps a connection only while a call waits."""
+    """A submitted task. It goes on if nobody waits for it."""
 
     def __init__(self, ticket: Ticket, submitter: Submitter, kind: object) -> None:
         self._ticket = ticket

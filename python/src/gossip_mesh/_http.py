@@ -2,15 +2,18 @@
 
 import asyncio
 import contextlib
+import errno
 import json
 import logging
 import os
 import time
 import weakref
+from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
+from ._lanes import Lanes
 from ._loops import running_loop, tell
 from ._marks import to_json
 from ._values import Json
@@ -20,8 +23,10 @@ log = logging.getLogger("gossip_mesh")
 
 # The agent closes a connection after 30 s without a request.
 MAX_IDLE_SECONDS = 20
-# A TCP port of the agent takes 64 connections, and streams need some of them.
+# The calls of one route share a few connections, and so many are kept open. Slow calls get further ones.
+_QUICK_CALLS = 4
 _MAX_CALLS = 32
+_SLOW_SECONDS = 0.05
 _open: "weakref.WeakSet[Connection]" = weakref.WeakSet()
 
 
@@ -52,10 +57,20 @@ class _Protocol(asyncio.StreamReaderProtocol, asyncio.BufferedProtocol):
         self.data_received(bytes(self._buffer[:nbytes]))
 
 
+class _Reader(asyncio.StreamReader):
+    """Unlike `at_eof`, `has_ended` also holds if the agent has left a last answer."""
+
+    has_ended = False
+
+    def feed_eof(self) -> None:
+        self.has_ended = True
+        super().feed_eof()
+
+
 class Connection:
     """Carries one exchange at a time. `length` is that of the body, or None if it comes in chunks."""
 
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def __init__(self, reader: _Reader, writer: asyncio.StreamWriter) -> None:
         self.reader, self.writer = reader, writer
         self.length: int | None = None
         self.idle_since: float | None = None
@@ -74,7 +89,8 @@ class Connection:
         if (status := int(head[9:12])) != 200:
             body = await self.body()
             # The agent closes the connection of a request that it has not read to its end.
-            self.idle_since = None if status == 413 else self.idle_since
+            if status == 413 or b"\r\nconnection: close" in head:
+                self.idle_since = None
             try:
                 error = from_agent(json.loads(body), status)
             except (ValueError, LookupError, TypeError, AttributeError):
@@ -120,7 +136,8 @@ class Client:
         self._head += f"Authorization: Bearer {token.strip()}\r\n" if token else ""
         self._idle: list[Connection] = []
         self._used: set[Connection] = set()
-        self._calls = asyncio.Semaphore(_MAX_CALLS)
+        # By route, and by whether the calls ask the agent to wait.
+        self._calls: dict[tuple[str, bool], Lanes] = defaultdict(lambda: Lanes(_QUICK_CALLS, _MAX_CALLS, _SLOW_SECONDS))
 
     def for_loop(self, loop: asyncio.AbstractEventLoop) -> "Client":
         """Returns another client of the same agent."""
@@ -151,16 +168,20 @@ class Client:
     async def _connect(self) -> Connection:
         while self._idle:
             idle = self._idle.pop()
-            if not idle.reader.at_eof() and time.monotonic() - (idle.idle_since or 0) < MAX_IDLE_SECONDS:
+            if not idle.reader.has_ended and time.monotonic() - (idle.idle_since or 0) < MAX_IDLE_SECONDS:
                 return idle
             idle.writer.transport.abort()
-        reader = asyncio.StreamReader(limit=1 << 20)
+        reader = _Reader(limit=1 << 20)
         protocol = _Protocol(reader, self._buffer)
         if self.address.startswith("http://"):
             url = urlsplit(self.address)
             transport, _ = await self.loop.create_connection(lambda: protocol, url.hostname or "", url.port or 7980)
         else:
             transport, _ = await self.loop.create_unix_connection(lambda: protocol, self.address)
+            # asyncio takes a full backlog for a connection.
+            if transport.get_extra_info("peername") is None:
+                transport.abort()
+                raise BlockingIOError(errno.EAGAIN, "too many connections wait to be accepted")
         return Connection(reader, asyncio.StreamWriter(transport, protocol, reader, self.loop))
 
     def encode(self, route: str, fields: Json) -> bytes:
@@ -175,7 +196,7 @@ class Client:
         return f"{route} {self._head}Content-Length: {len(body)}\r\n\r\n".encode() + body
 
     @contextlib.asynccontextmanager
-    async def _exchange(self, route: str, fields: Json) -> AsyncIterator[Connection]:
+    async def _exchange(self, route: str, fields: Json, *, waits_for_room: bool = True) -> AsyncIterator[Connection]:
         """Repeats a request only if it has had no effect. Raises `Interrupted` if the connection breaks later."""
         request = self.encode(route, fields)
         # An input may be large, and its answer may take long.
@@ -193,36 +214,53 @@ class Client:
                 yield connection
                 return
             except Error as error:
-                may_pass = isinstance(error, Busy) or error.kind == "leaving"
+                may_pass = (waits_for_room and isinstance(error, Busy)) or error.kind == "leaving"
                 if is_answered or not may_pass or time.monotonic() >= started + self.patience:
                     raise
             except (OSError, EOFError) as error:
                 if is_answered or (connection and not route.startswith("GET")):
-                    raise Interrupted(f"the agent stopped during {route}", "it may have taken effect") from error
+                    message = f"the connection to the agent broke during {route}"
+                    raise Interrupted(message, "it may have taken effect") from error
                 if time.monotonic() >= started + self.patience:
-                    hint = "start one with `gossip agent`, or use Mesh.join()"
-                    raise AgentUnreachable(f"no agent answers at {self.address}: {error}", hint) from None
+                    raise self._unreachable(error) from None
             finally:
                 if connection:
                     self._release(connection)
             await asyncio.sleep(pause := min(2 * pause, 0.25))
 
+    def _unreachable(self, error: OSError | EOFError) -> AgentUnreachable:
+        if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
+            hint = "close files or streams of this process, or raise its limit by `ulimit -n`"
+            return AgentUnreachable(f"cannot open a connection to {self.address}: {error}", hint)
+        if isinstance(error, EOFError | BlockingIOError | BrokenPipeError | ConnectionResetError):
+            hint = "it may have too many clients: see `gossip status` and its log"
+            return AgentUnreachable(f"the agent at {self.address} turns connections away: {error}", hint)
+        hint = "start one with `gossip agent`, or use Mesh.join()"
+        return AgentUnreachable(f"no agent answers at {self.address}: {error}", hint)
+
     def _release(self, connection: Connection) -> None:
         self._used.discard(connection)
-        if connection.idle_since is None or self.is_closed or len(self._idle) >= _MAX_CALLS:
+        if connection.idle_since is None or self.is_closed or len(self._idle) >= _QUICK_CALLS:
             connection.writer.transport.abort()
         else:
             self._idle.append(connection)
 
     async def call(self, route: str, /, **fields: object) -> Any:
         """Sends a request such as "GET /v1/key". The fields that are not None are its query or its body."""
-        async with self._calls, self._exchange(route, fields) as connection:
+        lanes = self._calls[route, bool(fields.get("wait") or fields.get("wait_ms"))]
+        async with lanes.turn(), self._exchange(route, fields) as connection:
             return json.loads(await connection.body())
 
     @contextlib.asynccontextmanager
     async def stream(self, route: str, /, **fields: object) -> AsyncIterator[AsyncIterator[Json]]:
         """Opens a stream, which ends with the block."""
         async with self._exchange(route, fields) as connection:
+            yield connection.lines()
+
+    @contextlib.asynccontextmanager
+    async def try_stream(self, route: str, /, **fields: object) -> AsyncIterator[AsyncIterator[Json]]:
+        """As `stream`, but raises `Busy` at once if the agent has no room for it."""
+        async with self._exchange(route, fields, waits_for_room=False) as connection:
             yield connection.lines()
 
     async def follow(self, route: str, /, **fields: object) -> AsyncGenerator[Json, None]:

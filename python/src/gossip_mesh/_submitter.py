@@ -5,25 +5,27 @@ import contextlib
 import sys
 import time
 from collections import deque
-from collections.abc import Callable, Coroutine
-from typing import Any
 
 from ._direct import MAX_BYTES, Direct
 from ._http import Client, Interrupted, log
+from ._lanes import Lanes, within_file_limit
+from ._outcomes import Outcomes, Spawn
 from ._session import take_batch
 from ._stalls import Stalls
 from ._ticket import Ticket
 from ._values import Json
 from .errors import AgentUnreachable, Busy, Error, InvalidInput, NotFound, TaskFailed, from_agent
 
-# Connections that wait for the ends of tasks. The agent's socket takes 1024, and a TCP port 64. Further tasks are polled.
-_MAX_STREAMS = 256
-_MAX_TCP_STREAMS = 16
-# Requests that end as soon as their tasks are accepted.
-_MAX_SUBMISSIONS = 16
+# The first waits have connections of their own, which saves them a request. All others share one stream.
+_MAX_STREAMS = 2
+# Further connections for an agent without that stream. Its socket takes 1024, and a TCP port 64. The rest is polled.
+_FALLBACK_STREAMS = 32
+_FALLBACK_TCP_STREAMS = 8
 _POLLS_A_SECOND = 500
-
-Spawn = Callable[[Coroutine[Any, Any, None]], "asyncio.Task[None]"]
+# Requests that end as soon as their tasks are accepted.
+_QUICK_SUBMISSIONS = 2
+_MAX_SUBMISSIONS = 16
+_SLOW_SECONDS = 0.5
 
 
 def has_ended(line: Json) -> bool:
@@ -44,8 +46,12 @@ class Submitter:
         # The tasks that wait for a request, by whether their ends are awaited.
         self._waiting: dict[bool, deque[tuple[Ticket, int]]] = {False: deque(), True: deque()}
         self._is_due = {False: False, True: False}
-        self._submissions = asyncio.Semaphore(_MAX_SUBMISSIONS)
-        self._free_streams = _MAX_TCP_STREAMS if client.address.startswith("http://") else _MAX_STREAMS
+        self._submissions = {it: Lanes(_QUICK_SUBMISSIONS, _MAX_SUBMISSIONS, _SLOW_SECONDS) for it in (False, True)}
+        self._recoveries = asyncio.Semaphore(_QUICK_SUBMISSIONS)
+        self._outcomes = Outcomes(client, spawn)
+        self._free_streams = _MAX_STREAMS
+        is_tcp = client.address.startswith("http://")
+        self._fallback_streams = within_file_limit(_FALLBACK_TCP_STREAMS if is_tcp else _FALLBACK_STREAMS)
         self._followed = 0
         self._has_warned = False
 
@@ -100,6 +106,9 @@ class Submitter:
         for ticket in self.stalls.awaited() + [ticket for ticket, _ in self._waiting[False]]:
             ticket.settle(AgentUnreachable("the mesh is closed"))
 
+    def _has_free_stream(self) -> bool:
+        return self._free_streams + (0 if self._outcomes.is_served else self._fallback_streams) > 0
+
     def _start_batch(self, is_awaited: bool) -> None:
         if self._waiting[is_awaited] and not self._is_due[is_awaited]:
             self._is_due[is_awaited] = True
@@ -112,14 +121,14 @@ class Submitter:
             self._start_batch(is_awaited)
             return tickets
 
-        if is_awaited and self._free_streams:
+        if is_awaited and self._has_free_stream():
             self._free_streams -= 1
             try:
                 await self._send(take(), is_awaited, waits=True)
             finally:
                 self._free_streams += 1
         else:
-            async with self._submissions:
+            async with self._submissions[is_awaited].turn():
                 await self._send(take(), is_awaited, waits=False)
 
     async def _send(self, tickets: list[Ticket], is_awaited: bool, *, waits: bool) -> None:
@@ -136,6 +145,8 @@ class Submitter:
                 with contextlib.suppress(Interrupted):
                     await self._exchange(tickets, is_awaited, waits)
                 if any(map(is_due, tickets)):
+                    # An overloaded agent refuses the tasks of a request that waits, but takes those of others.
+                    waits = waits and any(it.id for it in tickets)
                     await asyncio.sleep(0.1)
                     await self._prepare_repeat(tickets)
                     # Delayed tasks have a limit of their own, and must not hold up the tasks behind them.
@@ -216,28 +227,37 @@ class Submitter:
         """Waits for the end of an accepted task. An error leaves the ticket open, so that a later call may succeed."""
         pause = 0.005
         self._followed += 1
+        ticket.followers += 1
         try:
             while ticket.outcome is None:
-                try:
-                    await self._look(ticket)
-                except Interrupted:
-                    pass
-                except NotFound as error:
-                    await self._recover(ticket, error)
+                with contextlib.suppress(Interrupted):
+                    try:
+                        await self._look(ticket)
+                    except NotFound as error:
+                        async with self._recoveries:
+                            await self._recover(ticket, error)
                 if ticket.outcome is None:
                     await asyncio.sleep(pause)
                     pause = min(2 * pause, max(0.5, self._followed / _POLLS_A_SECOND))
         finally:
             self._followed -= 1
+            ticket.followers -= 1
 
     async def _look(self, ticket: Ticket) -> None:
-        if not self._free_streams:
-            if has_ended(line := await self.client.call("GET /v1/tasks/show", task=ticket.id)):
-                ticket.end(line)
-            return
+        """Takes the quickest way for which this process and the agent have room."""
+        if self._has_free_stream():
+            with contextlib.suppress(Busy):
+                return await self._watch(ticket)
+        if self._outcomes.takes(ticket):
+            with contextlib.suppress(Busy):
+                return await self._outcomes.wait(ticket)
+        if has_ended(line := await self.client.call("GET /v1/tasks/show", task=ticket.id)):
+            ticket.end(line)
+
+    async def _watch(self, ticket: Ticket) -> None:
         self._free_streams -= 1
         try:
-            async with self.client.stream("GET /v1/tasks/watch", task=ticket.id, parts=True) as lines:
+            async with self.client.try_stream("GET /v1/tasks/watch", task=ticket.id, parts=True) as lines:
                 async for line in lines:
                     if line.get("part"):
                         ticket.add_part(line["part"])

@@ -23,6 +23,8 @@ class Ticket:
         self.was_sent = False
         self.is_duplicate = False
         self.is_cancelled = False
+        # The number of calls that follow the task to its end.
+        self.followers = 0
         self.worker: str | None = None
         self.output = bytearray()
         self.outcome: bytes | Error | None = None

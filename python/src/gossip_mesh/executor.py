@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import queue
 import threading
+import weakref
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from typing import Any, TypeVar
@@ -28,6 +29,8 @@ T = TypeVar("T")
 _ANSWER_SECONDS = 10
 # A closing mesh gives up its calls if none of them has a worker after this time.
 _WORKER_SECONDS = 5
+# The executors of one mesh share their connections.
+_submitters: "weakref.WeakValueDictionary[Client, Submitter]" = weakref.WeakValueDictionary()
 
 
 class _Call(Future[Any]):
@@ -125,7 +128,7 @@ class Executor(concurrent.futures.Executor):
     """
 
     def __init__(self, client: Client, target_of: Callable[[Any], Target], options: TaskOptions) -> None:
-        self._submitter = Submitter(client, spawn)
+        self._submitter = _submitters.setdefault(client, Submitter(client, spawn))
         self._target_of = target_of
         self._options = options
         self._tolerances: dict[str, Tolerance] = {}

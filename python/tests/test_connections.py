@@ -1,0 +1,97 @@
+"""A process needs few connections, whatever it awaits."""
+
+import asyncio
+import contextlib
+import errno
+import os
+import signal
+from collections.abc import AsyncIterator
+from unittest import mock
+
+from gossip_mesh import AgentUnreachable, Busy, Mesh, NotFound, WaitTimeout
+from gossip_mesh._http import Connection
+
+from .support import Case, agent_pid, eventually, soon, take
+
+
+async def awaits(mesh: Mesh, count: int) -> None:
+    await eventually(lambda: asyncio.sleep(0, len(mesh._submitter._outcomes._waits) == count))
+
+
+class ConnectionsTest(Case):
+    async def test_many_waits_share_a_stream_through_a_restart(self) -> None:
+        a = await self.member("a", data_dir=self.folder / "data")
+        tasks = await asyncio.gather(*(a.submit("later", number) for number in range(100)))
+        results = asyncio.gather(*(it.result() for it in tasks))
+        await awaits(a, 98)
+        self.assertLessEqual(len(a.api._used) + len(a.api._idle), 8)
+
+        os.kill(agent_pid(a), signal.SIGKILL)
+        a.worker("later", slots=50)(abs)
+        self.assertEqual(await soon(results), list(range(100)))
+
+    async def test_the_stream_brings_parts_tasks_of_others_and_errors(self) -> None:
+        with mock.patch("gossip_mesh._submitter._MAX_STREAMS", 0):
+            a, b = await self.pair()
+        may_end = asyncio.Event()
+
+        @a.worker("words", slots=2)
+        async def words() -> AsyncIterator[str]:
+            yield "one"
+            await may_end.wait()
+
+        task = await a.submit("words")
+        results = asyncio.gather(b.task(task.id).result(), b.task(task.id).result())
+        for mesh in a, b:
+            with self.assertRaises(WaitTimeout):
+                await mesh.task(task.id).result(timeout=0.01)
+        await awaits(a, 0)
+        for unknown in "nonsense", f"{task.id}000":
+            with self.assertRaises(NotFound):
+                await soon(b.task(unknown).result())
+        async with contextlib.aclosing(a.stream("words")) as parts:
+            self.assertEqual(await take(parts), "one")
+            may_end.set()
+        self.assertEqual(await soon(results), ["one", "one"])
+
+    async def test_results_come_from_an_agent_without_that_stream(self) -> None:
+        a = await self.member("a")
+        send = Connection.send
+
+        async def as_released(connection: Connection, request: bytes) -> None:
+            await send(connection, request.replace(b"/v1/tasks/results", b"/v1/unknown"))
+
+        tasks = await asyncio.gather(*(a.submit("later", number) for number in range(80)))
+        with mock.patch.object(Connection, "send", as_released):
+            results = asyncio.gather(*(it.result() for it in tasks))
+            a.worker("later", slots=40)(abs)
+            self.assertEqual(await soon(results), list(range(80)))
+
+    async def test_results_come_from_a_port_that_refuses_waits(self) -> None:
+        a = await self.member("a", args=[*self.args, "--http=127.0.0.1:0"])
+        address = (await a.api.call("GET /v1/info"))["http"]
+        async with Mesh.connect(f"http://{address}") as remote, contextlib.AsyncExitStack() as waits:
+            with self.assertRaisesRegex(Busy, "overloaded"):
+                for _ in range(65):
+                    await waits.enter_async_context(remote.api.try_stream("GET /v1/events"))
+            remote.worker("upper")(str.upper)
+            self.assertEqual(await soon(remote.run("upper", "a")), "A")
+            self.assertEqual(await soon((await remote.submit("upper", "b")).result()), "B")
+
+    async def test_slow_calls_do_not_hold_up_quick_ones(self) -> None:
+        a = await self.member("a")
+        await a.set_committee("a")
+        proposal = await a.propose("tea")
+        decisions = asyncio.gather(*(a.decision(proposal) for _ in range(40)))
+        await eventually(lambda: asyncio.sleep(0, len(a.api._used) > 8))
+        await soon(a.decisions())
+        await soon(a.vote(proposal, True))
+        await soon(decisions)
+
+    async def test_a_lack_of_files_is_not_blamed_on_the_agent(self) -> None:
+        full = OSError(errno.EMFILE, "Too many open files")
+        with (
+            mock.patch.object(asyncio.get_running_loop(), "create_unix_connection", side_effect=full),
+            self.assertRaisesRegex(AgentUnreachable, "ulimit -n"),
+        ):
+            await Mesh.connect(self.folder / "a.sock")
