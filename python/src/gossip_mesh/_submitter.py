@@ -59,6 +59,7 @@ class Submitter:
         if self.client.is_closed:
             return ticket.settle(AgentUnreachable("the mesh is closed"))
         if is_awaited:
+            ticket.is_awaited = True
             self.stalls.watch(ticket)
         if ticket.id:
             self._spawn(self._follow_to_end(ticket))
@@ -193,7 +194,7 @@ class Submitter:
                 elif line["event"] == "refused":
                     # The agent refuses all later tasks of the batch too. They are submitted again.
                     if not has_refused:
-                        self._refuse(tickets[line["index"]], from_agent(line), is_awaited)
+                        self._refuse(tickets[line["index"]], from_agent(line))
                     tickets[line["index"]].was_sent = were_sent[line["index"]]
                     has_refused = True
 
@@ -207,9 +208,10 @@ class Submitter:
             log.warning("task %s: %s", ticket.id, problem)
         self._has_warned = bool(problem)
 
-    def _refuse(self, ticket: Ticket, error: Error, is_awaited: bool) -> None:
+    def _refuse(self, ticket: Ticket, error: Error) -> None:
         """A task waits for room in the agent. One of `submit` does so only as long as other calls do."""
-        if isinstance(error, Busy) and (is_awaited or time.monotonic() < ticket.created + self.client.patience):
+        may_wait = ticket.is_awaited or time.monotonic() < ticket.created + self.client.patience
+        if isinstance(error, Busy) and may_wait:
             self.stalls.refused(ticket, error)
         else:
             ticket.settle(error)
@@ -267,13 +269,14 @@ class Submitter:
             self._free_streams += 1
 
     async def _recover(self, ticket: Ticket, error: NotFound) -> None:
-        """Handles a task that the cluster does not know. Only a restart of the agent is a reason to submit it anew."""
+        """Handles a task that the cluster does not know. One of `submit` is submitted anew only after a restart."""
         if not ticket.fields:
             raise error
         # An id names the generation of the agent that has accepted the task.
-        if f".{(await self.client.call('GET /v1/info'))['generation']}." in ticket.id:
-            ticket.end({"state": "lost", "result": "the cluster has forgotten its result"})
-        elif not ticket.may_run_twice or ticket.is_cancelled:
+        has_restarted = f".{(await self.client.call('GET /v1/info'))['generation']}." not in ticket.id
+        if ticket.may_run_twice and not ticket.is_cancelled and (has_restarted or ticket.is_awaited):
+            await self._exchange([ticket], is_awaited=False, waits=False)
+        elif has_restarted:
             ticket.end({"state": "lost", "result": "the agent has restarted, and does not know it"})
         else:
-            await self._exchange([ticket], is_awaited=False, waits=False)
+            ticket.end({"state": "lost", "result": "the cluster has forgotten its result"})

@@ -21,6 +21,8 @@ class Ticket:
         self.size = len(data)
         self.created = time.monotonic()
         self.was_sent = False
+        # Whether the call that submits the task also waits for its result.
+        self.is_awaited = False
         self.is_duplicate = False
         self.is_cancelled = False
         # The number of calls that follow the task to its end.
