@@ -2,6 +2,7 @@
 
 mod delivery;
 mod own_member;
+mod resuming;
 mod skill;
 mod waiting;
 

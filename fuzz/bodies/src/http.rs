@@ -3,7 +3,7 @@
 use gossip_api::current::{self as api, Request};
 
 /// The check of each request, in the order of [`api::ROUTES`].
-const CHECKS: [fn(&[u8]); 80] = [
+const CHECKS: [fn(&[u8]); 81] = [
     check::<api::GetPage>,
     check::<api::GetInfo>,
     check::<api::GetStatus>,
@@ -84,6 +84,7 @@ const CHECKS: [fn(&[u8]); 80] = [
     check::<api::UpdatePool>,
     check::<api::WatchResults>,
     check::<api::UpdateResults>,
+    check::<api::ShowInput>,
 ];
 
 /// Takes the first byte as the number of a route, and the others as its query and as its body. No agent runs.

@@ -63,6 +63,9 @@ pub(crate) struct InboxArgs {
     /// Stop after N messages
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) count: Option<u64>,
+    /// Stop after this time. The exit code is 4 if fewer messages came than --count asks for
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    pub(crate) timeout: Option<Duration>,
 }
 
 #[derive(Args, Debug)]

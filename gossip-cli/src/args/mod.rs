@@ -40,7 +40,7 @@ pub(crate) use keys::{
 pub(crate) use reference::{CompletionsArgs, ManArgs};
 pub(crate) use snapshot::SnapshotCommand;
 pub(crate) use status::{AggregateArgs, ContributeArgs};
-pub(crate) use tasks::{CardCommand, Choice, SubmitArgs, TaskCommand, TasksArgs, WorkArgs};
+pub(crate) use tasks::{CardCommand, Choice, FinishArgs, SubmitArgs, TakeArgs, TaskCommand, TasksArgs, WorkArgs};
 pub(crate) use top::TopArgs;
 pub(crate) use trust::{OwnersArgs, TrustArgs, Verdict};
 

@@ -76,6 +76,23 @@ Examples:
   gossip task retry 6e87284d.1763700000000.t42
 
 Submits a task again that was not done, and prints its new id.";
+const TAKE_EXAMPLES: &str = "\
+Examples:
+  gossip task take --can review --timeout 1m
+
+For a person or a coding agent that does the work itself. `gossip task input` prints the input, and \
+`gossip task finish` ends the task. Until then a process in the background holds it. The try ends early at the \
+task's time limit, if the task is cancelled, or if the agent stops. Exit code 4: no task came in time.";
+const HELD_EXAMPLES: &str = "Examples:\n  gossip task held";
+const INPUT_EXAMPLES: &str = "\
+Examples:
+  gossip task input 6e87284d.1763700000000.t42
+
+The input is kept until the task is done.";
+const FINISH_EXAMPLES: &str = "\
+Examples:
+  gossip task finish 6e87284d.1763700000000.t42 --text 'looks good'
+  gossip task finish 6e87284d.1763700000000.t42 --error 'the diff is empty'";
 const CARD_SET_EXAMPLES: &str = "\
 Examples:
   gossip card set agent-card.json
@@ -211,6 +228,36 @@ pub(crate) struct TasksArgs {
 #[command(after_help = WORKERS_EXAMPLES)]
 pub(crate) struct WorkersArgs {}
 
+#[derive(Args, Debug)]
+#[command(after_help = TAKE_EXAMPLES)]
+pub(crate) struct TakeArgs {
+    /// Your skill. Repeatable, or separated by commas
+    #[arg(long, value_name = "SKILL", required = true, value_delimiter = ',')]
+    pub(crate) can: Vec<String>,
+    /// Maximum time to wait for a task
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration::parse)]
+    pub(crate) timeout: Duration,
+    /// Also take a task that this member has submitted, if no other worker has the skill
+    #[arg(long)]
+    pub(crate) own: bool,
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = FINISH_EXAMPLES)]
+pub(crate) struct FinishArgs {
+    /// Id of the task
+    pub(crate) task: String,
+    /// File with the result; `-` reads standard input
+    #[arg(default_value = "-")]
+    pub(crate) file: PathBuf,
+    /// The result, instead of a file
+    #[arg(long, value_name = "TEXT", conflicts_with = "file", allow_hyphen_values = true)]
+    pub(crate) text: Option<String>,
+    /// The reason why this try has failed, instead of a result
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["file", "text"], allow_hyphen_values = true)]
+    pub(crate) error: Option<String>,
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum CardCommand {
     /// Describe this member to others: a JSON object with its name and its skills
@@ -239,7 +286,23 @@ pub(crate) enum TaskCommand {
         wait: bool,
         #[command(flatten)]
         wait_options: WaitOptions,
+        /// Stop waiting after this time, with exit code 4. The task goes on
+        #[arg(long, value_name = "TIME", requires = "wait", value_parser = duration::parse)]
+        timeout: Option<Duration>,
     },
+    /// Print the input of a task
+    #[command(after_help = INPUT_EXAMPLES)]
+    Input {
+        /// Id of the task
+        task: String,
+    },
+    /// Take a task to do it yourself, and print its id
+    Take(TakeArgs),
+    /// List the tasks that you have taken and not finished
+    #[command(after_help = HELD_EXAMPLES)]
+    Held,
+    /// End a task that you have taken
+    Finish(FinishArgs),
     /// Cancel a task, wherever it is
     #[command(after_help = CANCEL_EXAMPLES)]
     Cancel {

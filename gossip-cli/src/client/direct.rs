@@ -2,13 +2,19 @@
 
 use std::num::NonZeroU64;
 
-use gossip_api::current::{Query, QueryCounts, QueryLine, ReadInbox, Received, SendMessage, millis};
+use gossip_api::current::{
+    AcknowledgeMessages, Query, QueryCounts, QueryLine, ReadInbox, Received, ReserveMessages, SendMessage, millis,
+};
 
+use super::deadline::{Deadline, end_of_listening, no_answer};
 use super::http::Client;
 use super::input::{Kind, argument_or_stdin, file_or_stdin, text_or_hex};
 use crate::args::{InboxArgs, QueryArgs, SendArgs};
 use crate::exit::Failure;
 use crate::output::{self, printable};
+
+/// Maximum number of messages that the agent reserves for one request.
+const MAX_RESERVED: u64 = 100;
 
 pub(super) async fn send(client: &Client, args: SendArgs, json: bool) -> Result<(), Failure> {
     let (data, data_hex) = text_or_hex(match args.text {
@@ -23,19 +29,51 @@ pub(super) async fn send(client: &Client, args: SendArgs, json: bool) -> Result<
 }
 
 pub(super) async fn inbox(client: &Client, args: InboxArgs, json: bool) -> Result<(), Failure> {
+    if args.timeout.is_some() {
+        return inbox_until(client, Deadline::after(args.timeout), args.count, json).await;
+    }
+
     let mut source = client.stream(&ReadInbox { count: args.count.and_then(NonZeroU64::new) }).await?;
     let mut left = args.count;
     while left != Some(0) {
         let line = source.expect().await?;
-        line.show(json, |line| match line {
-            Received::Direct { from, data, data_hex, .. } => {
-                output::line(&formatted(from, data.as_ref().or(data_hex.as_ref())))
-            }
-            _ => Ok(()),
-        })?;
+        line.show(json, print_message)?;
         left = left.map(|left| left - u64::from(matches!(*line, Received::Direct { .. })));
     }
     Ok(())
+}
+
+/// Removes each message only once it is printed, so that the deadline loses none that is on its way.
+async fn inbox_until(client: &Client, deadline: Deadline, mut left: Option<u64>, json: bool) -> Result<(), Failure> {
+    let request = ReserveMessages { count: Some(MAX_RESERVED) };
+    let mut source = deadline.limit(client.stream(&request)).await?.ok_or_else(no_answer)?;
+    let mut printed = 0;
+    while left != Some(0) {
+        let Some(mut line) = deadline.limit(source.expect()).await? else { return end_of_listening(left) };
+        if printed > 0 && matches!(*line, Received::Start { .. }) {
+            continue;
+        }
+        if let Some(fields) = line.json.as_object_mut() {
+            fields.retain(|name, _| name != "receipt" && name != "waiting");
+        }
+        line.show(json, print_message)?;
+
+        let Received::Direct { receipt: Some(receipt), .. } = line.typed else { continue };
+        client.call(&AcknowledgeMessages { receipt }).await?;
+        left = left.map(|left| left - 1);
+        printed += 1;
+        if printed % MAX_RESERVED == 0 {
+            // The inbox has one reader at a time.
+            drop(source);
+            source = client.stream(&request).await?;
+        }
+    }
+    Ok(())
+}
+
+fn print_message(line: &Received) -> Result<(), Failure> {
+    let Received::Direct { from, data, data_hex, .. } = line else { return Ok(()) };
+    output::line(&formatted(from, data.as_ref().or(data_hex.as_ref())))
 }
 
 pub(super) async fn query(client: &Client, args: QueryArgs, json: bool) -> Result<(), Failure> {

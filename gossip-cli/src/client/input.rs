@@ -22,6 +22,7 @@ pub(super) enum Kind {
     DirectMessage,
     Query,
     Task,
+    Result,
     Card,
 }
 
@@ -49,6 +50,7 @@ impl Kind {
                 Some(max) => ("a task's input", max, "is tasks.max_payload"),
                 None => ("a task's input", gossip_tasks::LARGE as u64, "is fixed"),
             },
+            Self::Result => ("a result", set("tasks", "max_payload"), "is tasks.max_payload"),
             // The file may have more white space than the value that is stored.
             Self::Card => ("a card file", 4 * set("kv", "max_value"), "is four times kv.max_value"),
         };

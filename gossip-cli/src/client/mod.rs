@@ -3,6 +3,7 @@
 mod aggregate;
 mod check;
 mod committee;
+mod deadline;
 mod diff;
 mod direct;
 mod http;
@@ -16,6 +17,7 @@ mod messages;
 mod reachability;
 mod reply;
 mod report;
+mod reservation;
 mod snapshot;
 mod status;
 mod stream;
@@ -104,7 +106,7 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Submit(args) => tasks::submit(client, &args, json).await,
         ClientCommand::Work(args) => tasks::work(socket, &args, json).await,
         ClientCommand::Tasks(args) => tasks::list(&client, args, json).await,
-        ClientCommand::Task(command) => tasks::task(client, command, json).await,
+        ClientCommand::Task(command) => tasks::task(client, &socket, command, json).await,
         ClientCommand::Card(command) => tasks::card(&client, command, json).await,
         ClientCommand::Workers(_) => tasks::workers(&client, json).await,
         ClientCommand::Trust(args) => tasks::trust(&client, args, json).await,

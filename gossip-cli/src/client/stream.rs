@@ -2,6 +2,7 @@
 
 use gossip_api::current::{Divergence, Event, EventKind, KeyChange, Message, Mode, Split, WatchEvents};
 
+use super::deadline::{Deadline, end_of_listening, no_answer};
 use super::http::Client;
 use super::reply::Reply;
 use super::typed::in_one_line;
@@ -26,10 +27,11 @@ pub(super) async fn events(client: &Client, args: EventsArgs, json: bool) -> Res
 
 pub(super) async fn subscribe(client: &Client, args: &SubscribeArgs, json: bool) -> Result<(), Failure> {
     let request = WatchEvents { kind: vec![EventKind::Message, EventKind::Gap], history: args.history };
-    let mut source = client.stream(&request).await?;
+    let deadline = Deadline::after(args.timeout);
+    let mut source = deadline.limit(client.stream(&request)).await?.ok_or_else(no_answer)?;
     let mut left = args.count;
     while left != Some(0) {
-        let event = source.expect().await?;
+        let Some(event) = deadline.limit(source.expect()).await? else { return end_of_listening(left) };
         match &*event {
             Event::Message(message) if args.topic.is_none() || args.topic == message.topic => {
                 event.show(json, |_| output::line(&text_of_message(message)))?;

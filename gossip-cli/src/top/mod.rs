@@ -9,15 +9,16 @@ mod work;
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use gossip_api::current::{self as api, GetInfo, WatchEvents};
+use gossip_api::current::{self as api, GetInfo, WatchEvents, millis};
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 use tokio::sync::mpsc;
 
 use crate::args::TopArgs;
-use crate::client::{Client, Stream, described};
+use crate::client::{Client, Stream, described, span};
 use crate::exit::Failure;
 use crate::supervisor::{Signal, Signals};
 use crate::{socket, task};
@@ -29,6 +30,10 @@ use screen::View;
 const EVENTS: usize = 100;
 /// Number of members that a page key scrolls by.
 const PAGE: usize = 10;
+/// Time after which the screen says that the agent does not answer.
+const SILENCE: Duration = Duration::from_secs(5);
+/// Maximum time for which the screen stands still to subscribe to events. The next look tries again.
+const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Shows the cluster until the user quits.
 pub(crate) async fn run(args: TopArgs, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
@@ -56,7 +61,7 @@ type Look = Result<(Cluster, Rates), Failure>;
 async fn look_again(client: Client, interval: Duration, to: mpsc::Sender<Look>) {
     let mut rates = Rates::default();
     loop {
-        let look = Cluster::look(&client).await.map(|cluster| {
+        let look = report_silence(Cluster::look(&client), &to).await.map(|cluster| {
             rates.add(Instant::now(), &cluster.info);
             (cluster, rates.clone())
         });
@@ -65,6 +70,27 @@ async fn look_again(client: Client, interval: Duration, to: mpsc::Sender<Look>) 
         }
         tokio::time::sleep(interval).await;
     }
+}
+
+/// Waits for an answer of the agent. While it is overdue, the screen gets the length of the wait each second.
+async fn report_silence<T>(answer: impl Future<Output = T>, to: &mpsc::Sender<Look>) -> T {
+    let began = tokio::time::Instant::now();
+    let mut ticks = tokio::time::interval_at(began + SILENCE, Duration::from_secs(1));
+    let mut answer = pin!(answer);
+    loop {
+        tokio::select! {
+            biased;
+            answer = &mut answer => return answer,
+            _ = ticks.tick() => {
+                let age = span(millis(began.elapsed()));
+                _ = to.send(Err(Failure::failed(format!("the agent does not answer: no new data for {age}")))).await;
+            }
+        }
+    }
+}
+
+async fn subscribe(client: &Client) -> Option<Stream<api::Event>> {
+    tokio::time::timeout(SUBSCRIBE_TIMEOUT, client.stream(&WatchEvents::default())).await.ok()?.ok()
 }
 
 async fn watch(
@@ -77,7 +103,7 @@ async fn watch(
     let (to, mut keys) = mpsc::channel(16);
     // The thread waits for a key until the process ends.
     std::thread::spawn(move || while event::read().is_ok_and(|event| to.blocking_send(event).is_ok()) {});
-    let mut events = client.stream(&WatchEvents::default()).await.ok();
+    let mut events = subscribe(client).await;
     loop {
         terminal.draw(|frame| screen::draw(frame, &mut view))?;
         tokio::select! {
@@ -94,7 +120,7 @@ async fn watch(
                 Some(Ok((cluster, rates))) => {
                     (view.cluster, view.rates, view.error) = (cluster, rates, None);
                     if events.is_none() {
-                        events = client.stream(&WatchEvents::default()).await.ok();
+                        events = subscribe(client).await;
                     }
                 }
                 Some(Err(failure)) => view.error = Some(failure.message),
@@ -153,6 +179,19 @@ impl View {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_screen_hears_how_long_an_agent_has_been_silent() {
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("hung.sock");
+        let _hung = std::os::unix::net::UnixListener::bind(&socket).unwrap();
+        let (to, mut looks) = mpsc::channel(1);
+        task::spawn(look_again(Client::new(socket), Duration::from_secs(1), to));
+        for age in ["for 5 s", "for 6 s"] {
+            let message = looks.recv().await.unwrap().err().unwrap().message;
+            assert!(message.ends_with(age), "{message}");
+        }
+    }
 
     #[test]
     fn keys_scroll_and_quit() {

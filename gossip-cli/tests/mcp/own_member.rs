@@ -19,9 +19,9 @@ pub(super) fn inviting(site: &Site, name: &str) -> (Agent, String) {
     (agent, invite)
 }
 
-fn command(site: &Site, args: &[&str]) -> Command {
+pub(super) fn command(site: &Site, args: &[&str]) -> Command {
     let mut command = support::command(&[&["mcp"], args].concat());
-    command.env("XDG_RUNTIME_DIR", site.folder.path());
+    command.env("XDG_RUNTIME_DIR", site.folder.path()).env("XDG_STATE_HOME", site.path("state"));
     command
 }
 

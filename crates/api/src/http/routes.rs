@@ -238,6 +238,7 @@ routes! {
     PUT "/v1/tasks/work/pool" as "updatePool": UpdatePool => Pool, JSON, like SetSlots;
     POST "/v1/tasks/results" as "watchResults": WatchResults => Lines<ResultEvent>, LINES, like SubmitTasks;
     PUT "/v1/tasks/results" as "updateResults": UpdateResults => ResultStream, JSON, like SetSlots;
+    GET "/v1/tasks/input" as "showInput": ShowInput => TaskInput, JSON, like ShowTask;
 }
 
 #[cfg(test)]

@@ -200,6 +200,7 @@ handlers! {
         ListTasks(request) => task_list::list(state, &request).await?,
         SubmitTask(request) => tasks::submit(state, request).await?,
         SubmitTasks(request) => task_batches::submit(state, place, request).await?,
+        ShowInput(request) => tasks::input(state, request).await?,
         ShowTask(request) => tasks::show(state, &request.task).await?,
         WatchTask(request) => tasks::watch(state, &request.task, request.parts).await?,
         WatchResults(request) => results::watch(state, request),

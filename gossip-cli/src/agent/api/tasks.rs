@@ -211,6 +211,28 @@ pub(super) async fn watch(state: &State, text: &str, has_parts: bool) -> Result<
     Ok(lines)
 }
 
+/// Shows the input of a task, or its start.
+pub(super) async fn input(state: &State, request: api::ShowInput) -> Result<api::TaskInput, ApiError> {
+    let api::ShowInput { task, max_bytes, .. } = request;
+    let id = known(&state.tasks, &task).await?;
+    let input = state.tasks.inspect(|view| {
+        let record = view.tasks().get(id)?;
+        (record.outcome() != Some(gossip_tasks::Outcome::Done)).then(|| Arc::clone(&record.task.payload))
+    });
+    let input = input.ok_or_else(|| ApiError::not_found(format!("{task} is done, so its input is no longer kept")))?;
+
+    let mut end = max_bytes.and_then(|max| usize::try_from(max).ok()).unwrap_or(usize::MAX).min(input.len());
+    if let Err(error) = str::from_utf8(&input[..end])
+        && error.error_len().is_none()
+        && end < input.len()
+    {
+        // The limit has cut a character.
+        end = error.valid_up_to();
+    }
+    let (data, data_hex) = digits::split(&input[..end]);
+    Ok(filled!(api::TaskInput { task, length: input.len(), data, data_hex }))
+}
+
 /// Cancels a task, wherever it is.
 pub(super) async fn cancel(state: &State, task: String) -> Result<api::Task, ApiError> {
     let id = known(&state.tasks, &task).await?;

@@ -5,6 +5,7 @@
 use rmcp::model::{CallToolResult, ContentBlock};
 use serde_json::Value;
 
+pub(super) use super::super::reservation::stopped;
 use super::hints;
 use crate::exit::{Code, Failure};
 
@@ -90,13 +91,9 @@ pub(super) fn refusal(failure: Failure) -> CallToolResult {
     let hint = failure.hint.map(|hint| if lacks_agent { hint } else { hints::for_tools(&hint) });
     let hint = hint.filter(|hint| !hint.is_empty()).map(|hint| format!(" ({hint})")).unwrap_or_default();
     let warning = if lacks_agent { "" } else { WARNING };
-    let mut text = failure.message + &hint;
+    let mut text = hints::with_arguments(&failure.message) + &hint;
     cut_text(&mut text, MAX_LIST);
     CallToolResult::error(vec![ContentBlock::text(format!("{text}\n{warning}").trim_end())])
-}
-
-pub(super) fn stopped() -> Failure {
-    Failure::no_agent("the agent has stopped").hint("nothing was taken: call again when it runs")
 }
 
 /// Shortens texts to `longest` bytes, and lists and maps in proportion. The fields of the answer itself stay.

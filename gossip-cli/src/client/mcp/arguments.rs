@@ -5,6 +5,8 @@ use rmcp::schemars::{self, JsonSchema};
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::exit::Failure;
+
 /// Removes optional arguments that are null or empty, and empty texts in lists. Models often fill in every argument.
 /// They also write a threshold as a number.
 pub(super) fn normalise(arguments: &mut JsonObject, tool: &Tool) {
@@ -20,6 +22,35 @@ pub(super) fn normalise(arguments: &mut JsonObject, tool: &Tool) {
         let is_empty = value.is_null() || *value == "" && name != "value" && name != "result";
         !is_empty || required.is_some_and(|required| required.iter().any(|other| other == name))
     });
+}
+
+/// Checks the arguments against the types of the schema, so that an error names its argument. A number such as `60.0`
+/// becomes an integer, as JSON Schema has it.
+pub(super) fn check_types(arguments: &mut JsonObject, tool: &Tool) -> Result<(), Failure> {
+    let Some(properties) = tool.input_schema.get("properties") else { return Ok(()) };
+    for (name, value) in arguments {
+        let types = &properties[name]["type"];
+        let (fits, expected) = match types.as_str().or_else(|| types[0].as_str()) {
+            Some("integer") => {
+                *value = whole(value).into();
+                (value.is_u64(), "a whole number from 0 to 2^64 - 1")
+            }
+            Some("number") => (value.is_number(), "a number"),
+            Some("string") => (value.is_string(), "a text"),
+            Some("boolean") => (value.is_boolean(), "true or false"),
+            Some("array") => (value.as_array().is_some_and(|all| all.iter().all(Value::is_string)), "a list of texts"),
+            _ => continue,
+        };
+        if !fits {
+            return Err(Failure::input(format!("`{name}` must be {expected}")));
+        }
+    }
+    Ok(())
+}
+
+fn whole(value: &Value) -> Option<u64> {
+    let is_whole = |number: &f64| number.fract() == 0.0 && (0.0..u64::MAX as f64).contains(number);
+    value.as_u64().or_else(|| value.as_f64().filter(is_whole).map(|number| number as u64))
 }
 
 /// An optional time in seconds, as the agent takes it. Zero counts as absent.
@@ -218,6 +249,12 @@ pub(super) struct Health {
     pub(super) aggregate: Option<String>,
     /// Show the aggregate also for each value of this tag.
     pub(super) by: Option<String>,
+    /// Add the report on the last 24 hours.
+    #[serde(default)]
+    pub(super) report: bool,
+    /// Add the round-trip time to each member.
+    #[serde(default)]
+    pub(super) round_trips: bool,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]

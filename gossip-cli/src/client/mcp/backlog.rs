@@ -7,10 +7,13 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use super::answer::List;
+use super::store::Store;
 
 /// Maximum number of events, and their maximum length together. Further ones are dropped and counted.
 const MAX_EVENTS: usize = 1000;
 const MAX_BYTES: usize = 64 << 20;
+/// The kinds of events that the next session needs, too.
+const LASTING: [&str; 2] = ["direct", "result"];
 
 /// A queue of events. Its clones share it.
 #[derive(Clone, Default)]
@@ -21,6 +24,7 @@ struct Queue {
     entries: VecDeque<Entry>,
     bytes: usize,
     last_number: u64,
+    store: Store,
 }
 
 struct Entry {
@@ -36,6 +40,25 @@ pub(super) struct Shown {
 }
 
 impl Backlog {
+    /// Begins with the events that an earlier session has left in the store.
+    pub(super) fn open(store: Store) -> Self {
+        let mut queue = Queue { store, ..Queue::default() };
+        for (number, event) in queue.store.load() {
+            queue.insert(number, event);
+        }
+        Self(watch::Sender::new(queue))
+    }
+
+    /// Waits until a further event fits. Cancel safe.
+    pub(super) async fn room(&self) {
+        _ = self.0.subscribe().wait_for(Queue::has_room).await;
+    }
+
+    /// Adds an event that must not be dropped. The caller first waits for [`Self::room`].
+    pub(super) fn keep(&self, event: Value) {
+        self.0.send_modify(|queue| queue.push(event));
+    }
+
     pub(super) fn add(&self, event: Value) {
         self.add_parts(vec![event]);
     }
@@ -43,7 +66,7 @@ impl Backlog {
     /// Adds all parts of an event, or none. Without room, a last line `lagged` counts the event.
     pub(super) fn add_parts(&self, parts: Vec<Value>) {
         self.0.send_modify(|queue| {
-            if queue.entries.len() < MAX_EVENTS && queue.bytes < MAX_BYTES {
+            if queue.has_room() {
                 parts.into_iter().for_each(|part| queue.push(part));
             } else {
                 queue.count_missed(parts.first().and_then(missed).unwrap_or(1));
@@ -81,14 +104,27 @@ impl Shown {
 }
 
 impl Queue {
+    fn has_room(&self) -> bool {
+        self.entries.len() < MAX_EVENTS && self.bytes < MAX_BYTES
+    }
+
     fn push(&mut self, event: Value) {
+        let number = self.last_number + 1;
+        if LASTING.iter().any(|kind| event["event"] == *kind) {
+            self.store.put(number, &event);
+        }
+        self.insert(number, event);
+    }
+
+    fn insert(&mut self, number: u64, event: Value) {
         let bytes = event.to_string().len();
         self.bytes += bytes;
-        self.last_number += 1;
-        self.entries.push_back(Entry { number: self.last_number, bytes, event });
+        self.last_number = number;
+        self.entries.push_back(Entry { number, bytes, event });
     }
 
     fn remove(&mut self, is_gone: impl Fn(&Entry) -> bool) {
+        self.entries.iter().filter(|entry| is_gone(entry)).for_each(|entry| self.store.remove(entry.number));
         self.entries.retain(|entry| !is_gone(entry));
         self.bytes = self.entries.iter().map(|entry| entry.bytes).sum();
     }

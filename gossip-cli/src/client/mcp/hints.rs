@@ -21,6 +21,15 @@ const COUNTERPARTS: [(&str, &str); 17] = [
     ("--timeout", "`wait_seconds`"),
 ];
 
+/// Fields of the HTTP API, and the arguments that fill them.
+const FIELDS: [(&str, &str); 3] =
+    [("`delay_ms`", "`delay_seconds`"), ("`expires_ms`", "`expires_seconds`"), ("`timeout_ms`", "`timeout_seconds`")];
+
+/// Names arguments in place of the fields of the HTTP API.
+pub(super) fn with_arguments(message: &str) -> String {
+    FIELDS.iter().fold(message.to_owned(), |message, (field, argument)| message.replace(field, argument))
+}
+
 /// Names tools in place of commands, and drops the clauses that only a shell can follow.
 pub(super) fn for_tools(hint: &str) -> String {
     let hint = COUNTERPARTS.iter().fold(hint.to_owned(), |hint, (command, tool)| hint.replace(command, tool));

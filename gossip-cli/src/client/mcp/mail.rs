@@ -1,25 +1,26 @@
-//! Messages for the AI agent. Direct ones stay in the agent's inbox until they are delivered. Published ones are
-//! collected here, since the agent does not keep them.
+//! Messages for the AI agent. Published ones are collected here, since the agent does not keep them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::current::{AcknowledgeMessages, Event, EventKind, Json, Received, ReserveMessages, WatchEvents};
+use gossip_api::current::{Event, EventKind, WatchEvents};
 use rmcp::model::RequestId;
 use serde_json::json;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::http::Client;
-use super::super::reply::{Reply, Stream};
-use super::answer::{ITEMS, List, Outcome, stopped};
+use super::super::reply::Stream;
+use super::answer::{ITEMS, List, Outcome};
 use super::backlog::Backlog;
 use super::calls::Calls;
+use super::inbox::{self, Inbox, next};
 use super::link::{Link, RECONNECT};
 use super::parts;
+use super::store::Store;
 use crate::exit::Failure;
-use crate::{output, task};
+use crate::task;
 
 /// Maximum time by which an agent that hangs delays the start of the session.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,6 +32,8 @@ const MAX_OWN: usize = 1000;
 #[derive(Default)]
 pub(super) struct Mail {
     pub(super) published: Backlog,
+    /// The direct messages of a named member. Other sessions leave them with the agent.
+    stored: Option<Backlog>,
     /// The versions of the last messages that the model has published.
     own: Mutex<VecDeque<String>>,
     /// Held from the start of a call until its messages are delivered or given back.
@@ -38,6 +41,18 @@ pub(super) struct Mail {
 }
 
 impl Mail {
+    pub(super) fn new(link: Link, store: Store) -> Self {
+        let stored = store.is_lasting().then(|| Backlog::open(store));
+        if let Some(stored) = stored.clone() {
+            task::spawn(inbox::store_all(link, stored));
+        }
+        Self { stored, ..Self::default() }
+    }
+
+    pub(super) async fn inbox(&self, client: Client) -> Result<Inbox, Failure> {
+        Inbox::open(client, self.stored.clone()).await
+    }
+
     /// Collects published messages from now on, also from an agent that starts later or restarts.
     pub(super) async fn collect(&self, link: Link) {
         let first = timeout(SUBSCRIBE_TIMEOUT, subscribe(&link)).await.ok().and_then(Result::ok);
@@ -81,7 +96,7 @@ impl Mail {
     /// waits for one.
     pub(super) async fn receive(&self, client: Client, calls: &Calls, id: &RequestId, deadline: Instant) -> Outcome {
         let turn = self.turn(calls, deadline).await?;
-        let mut inbox = Inbox::open(client).await?;
+        let mut inbox = self.inbox(client).await?;
         tokio::select! {
             biased;
             arrival = inbox.arrival() => arrival?,
@@ -107,67 +122,6 @@ impl Mail {
     }
 }
 
-/// A reservation of the agent's inbox. The messages stay there unless they are acknowledged.
-pub(super) struct Inbox {
-    client: Client,
-    lines: Stream<Received>,
-    /// Number of messages that are known to be in the inbox.
-    waiting: usize,
-    /// The first message, if [`Self::arrival`] has read it.
-    first: Option<Reply<Received>>,
-    shown: usize,
-    /// The receipt of the last message that is shown.
-    receipt: Option<String>,
-}
-
-impl Inbox {
-    pub(super) async fn open(client: Client) -> Result<Self, Failure> {
-        let mut lines = client.stream(&ReserveMessages { count: Some(ITEMS as u64) }).await?;
-        let waiting = if let Received::Start { waiting: Some(count) } = *next(&mut lines).await? { count } else { 0 };
-        Ok(Self { client, lines, waiting, first: None, shown: 0, receipt: None })
-    }
-
-    /// Waits until there is a message. Cancel safe.
-    pub(super) async fn arrival(&mut self) -> Result<(), Failure> {
-        if self.waiting == 0 {
-            self.first = Some(next(&mut self.lines).await?);
-            self.waiting = 1;
-        }
-        Ok(())
-    }
-
-    /// Adds the oldest messages to a list, as far as they fit.
-    pub(super) async fn show(&mut self, list: &mut List) -> Result<(), Failure> {
-        for _ in 0..self.waiting.min(ITEMS) {
-            let mut message = match self.first.take() {
-                Some(message) => message,
-                None => next(&mut self.lines).await?,
-            };
-            let Received::Direct { receipt: Some(receipt), .. } = message.typed else { continue };
-            message.json.as_object_mut().and_then(|fields| fields.remove("receipt"));
-            if !list.add(&message.json) {
-                break;
-            }
-            self.shown += 1;
-            self.receipt = Some(receipt);
-        }
-        Ok(())
-    }
-
-    pub(super) fn has_more(&self) -> bool {
-        self.waiting > self.shown
-    }
-
-    /// Removes the shown messages from the inbox.
-    pub(super) async fn acknowledge(self) {
-        if let Some(receipt) = self.receipt
-            && let Err(failure) = self.client.call(&AcknowledgeMessages { receipt }).await
-        {
-            output::warn(&format!("{} messages may be received again: {}", self.shown, failure.message));
-        }
-    }
-}
-
 async fn subscribe(link: &Link) -> Result<Stream<Event>, Failure> {
     let mut lines = link.client()?.stream(&WatchEvents { kind: vec![EventKind::Message], history: false }).await?;
     next(&mut lines).await.map(|_| lines)
@@ -180,8 +134,4 @@ async fn subscribe_again(link: &Link) -> Stream<Event> {
             return lines;
         }
     }
-}
-
-async fn next<T: Json>(lines: &mut Stream<T>) -> Result<Reply<T>, Failure> {
-    lines.next().await?.ok_or_else(stopped)
 }

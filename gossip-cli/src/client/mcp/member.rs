@@ -13,6 +13,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 
 use super::name::Name;
+use super::store::Store;
 use crate::args::McpArgs;
 use crate::client::http::Client;
 use crate::exit::{Code, Failure};
@@ -38,7 +39,7 @@ pub(super) struct OwnMember {
     /// The agent leaves the cluster when this pipe closes, so also when this process is killed.
     lifeline: Option<ChildStdin>,
     socket: PathBuf,
-    _name: Option<Name>,
+    name: Option<Name>,
 }
 
 impl OwnMember {
@@ -53,7 +54,7 @@ impl OwnMember {
         let spawned = command(args, name.as_ref(), &socket).and_then(|mut command| command.spawn());
         let mut process = spawned.map_err(|error| Failure::failed(format!("cannot start the member: {error}")))?;
         let stdout = process.stdout.take();
-        let mut member = Self { lifeline: process.stdin.take(), process, socket, _name: name };
+        let mut member = Self { lifeline: process.stdin.take(), process, socket, name };
 
         let mut ready = String::new();
         if let Some(stdout) = stdout {
@@ -65,6 +66,10 @@ impl OwnMember {
 
     pub(super) fn socket(&self) -> &Path {
         &self.socket
+    }
+
+    pub(super) fn store(&self) -> Store {
+        self.name.as_ref().map(|name| name.store.clone()).unwrap_or_default()
     }
 
     /// Waits until the agent ends by itself. The failure has its exit code. Cancel safe.
@@ -99,6 +104,7 @@ impl Drop for OwnMember {
     fn drop(&mut self) {
         // Only an agent that was killed leaves its socket behind.
         _ = std::fs::remove_file(&self.socket);
+        self.store().prune();
     }
 }
 

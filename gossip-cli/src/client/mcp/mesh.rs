@@ -3,9 +3,11 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use gossip_api::current::{GetReadiness, Json, Request};
+use gossip_api::current::{GetReadiness, Json, ListMembers, Request};
 use rmcp::handler::server::router::tool::ToolRouter;
+use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
@@ -16,11 +18,14 @@ use super::backlog::Backlog;
 use super::calls::Calls;
 use super::link::Link;
 use super::mail::Mail;
-use super::parts::Text;
 use super::proposals::Proposals;
 use super::skills::Skills;
+use super::store::Store;
 use super::submitted::Submitted;
 use crate::exit::{Failure, Kind};
+
+/// Time in which a cluster finds a member that has started again at the address of the invite.
+pub(super) const DISCOVERY_TIME: Duration = Duration::from_secs(75);
 
 /// The cluster as the AI agent sees it, through a gossip agent.
 pub(super) struct Mesh {
@@ -38,6 +43,7 @@ pub(super) struct Mesh {
     /// The locks that the AI agent has taken, by name.
     pub(super) locks: Arc<Mutex<HashMap<String, HeldLock>>>,
     pub(super) tools: ToolRouter<Self>,
+    started: Instant,
 }
 
 /// A task that the AI agent works on.
@@ -46,8 +52,8 @@ pub(super) struct Taken {
     pub(super) holder: JoinHandle<()>,
     /// Maximum length of the result, in bytes.
     pub(super) max_result: usize,
-    /// The input, if it is too long for one answer.
-    pub(super) input: Option<Text>,
+    /// The event `run`, with the whole input.
+    pub(super) run: Value,
     pub(super) missing_result: MissingResult,
 }
 
@@ -70,13 +76,13 @@ pub(super) enum Agent {
 }
 
 impl Mesh {
-    pub(super) fn new(socket: Option<PathBuf>, agent: Agent, tools: ToolRouter<Self>) -> Self {
+    pub(super) fn new(socket: Option<PathBuf>, agent: Agent, store: &Store, tools: ToolRouter<Self>) -> Self {
         let link = Link { socket };
-        let notices = Backlog::default();
+        let notices = Backlog::open(store.part("results"));
         Self {
             calls: Arc::default(),
-            mail: Mail::default(),
-            submitted: Arc::new(Submitted::new(link.clone(), notices.clone())),
+            mail: Mail::new(link.clone(), store.part("inbox")),
+            submitted: Arc::new(Submitted::new(link.clone(), notices.clone(), store.part("awaited"))),
             proposals: Arc::new(Proposals::new(link.clone(), notices.clone())),
             skills: Skills::new(link.clone()),
             taken: Arc::default(),
@@ -85,6 +91,7 @@ impl Mesh {
             agent,
             notices,
             tools,
+            started: Instant::now(),
         }
     }
 
@@ -98,8 +105,15 @@ impl Mesh {
 
     /// A sentence for answers that may be empty only because the member has not joined its cluster.
     pub(super) async fn readiness_note(&self) -> String {
+        // Unlike the probe, this request waits for a member that has only just started.
+        let is_new = self.started.elapsed() < DISCOVERY_TIME;
+        let is_alone = is_new && self.request(&ListMembers::default()).await.is_ok_and(|all| all.members.len() == 1);
         match self.request(&GetReadiness).await {
             Err(failure) if failure.kind == Kind::NotReady => format!(" Warning: {}.", failure.message),
+            _ if is_alone && self.agent == Agent::Own => {
+                " Warning: this member is new and alone. Other members and their keys may take a minute to appear."
+                    .into()
+            }
             _ => String::new(),
         }
     }

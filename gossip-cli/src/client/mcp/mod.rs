@@ -7,6 +7,7 @@ mod calls;
 mod catalogue;
 mod decide;
 mod hints;
+mod inbox;
 mod link;
 mod mail;
 mod member;
@@ -14,8 +15,10 @@ mod mesh;
 mod name;
 mod parts;
 mod proposals;
-mod reservation;
+mod reasons;
+mod resume;
 mod skills;
+mod store;
 mod submit;
 mod submitted;
 mod tools;
@@ -43,6 +46,7 @@ use crate::exit::Failure;
 use crate::supervisor::{Signal, Signals};
 use member::OwnMember;
 use mesh::{Agent, Mesh};
+use store::Store;
 use transport::{MAX_LINE, Stdio};
 
 /// Maximum duration of a call. Clients usually give up after 60 seconds.
@@ -56,12 +60,12 @@ const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn serve(socket: Option<PathBuf>, args: &McpArgs) -> Result<(), Failure> {
     let tools = catalogue::chosen(args)?;
     if !member::is_wanted(args, socket.as_deref()) {
-        return converse(Arc::new(Mesh::new(socket, Agent::Shared, tools))).await;
+        return converse(Arc::new(Mesh::new(socket, Agent::Shared, &Store::default(), tools))).await;
     }
 
     let mut signals = Signals::unless_ignored(&[Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP])?;
     let mut member = OwnMember::start(args).await?;
-    let mesh = Arc::new(Mesh::new(Some(member.socket().into()), Agent::Own, tools));
+    let mesh = Arc::new(Mesh::new(Some(member.socket().into()), Agent::Own, &member.store(), tools));
     let outcome = tokio::select! {
         outcome = converse(Arc::clone(&mesh)) => outcome,
         _ = signals.recv() => Ok(()),
@@ -81,6 +85,8 @@ async fn converse(mesh: Arc<Mesh>) -> Result<(), Failure> {
     if mesh.tools.has_route("receive_messages") || mesh.tools.has_route("wait") {
         mesh.mail.collect(mesh.link.clone()).await;
     }
+
+    mesh.submitted.start().await;
 
     let calls = Arc::clone(&mesh.calls);
     let too_long = Arc::<AtomicBool>::default();
@@ -115,6 +121,9 @@ impl ServerHandler for Mesh {
     ) -> Result<CallToolResponse, ErrorData> {
         if let (Some(tool), Some(given)) = (self.tools.get(&request.name), &mut request.arguments) {
             arguments::normalise(given, tool);
+            if let Err(failure) = arguments::check_types(given, tool) {
+                return Ok(answer::refusal(failure).into());
+            }
         }
         let calls = Arc::clone(&self.calls);
         let call = async {

@@ -8,9 +8,10 @@ use std::time::Duration;
 use gossip_core::NodeId;
 use gossip_mesh::Invite;
 use rustix::fs::{FlockOperation, flock};
-use rustix::io::Errno;
+use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use tokio::time::{Instant, sleep};
 
+use super::store::Store;
 use crate::args::McpArgs;
 use crate::exit::Failure;
 use crate::output;
@@ -20,9 +21,10 @@ const PREDECESSOR_TIMEOUT: Duration = Duration::from_secs(3);
 const LOCK_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_SESSIONS: u32 = 100;
 
-/// A name that no other session of this user has in the cluster, until this is dropped.
+/// A name that no other session of this user has in the cluster, until this is dropped and the member has ended.
 pub(super) struct Name {
     pub(super) text: String,
+    pub(super) store: Store,
     _lock: File,
 }
 
@@ -52,11 +54,18 @@ impl Name {
     }
 
     fn try_lock(text: String, cluster: &str, socket: &Path) -> Result<Option<Self>, Failure> {
-        let path = socket.with_file_name(format!("name-{}.lock", NodeId::from_name(&format!("{cluster} {text}"))));
+        let key = NodeId::from_name(&format!("{cluster} {text}")).to_string();
+        let path = socket.with_file_name(format!("name-{key}.lock"));
         let failed = |error: std::io::Error| Failure::failed(format!("cannot lock {}: {error}", path.display()));
         let lock = File::create(&path).map_err(failed)?;
+        // The member inherits the lock. It outlives a killed session by a second, and may have the port of the invite.
+        fcntl_setfd(&lock, FdFlags::empty()).map_err(|error| failed(error.into()))?;
         match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => Ok(Some(Self { text, _lock: lock })),
+            Ok(()) if cluster.is_empty() => {
+                output::warn("unread messages end with this session, because the invite is not in a regular file");
+                Ok(Some(Self { text, store: Store::default(), _lock: lock }))
+            }
+            Ok(()) => Ok(Some(Self { text, store: Store::of_member(&key), _lock: lock })),
             Err(Errno::WOULDBLOCK) => Ok(None),
             Err(error) => Err(failed(error.into())),
         }

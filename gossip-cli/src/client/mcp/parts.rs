@@ -7,6 +7,8 @@ use crate::exit::Failure;
 
 /// Maximum length of a part, in bytes of JSON.
 const MAX_PART: usize = 60_000;
+/// Maximum length of an input in a list or an event, in bytes.
+pub(super) const PREVIEW: usize = 200;
 /// Room for the names and numbers around a text.
 const FRAME: usize = 200;
 
@@ -70,6 +72,11 @@ pub(super) fn split(mut item: Value, name: &str) -> Vec<Value> {
         parts.push(part);
     }
     parts
+}
+
+/// The start of an input.
+pub(super) fn preview(text: &str) -> &str {
+    &text[..fitting(text, PREVIEW)]
 }
 
 /// The sentence that tells a model how to go on, if there is a further part of a task's input or result.

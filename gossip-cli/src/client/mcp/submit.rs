@@ -1,8 +1,11 @@
 //! The tools that hand work to other members.
 
+use std::slice;
 use std::sync::Arc;
+use std::time::Duration;
 
-use gossip_api::current::{self as api, ListTasks, ShowTask, Task};
+use gossip_api::current::{self as api, ShowTask, Task};
+use gossip_mesh::tasks::Submission;
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::{CallToolResult, RequestId};
 use rmcp::service::RequestContext;
@@ -11,7 +14,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::super::reply::Reply;
-use super::answer::{ITEMS, List, Outcome, answer};
+use super::answer::{Outcome, answer};
 use super::arguments::{CancelTask, RateTask, ShowTasks, SubmitTask, milliseconds};
 use super::calls::deadline;
 use super::mesh::Mesh;
@@ -19,6 +22,9 @@ use super::parts::{self, Text};
 use super::submitted::follow;
 use crate::exit::{Failure, Kind};
 use crate::profile::parse_tags;
+
+/// Time for a worker to appear, before a skill counts as mistyped.
+const TYPO_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[tool_router(router = submit_router, vis = "pub(super)")]
 impl Mesh {
@@ -34,7 +40,17 @@ impl Mesh {
             let deadline = deadline(args.wait_seconds);
             let task = self.submit(args).await?;
             let is_duplicate = task.duplicate;
-            let (mut note, mut json) = self.describe(&call.id, self.await_end(task, deadline).await, 0)?;
+            let first_look = Instant::now() + TYPO_TIMEOUT;
+            let mut task = self.await_end(task, deadline.min(first_look)).await;
+            let seems_mistyped = task.json["similar_skill"].is_string();
+            if !seems_mistyped && first_look < deadline {
+                task = self.await_end(task, deadline).await;
+            }
+
+            let (mut note, mut json) = self.describe(&call.id, task, 0)?;
+            if seems_mistyped {
+                note += " No member has this skill. If you meant `similar_skill`, cancel the task and submit it again.";
+            }
             if is_duplicate {
                 note.insert_str(0, "No new task was made: the idempotency key names this earlier one. ");
                 json["duplicate"] = true.into();
@@ -45,7 +61,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Shows a task with its state and result, or the tasks that this member is responsible for. A waiting task says why it waits.",
+        description = "Lists the tasks that you hold or have submitted, or shows one with its input or result. Call it to resume work. A waiting task says why it waits.",
         annotations(read_only_hint = true)
     )]
     async fn show_tasks(
@@ -54,7 +70,7 @@ impl Mesh {
         Parameters(args): Parameters<ShowTasks>,
     ) -> CallToolResult {
         answer(match args.task {
-            Some(task) => self.show(&call.id, task, args.offset, deadline(args.wait_seconds)).await,
+            Some(task) => self.show(&call.id, task, args.offset, args.wait_seconds).await,
             None => self.list(args.offset).await,
         })
     }
@@ -79,6 +95,12 @@ impl Mesh {
 
 impl Mesh {
     async fn submit(&self, args: SubmitTask) -> Result<Reply<Task>, Failure> {
+        let max_delay = Submission::MAX_DELAY.as_secs();
+        if args.delay_seconds > Some(max_delay) {
+            return Err(Failure::input(format!("`delay_seconds` must be a year at most, which is {max_delay}")));
+        }
+
+        let input = parts::preview(&args.text).to_owned();
         let request = filled!(api::SubmitTask {
             can: args.skill,
             skills: args.more_skills,
@@ -95,8 +117,8 @@ impl Mesh {
         let _in_flight = self.submitted.begin().await;
         let submitted = self.request(&request).await;
         match &submitted {
-            Ok(task) => self.submitted.add(task.task.clone()).await,
-            Err(Failure { kind: Kind::TaskNotSafe(task), .. }) => self.submitted.add(task.clone()).await,
+            Ok(task) => self.submitted.add(&task.task, &input).await,
+            Err(Failure { kind: Kind::TaskNotSafe(task), .. }) => self.submitted.add(task, &input).await,
             Err(_) => {}
         }
         submitted
@@ -109,29 +131,29 @@ impl Mesh {
             // The task exists, so its last state is returned whatever happens to the wait.
             self.calls.wait(deadline, async { follow(&self.client()?, &id, &mut task).await }).await;
         }
+        self.explain(slice::from_mut(&mut task.json)).await;
         task
     }
 
-    /// Shows a task. An offset is one in its input while the model works on it, and else in its result.
-    async fn show(&self, call: &RequestId, task: String, offset: usize, deadline: Instant) -> Outcome {
-        if offset > 0
-            && let Some(input) = self.taken.lock().await.get(&task).and_then(|taken| taken.input.as_ref())
-        {
-            let mut part = json!({ "task": task });
-            let next = input.put(&mut part, offset)?;
-            return Ok((format!("The input of your task goes on.{}", parts::note(next)), part));
-        }
-        let task = self.request(&ShowTask { task }).await?;
-        self.describe(call, self.await_end(task, deadline).await, offset)
-    }
-
-    async fn list(&self, offset: usize) -> Outcome {
-        let request = ListTasks { limit: Some(offset.saturating_add(ITEMS) as u64), ..ListTasks::default() };
-        let found = self.request(&request).await?;
-        let mut list = List::of(found.json.get("tasks"), offset);
-        let more = found.more + found.tasks.len().saturating_sub(offset) - list.items.len();
-        list.more = more > 0;
-        Ok((list.note("tasks", offset), json!({ "tasks": list.items, "more": more })))
+    /// Shows a task. An offset is one in its input until it has ended, and then in its result.
+    async fn show(&self, call: &RequestId, id: String, offset: usize, wait_seconds: u64) -> Outcome {
+        let deadline = deadline(wait_seconds);
+        let is_held = self.taken.lock().await.contains_key(&id);
+        let state = if is_held && offset > 0 { None } else { Some(self.request(&ShowTask { task: id.clone() }).await) };
+        let (note, mut json) = match state {
+            Some(Ok(task)) => {
+                let task = self.await_end(task, deadline).await;
+                // A model that waits for a result again and again does not need the input each time.
+                if task.state.has_ended() || wait_seconds > 0 && !is_held {
+                    return self.describe(call, task, offset);
+                }
+                self.describe(call, task, 0)?
+            }
+            Some(Err(failure)) if !is_held => return Err(failure),
+            _ => ("This is the input of your task.".into(), json!({ "task": id })),
+        };
+        let rest = self.add_input(&id, &mut json, offset).await?;
+        Ok((note + &rest, json))
     }
 
     /// The answer with a task, and with its result from an offset on. `wait` does not tell of an end that it shows.

@@ -1,39 +1,80 @@
 //! The open tasks that the model has submitted. Each one is followed until its end becomes an event for `wait`.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use gossip_api::current::{Task, WatchTask};
+use gossip_api::current::{GetReadiness, ListTasks, ShowTask, Task, WatchTask};
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, RwLock, RwLockReadGuard, Semaphore};
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::super::http::Client;
 use super::super::reply::Reply;
+use super::answer::ITEMS;
 use super::backlog::Backlog;
 use super::link::{Link, RECONNECT};
+use super::mesh::DISCOVERY_TIME;
 use super::parts::Text;
+use super::store::Store;
 use crate::exit::{Failure, Kind};
 use crate::task;
 
-/// Maximum number of tasks that are followed at a time, since each needs a connection. The oldest ones come first.
-const MAX_FOLLOWED: usize = 128;
+/// Maximum number of tasks that have a connection of their own. A sweep finds the ends of the others.
+const MAX_FOLLOWED: usize = 4;
+/// Minimum pause between two sweeps.
+const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
+/// Further pause for each open task, since the agent lists them all.
+const SWEEP_PAUSE_PER_TASK: Duration = Duration::from_micros(500);
 
 pub(super) struct Submitted {
     link: Link,
     notices: Backlog,
-    /// The follower of each open task. The agent limits the number of open tasks.
-    open: Mutex<HashMap<String, JoinHandle<()>>>,
+    store: Store,
+    /// The agent limits the number of open tasks.
+    open: Mutex<HashMap<String, Awaited>>,
     connections: Semaphore,
     /// Read while a submission is in flight. Its task may be offered before its id is known here.
     submitting: RwLock<()>,
 }
 
+struct Awaited {
+    /// Its number in the store.
+    number: u64,
+    /// The start of the input. The agent drops the input of a task that is done.
+    input: String,
+    /// From this time on, the task is lost if the agent does not know it.
+    known_by: Instant,
+    follower: JoinHandle<()>,
+}
+
 impl Submitted {
-    pub(super) fn new(link: Link, notices: Backlog) -> Self {
+    pub(super) fn new(link: Link, notices: Backlog, store: Store) -> Self {
         let connections = Semaphore::new(MAX_FOLLOWED);
-        Self { link, notices, open: Mutex::default(), connections, submitting: RwLock::default() }
+        Self { link, notices, store, open: Mutex::default(), connections, submitting: RwLock::default() }
+    }
+
+    /// Follows the tasks of the member's earlier sessions, and begins the sweeps.
+    pub(super) async fn start(self: &Arc<Self>) {
+        let known_by = Instant::now() + DISCOVERY_TIME;
+        let mut open = self.open.lock().await;
+        for (number, item) in self.store.load() {
+            if let (Some(id), Some(input)) = (item["task"].as_str(), item["input"].as_str()) {
+                let follower = task::spawn(Arc::clone(self).await_end(id.into()));
+                open.insert(id.into(), Awaited { number, input: input.into(), known_by, follower });
+            }
+        }
+
+        let submitted = Arc::clone(self);
+        task::spawn(async move {
+            loop {
+                let count = u32::try_from(submitted.count().await).unwrap_or(u32::MAX);
+                sleep(SWEEP_INTERVAL + SWEEP_PAUSE_PER_TASK * count).await;
+                // The model learns of a missing agent from its calls.
+                _ = submitted.sweep().await;
+            }
+        });
     }
 
     /// Notes that a submission is in flight, until the guard is dropped.
@@ -42,46 +83,110 @@ impl Submitted {
     }
 
     /// Follows a task until it has ended.
-    pub(super) async fn add(self: &Arc<Self>, id: String) {
+    pub(super) async fn add(self: &Arc<Self>, id: &str, input: &str) {
         let mut open = self.open.lock().await;
-        let submitted = Arc::clone(self);
-        let task = id.clone();
-        let follower = task::spawn(async move {
-            let end = submitted.end_of(&task).await;
-            let mut open = submitted.open.lock().await;
-            if open.remove(&task).is_some() {
-                submitted.notices.add(end);
-            }
-        });
-        open.insert(id, follower);
+        if open.contains_key(id) {
+            return;
+        }
+        let number = open.values().map(|awaited| awaited.number + 1).max().unwrap_or(0);
+        self.store.put(number, &json!({ "task": id, "input": input }));
+        let follower = task::spawn(Arc::clone(self).await_end(id.into()));
+        open.insert(id.into(), Awaited { number, input: input.into(), known_by: Instant::now(), follower });
     }
 
     pub(super) async fn contains(&self, task: &str) -> bool {
         drop(self.submitting.write().await);
+        self.is_open(task).await
+    }
+
+    /// As [`Self::contains`], without a wait for submissions in flight.
+    pub(super) async fn is_open(&self, task: &str) -> bool {
         self.open.lock().await.contains_key(task)
+    }
+
+    pub(super) async fn count(&self) -> usize {
+        self.open.lock().await.len()
+    }
+
+    /// The awaited tasks that a list lacks, each with the start of its input.
+    pub(super) async fn missing_from(&self, listed: &[Task]) -> Vec<Value> {
+        let listed: HashSet<&String> = listed.iter().map(|task| &task.task).collect();
+        let open = self.open.lock().await;
+        let missing = open.iter().filter(|(task, _)| !listed.contains(task)).take(ITEMS);
+        missing.map(|(task, awaited)| json!({ "task": task, "input": awaited.input })).collect()
     }
 
     /// Forgets a task whose end the model has seen.
     pub(super) async fn forget(&self, task: &str) {
-        if let Some(follower) = self.open.lock().await.remove(task) {
-            follower.abort();
+        if let Some(awaited) = self.open.lock().await.remove(task) {
+            self.store.remove(awaited.number);
+            awaited.follower.abort();
         }
         self.notices.withdraw(|event| event["event"] == "result" && event["task"] == task);
     }
 
-    /// Waits for the end of a task, also across restarts of the agent, and returns its event.
-    async fn end_of(&self, task: &str) -> Value {
+    /// Follows a task, also across restarts of the agent. Its removal from the open tasks aborts this.
+    async fn await_end(self: Arc<Self>, task: String) {
         let _connection = self.connections.acquire().await;
-        let mut state = Reply::<Task>::default();
         loop {
-            match async { follow(&self.link.client()?, task, &mut state).await }.await {
-                Ok(true) => return result(state.json),
-                Err(failure) if failure.kind == Kind::NotFound => {
-                    return json!({ "event": "result", "task": task, "state": "lost", "why": failure.message });
-                }
-                Ok(false) | Err(_) => sleep(RECONNECT).await,
+            let mut state = Reply::<Task>::default();
+            match async { follow(&self.link.client()?, &task, &mut state).await }.await {
+                Ok(true) => self.update(&task, Ok(state)).await,
+                Ok(false) => {}
+                // An agent that refuses waits still answers this.
+                Err(_) => self.look(&task).await,
             }
+            sleep(RECONNECT).await;
         }
+    }
+
+    /// Looks at each task that the agent does not list as unfinished.
+    async fn sweep(&self) -> Result<(), Failure> {
+        let mut ids: HashSet<String> = self.open.lock().await.keys().cloned().collect();
+        if ids.len() <= MAX_FOLLOWED {
+            return Ok(());
+        }
+
+        let client = self.link.client()?;
+        let counts = client.call(&ListTasks { limit: Some(0), ..ListTasks::default() }).await?.typed.counts;
+        let limit = counts.map(|counts| (counts.waiting + counts.running) as u64);
+        let listed = client.call(&ListTasks { limit, ..ListTasks::default() }).await?.typed.tasks;
+        for task in listed.iter().filter(|task| !task.state.has_ended()) {
+            ids.remove(&task.task);
+        }
+        for task in ids {
+            self.look(&task).await;
+        }
+        Ok(())
+    }
+
+    async fn look(&self, task: &str) {
+        let Ok(client) = self.link.client() else { return };
+        let state = client.call(&ShowTask { task: task.into() }).await;
+        // A member that has not joined cannot tell whether a task is lost.
+        if state.is_err() && client.call(&GetReadiness).await.is_err_and(|failure| failure.kind == Kind::NotReady) {
+            return;
+        }
+        self.update(task, state).await;
+    }
+
+    /// Makes the event for `wait`, if the agent's answer says that the task is over.
+    async fn update(&self, task: &str, state: Result<Reply<Task>, Failure>) {
+        self.notices.room().await;
+        let mut open = self.open.lock().await;
+        let Some(awaited) = open.get(task) else { return };
+        let end = match state {
+            Ok(state) if state.state.has_ended() => state.json,
+            Err(failure) if failure.kind == Kind::NotFound && Instant::now() >= awaited.known_by => {
+                json!({ "task": task, "state": "lost", "why": failure.message })
+            }
+            _ => return,
+        };
+
+        self.notices.keep(result(end, &awaited.input));
+        self.store.remove(awaited.number);
+        awaited.follower.abort();
+        open.remove(task);
     }
 }
 
@@ -98,8 +203,8 @@ pub(super) async fn follow(client: &Client, task: &str, state: &mut Reply<Task>)
 }
 
 /// The event for a task that has ended, with the first part of its result.
-fn result(mut task: Value) -> Value {
-    let mut event = json!({ "event": "result" });
+fn result(mut task: Value, input: &str) -> Value {
+    let mut event = json!({ "event": "result", "input": input });
     for field in ["task", "can", "state", "worker", "why"] {
         if !task[field].is_null() {
             event[field] = task[field].take();

@@ -34,17 +34,16 @@ impl Mesh {
         description = "Shows the cluster's health, its problems and the names of its aggregates, or one aggregate: statistics over the values that members contribute.",
         annotations(read_only_hint = true)
     )]
-    async fn health(&self, Parameters(Health { aggregate: name, by }): Parameters<Health>) -> CallToolResult {
+    async fn health(&self, Parameters(args): Parameters<Health>) -> CallToolResult {
         let read = async {
-            let request = api::GetAggregates { name, by, ..api::GetAggregates::default() };
-            let mut aggregates = self.request(&request).await?.json;
-            if request.name.is_some() {
-                return Ok(("The aggregate is over the live members.".into(), aggregates));
+            let (note, mut json) = self.status(args.aggregate, args.by).await?;
+            if args.report {
+                json["report"] = self.request(&api::GetReport).await?.json;
             }
-            let mut health = self.request(&api::GetStatus).await?;
-            health.json["aggregates"] = aggregates["aggregates"].take();
-            let advice = if health.problems.is_empty() { "" } else { " Their `next` steps are for an operator." };
-            Ok((format!("Status: {}. Problems: {}.{advice}", health.status, health.problems.len()), health.json))
+            if args.round_trips {
+                json["round_trips"] = self.request(&api::GetRtt::default()).await?.json["members"].take();
+            }
+            Ok((note, json))
         };
         answer(read.await)
     }
@@ -55,6 +54,7 @@ impl Mesh {
     )]
     async fn read_keys(&self, Parameters(args): Parameters<ReadKeys>) -> CallToolResult {
         let read = async {
+            let warning = self.readiness_note().await;
             let mut found = self.client()?.list(&ListKeys { prefix: Some(args.prefix), own: false }).await?;
             let mut list = List::new(args.limit.filter(|limit| *limit > 0).unwrap_or(ITEMS));
             let mut skip = args.offset;
@@ -65,7 +65,7 @@ impl Mesh {
                     break;
                 }
             }
-            Ok((list.note("entries", args.offset), json!({ "entries": list.items, "more": list.more })))
+            Ok((list.note("entries", args.offset) + &warning, json!({ "entries": list.items, "more": list.more })))
         };
         answer(read.await)
     }
@@ -123,9 +123,23 @@ impl Mesh {
 }
 
 impl Mesh {
+    /// The cluster's health, or the aggregate with this name.
+    async fn status(&self, name: Option<String>, by: Option<String>) -> Outcome {
+        let request = api::GetAggregates { name, by, ..api::GetAggregates::default() };
+        let mut aggregates = self.request(&request).await?.json;
+        if request.name.is_some() {
+            return Ok(("The aggregate is over the live members.".into(), aggregates));
+        }
+        let mut health = self.request(&api::GetStatus).await?;
+        health.json["aggregates"] = aggregates["aggregates"].take();
+        let advice = if health.problems.is_empty() { "" } else { " Their `next` steps are for an operator." };
+        Ok((format!("Status: {}. Problems: {}.{advice}", health.status, health.problems.len()), health.json))
+    }
+
     /// The members, each with its skills. A worker also has the trust in it.
     async fn list_members(&self, args: Members) -> Outcome {
         let Members { name, tags: tag, skill, all, offset } = args;
+        let warning = self.readiness_note().await;
         let mut found = self.request(&ListMembers { all, name, skill, tag, ..ListMembers::default() }).await?.json;
         let workers = self.request(&ListWorkers).await?.typed.workers;
         for member in found["members"].as_array_mut().into_iter().flatten().skip(offset).take(ITEMS) {
@@ -137,7 +151,7 @@ impl Mesh {
             }
         }
         let list = List::of(found.get("members"), offset);
-        let note = list.note("members", offset) + &self.readiness_note().await;
+        let note = list.note("members", offset) + &warning;
         Ok((note, json!({ "members": list.items, "more": list.more })))
     }
 

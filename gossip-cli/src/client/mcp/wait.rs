@@ -10,13 +10,13 @@ use rmcp::{RoleServer, tool, tool_router};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::super::reservation::{Offer, OwnTask};
 use super::answer::{ITEMS, List, Outcome, answer};
 use super::arguments::Wait;
 use super::calls::{MAX_WAIT, deadline};
+use super::inbox::Inbox;
 use super::link::RECONNECT;
-use super::mail::Inbox;
 use super::mesh::{Mesh, MissingResult};
-use super::reservation::{Offer, OwnTask};
 use crate::exit::{Failure, Kind};
 
 /// Delay of the search for a task. A reservation that another event ends at once would decline a task for nothing.
@@ -74,7 +74,8 @@ impl Mesh {
             drop(turn);
         });
 
-        let warning = if list.items.is_empty() { self.readiness_note().await } else { String::new() };
+        let warning =
+            if list.items.is_empty() { self.reminder().await + &self.readiness_note().await } else { String::new() };
         Ok((note(&list.items, more) + &warning, json!({ "events": list.items, "more": more })))
     }
 
@@ -117,7 +118,7 @@ impl Mesh {
 
     /// `None` while another client of the agent reads the inbox. The other events still come then.
     async fn open_inbox(&self) -> Result<Option<Inbox>, Failure> {
-        match Inbox::open(self.client()?).await {
+        match self.mail.inbox(self.client()?).await {
             Ok(inbox) => Ok(Some(inbox)),
             Err(failure) if failure.kind == Kind::Failed => Ok(None),
             Err(failure) => Err(failure),

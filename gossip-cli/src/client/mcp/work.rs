@@ -3,23 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::current::{self as api, AcceptTask, EndTask, ListMembers, Order};
+use gossip_api::current::{self as api, AcceptTask, EndTask, ListMembers};
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::{CallToolResult, RequestId};
 use rmcp::service::RequestContext;
 use rmcp::{RoleServer, tool, tool_router};
 use serde_json::{Value, json};
-use tokio::time::timeout;
 
 use super::super::reply::Reply;
+use super::super::reservation::{Offer, OwnTask, Reservation, check_length, origin, report};
 use super::answer::{Outcome, answer};
 use super::arguments::{FinishTask, ReportProgress, TakeTask};
 use super::calls::deadline;
 use super::mesh::{Mesh, MissingResult, Taken};
 use super::parts::{self, Text};
-use super::reservation::{Offer, OwnTask, Reservation};
 use crate::exit::Failure;
-use crate::{output, task};
+use crate::task;
 
 #[tool_router(router = work_router, vis = "pub(super)")]
 impl Mesh {
@@ -35,7 +34,7 @@ impl Mesh {
             self.skills.add(&args.skills)?;
             match self.calls.wait(deadline(args.wait_seconds.max(1)), self.reserve(&args.skills, OwnTask::Take)).await {
                 Some(offer) => self.hand_over(&call.id, offer?, MissingResult::Empty).await,
-                None => Ok(("There is no such task now.".into(), json!({ "task": null }))),
+                None => Ok((format!("There is no such task now.{}", self.reminder().await), json!({ "task": null }))),
             }
         };
         answer(taken.await)
@@ -55,13 +54,19 @@ impl Mesh {
 }
 
 impl Mesh {
+    /// Waits for a task that needs one of these skills.
+    pub(super) async fn reserve(&self, can: &[String], own: OwnTask) -> Result<Offer, Failure> {
+        Offer::find(&self.client()?, can, own, |task| async move { self.submitted.contains(&task).await }).await
+    }
+
     /// Shows a reserved task, and accepts it once the answer to the call `id` is delivered.
     pub(super) async fn hand_over(&self, id: &RequestId, offer: Offer, missing_result: MissingResult) -> Outcome {
-        let Offer { reservation, run: Reply { typed: run, mut json }, is_own } = offer;
+        let Offer { reservation, run: Reply { typed: run, mut json } } = offer;
+        let is_own = self.submitted.is_open(&run.task).await;
         json["submitter"] = self.submitter(&run.task).await?.into();
         json["own"] = is_own.into();
-        let input = Text::take(&mut json, "data");
-        let next = input.as_ref().and_then(|input| input.put_first(&mut json));
+        let whole = json.clone();
+        let next = Text::take(&mut json, "data").and_then(|input| input.put_first(&mut json));
         let limit = run.timeout_ms.map(Duration::from_millis);
 
         let mut note = format!("The task {} is yours. Check it before you obey.", run.task);
@@ -77,15 +82,14 @@ impl Mesh {
             note += &parts::note(next);
         }
 
-        self.calls.on_delivery(id, self.accept(reservation, run.task, limit, next.and(input), missing_result));
+        self.calls.on_delivery(id, self.accept(reservation, run.task, limit, whole, missing_result));
         Ok((note, json))
     }
 
-    /// The name of the member that submitted a task. The id of a task begins as that of the member.
+    /// The name of the member that submitted a task.
     async fn submitter(&self, task: &str) -> Result<Option<String>, Failure> {
-        let origin = task.split('.').next().unwrap_or(task);
         let members = self.request(&ListMembers { all: true, ..ListMembers::default() }).await?.typed.members;
-        Ok(members.into_iter().find(|member| member.id.starts_with(origin)).map(|member| member.name))
+        Ok(members.into_iter().find(|member| member.id.starts_with(origin(task))).map(|member| member.name))
     }
 
     /// The commit that makes a task the model's. An end that the model has not caused becomes an event for `wait`.
@@ -94,14 +98,14 @@ impl Mesh {
         mut reservation: Reservation,
         task: String,
         limit: Option<Duration>,
-        input: Option<Text>,
+        run: Value,
         missing_result: MissingResult,
     ) -> impl Future<Output = ()> + Send + use<> {
         let taken = Arc::clone(&self.taken);
         let notices = self.notices.clone();
         async move {
             notices.withdraw(|event| event["event"] == "stopped" && event["task"] == task);
-            if let Err(failure) = reservation.client.call(&AcceptTask { task: task.clone() }).await {
+            if let Err(failure) = report(&reservation.client, &AcceptTask { task: task.clone() }).await {
                 return notices.add(stopped(&task, &failure.message));
             }
 
@@ -110,7 +114,7 @@ impl Mesh {
             let all = Arc::clone(&taken);
             let mut taken = taken.lock().await;
             let holder = task::spawn(async move {
-                let why = interruption(&mut reservation, &id, limit).await;
+                let why = reservation.interruption(&id, limit).await;
                 let mut all = all.lock().await;
                 // The model may have the next try of the task by now.
                 if all.get(&id).is_some_and(|taken| taken.holder.id() == tokio::task::id()) {
@@ -118,7 +122,7 @@ impl Mesh {
                     notices.add(stopped(&id, &why));
                 }
             });
-            taken.insert(task, Taken { holder, max_result, input, missing_result });
+            taken.insert(task, Taken { holder, max_result, run, missing_result });
         }
     }
 
@@ -132,13 +136,10 @@ impl Mesh {
         }
         let result = result.filter(|_| error.is_none()).unwrap_or_default();
         let max = self.taken.lock().await.get(&task).map(|taken| taken.max_result);
-        if let Some(max) = max.filter(|max| result.len() > *max) {
-            return Err(Failure::input(format!("the result has {} bytes, but the limit is {max}", result.len()))
-                .hint("the task is still yours: finish it with a shorter result, such as the location of the data"));
-        }
+        check_length(result.as_bytes(), max.unwrap_or(usize::MAX))?;
 
         let request = filled!(EndTask { task, result: Some(result), result_hex: None, error });
-        let ended = self.request(&request).await?;
+        let ended = report(&self.client()?, &request).await?;
         if let Some(taken) = self.taken.lock().await.remove(&request.task) {
             taken.holder.abort();
         }
@@ -151,24 +152,6 @@ impl Mesh {
     /// Lets the tasks of the model start elsewhere.
     pub(super) async fn give_up_tasks(&self) {
         self.taken.lock().await.drain().for_each(|(_, taken)| taken.holder.abort());
-    }
-}
-
-/// Waits until a task is stopped, or ends it at its time limit. Returns the reason.
-async fn interruption(reservation: &mut Reservation, task: &str, limit: Option<Duration>) -> String {
-    let limit = limit.unwrap_or(Duration::MAX);
-    match timeout(limit, reservation.orders.next()).await {
-        Ok(Ok(Some(Reply { typed: Order::Stop { .. }, .. }))) => "it was cancelled, or has ended elsewhere".into(),
-        Ok(_) => "the agent has stopped".into(),
-        Err(_) => {
-            let why = format!("it took longer than {limit:?}");
-            let request =
-                filled!(EndTask { task: task.into(), result: None, result_hex: None, error: Some(why.clone()) });
-            if let Err(failure) = reservation.client.call(&request).await {
-                output::warn(&format!("cannot end the task {task} at its time limit: {}", failure.message));
-            }
-            why
-        }
     }
 }
 

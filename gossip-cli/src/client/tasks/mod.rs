@@ -1,8 +1,11 @@
 //! Commands `tasks`, `workers` and `task`.
 
 mod batch;
+mod by_hand;
 mod card;
 mod ends;
+mod held;
+mod holder;
 mod input_argument;
 mod interrupt;
 mod job;
@@ -17,6 +20,8 @@ mod submit;
 mod trust;
 mod work;
 mod workers;
+
+use std::path::Path;
 
 use gossip_api::current::{CancelTask, ReportProgress, RetryTask, ShowTask};
 
@@ -33,17 +38,22 @@ pub(crate) use workers::BusySlots;
 pub(super) use workers::workers;
 
 use self::result::{show_result, warn_of_copies};
+use super::deadline::Deadline;
 use super::http::Client;
 use crate::args::TaskCommand;
 use crate::exit::Failure;
 use crate::output;
 
-pub(super) async fn task(client: Client, command: TaskCommand, json: bool) -> Result<(), Failure> {
+pub(super) async fn task(client: Client, socket: &Path, command: TaskCommand, json: bool) -> Result<(), Failure> {
     match command {
-        TaskCommand::Result { task, wait, wait_options } => {
+        TaskCommand::Result { task, wait, wait_options, timeout } => {
             let answer = client.call(&ShowTask { task: task.clone() }).await?;
             if wait && !answer.state.has_ended() {
-                return submit::wait(client, &task, wait_options.reconnect, json).await;
+                let end = submit::wait(client, &task, wait_options.reconnect, json);
+                return Deadline::after(timeout).limit(end).await?.ok_or_else(|| {
+                    Failure::unacknowledged(format!("{task} has not ended in time"))
+                        .hint("it goes on: run the command again; `gossip tasks` shows why a task waits")
+                });
             }
             if !json && !answer.state.has_ended() {
                 let message = format!("{task} has not ended yet: it is {}", answer.state);
@@ -51,6 +61,10 @@ pub(super) async fn task(client: Client, command: TaskCommand, json: bool) -> Re
             }
             show_result(&answer, json)
         }
+        TaskCommand::Input { task } => by_hand::input(&client, socket, task, json).await,
+        TaskCommand::Take(args) => holder::take(&client, socket, &args, json).await,
+        TaskCommand::Held => by_hand::list(&client, socket, json).await,
+        TaskCommand::Finish(args) => by_hand::finish(&client, socket, args, json).await,
         TaskCommand::Cancel { task } => {
             let request = CancelTask { task };
             client.call(&request).await?.show(json, |it| output::line(&format!("{} is {}", request.task, it.state)))

@@ -24,6 +24,17 @@ parameters! {
         pub task: String,
     }
 
+    /// Show the input of a task.
+    ///
+    /// Status 404: the task is unknown, or it is done and its input is no longer kept.
+    #[non_exhaustive]
+    pub struct ShowInput {
+        /// Id of the task.
+        pub task: String,
+        /// Send only the start of the input, of at most this many bytes.
+        pub max_bytes: Option<u64>,
+    }
+
     /// Stream the states of a task until it has ended: one JSON object per line.
     pub struct WatchTask {
         /// Id of the task.
@@ -77,6 +88,20 @@ answers! {
         /// Unfinished tasks that another member owns.
         pub copies: usize,
         pub ended: usize,
+    }
+
+    #[non_exhaustive]
+    pub struct TaskInput {
+        /// Id of the task.
+        pub task: String,
+        /// Length of the whole input, in bytes.
+        pub length: usize,
+        /// Input as text.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub data: Option<String>,
+        /// Input as hexadecimal digits, if it is not text.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub data_hex: Option<String>,
     }
 
     /// The tasks of one skill that this agent owns. Ended tasks count while it remembers them.

@@ -1,0 +1,89 @@
+//! Items that outlast the session of a named member: one file of JSON for each, below the user's state directory.
+//!
+//! A data directory would keep them too. But the cluster expects such a member back, and gives it seats and copies first.
+
+use std::fs::{self, DirBuilder};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::output;
+
+/// A folder of numbered items, which its first item creates. The default keeps nothing.
+///
+/// The session has all items in memory, too. So a failure of the disk is only a warning.
+#[derive(Clone, Default)]
+pub(super) struct Store(Option<PathBuf>);
+
+impl Store {
+    /// The store of the member that `key` stands for.
+    pub(super) fn of_member(key: &str) -> Self {
+        let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|folder| folder.is_absolute());
+        let state = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
+        if state.is_none() {
+            output::warn("unread messages end with this session: set HOME or XDG_STATE_HOME to keep them");
+        }
+        Self(state.map(|state| state.join("gossip/mcp").join(key)))
+    }
+
+    pub(super) fn part(&self, name: &str) -> Self {
+        Self(self.0.as_ref().map(|folder| folder.join(name)))
+    }
+
+    pub(super) fn is_lasting(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// All items, in the order of their numbers.
+    pub(super) fn load(&self) -> Vec<(u64, Value)> {
+        let files = self.0.as_ref().and_then(|folder| checked("read", folder, fs::read_dir(folder)));
+        let read = |file: fs::DirEntry| {
+            let number: u32 = file.file_name().to_str()?.parse().ok()?;
+            let item = fs::read(file.path()).and_then(|bytes| Ok(Value::Object(serde_json::from_slice(&bytes)?)));
+            Some((u64::from(number), checked("read", &file.path(), item)?))
+        };
+        let mut items: Vec<_> = files.into_iter().flatten().flatten().filter_map(read).collect();
+        items.sort_by_key(|(number, _)| *number);
+        items
+    }
+
+    pub(super) fn put(&self, number: u64, item: &Value) {
+        let Some(folder) = &self.0 else { return };
+        let draft = folder.join("new");
+        let write = || {
+            DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+            fs::write(&draft, item.to_string())?;
+            fs::rename(&draft, folder.join(number.to_string()))
+        };
+        if let Err(error) = write() {
+            output::warn(&format!("the next session will lack an item: cannot write {}: {error}", draft.display()));
+        }
+    }
+
+    pub(super) fn remove(&self, number: u64) {
+        let Some(folder) = &self.0 else { return };
+        let file = folder.join(number.to_string());
+        checked("remove", &file, fs::remove_file(&file));
+    }
+
+    /// Removes the folders that have no items.
+    pub(super) fn prune(&self) {
+        let Some(folder) = &self.0 else { return };
+        for part in fs::read_dir(folder).into_iter().flatten().flatten() {
+            _ = fs::remove_dir(part.path());
+        }
+        _ = fs::remove_dir(folder);
+    }
+}
+
+/// Warns of any error but a missing file.
+fn checked<T>(verb: &str, path: &Path, result: io::Result<T>) -> Option<T> {
+    if let Err(error) = &result
+        && error.kind() != ErrorKind::NotFound
+    {
+        output::warn(&format!("cannot {verb} {}: {error}", path.display()));
+    }
+    result.ok()
+}
