@@ -7,6 +7,7 @@ from ._calls import Call, TaskOptions, call, worker
 from ._committee import Decision
 from ._feed import Feed
 from ._handle import Task, TaskStatus
+from ._hooks import around_job, on_start
 from ._keys import Change
 from ._messages import Message
 from ._run import CurrentTask, current_task
@@ -30,5 +31,6 @@ from .mesh import Member, Mesh
 __all__ = [
     "AgentUnreachable", "Busy", "Call", "Change", "Conflict", "CurrentTask", "Decision", "Error", "Executor", "Fail",
     "Feed", "InvalidInput", "LockLost", "Member", "Mesh", "Message", "NotFound", "Retry", "Task", "TaskFailed",
-    "TaskOptions", "TaskStatus", "Unconfirmed", "WaitTimeout", "call", "current_task", "worker",
+    "TaskOptions", "TaskStatus", "Unconfirmed", "WaitTimeout", "around_job", "call", "current_task", "on_start",
+    "worker",
 ]  # fmt: skip

@@ -7,19 +7,11 @@ import logging
 import math
 import os
 import signal
-import socket
 import sys
 
-from ._stage import Stage
+from ._supervisor import Succession, log
 from .errors import Error, InvalidInput
 from .mesh import Mesh, Opening
-
-log = logging.getLogger("gossip_mesh.supervisor")
-
-# After its grace, a process has so long to close its mesh and to exit.
-_EXIT_SECONDS = 10
-# A process that ends sooner than this is started again after a pause, which doubles up to the same time.
-_STABLE_SECONDS = 10
 
 
 def _arguments() -> argparse.Namespace:
@@ -29,8 +21,17 @@ def _arguments() -> argparse.Namespace:
         epilog="With GOSSIP_INVITE and no socket, it starts an agent of its own. Otherwise it uses a running one. "
         "SIGTERM and Ctrl-C let the running tasks end. A second signal stops them at once.",
     )
-    parser.add_argument("modules", nargs="+", metavar="MODULE", help="has functions with @gossip_mesh.worker")
+    parser.add_argument(
+        "modules",
+        nargs="+",
+        metavar="MODULE",
+        help="has functions with @gossip_mesh.worker, or sets up the modules after it",
+    )
     parser.add_argument("--processes", type=int, default=1, metavar="N", help="default: 1")
+    parser.add_argument("--slots", type=int, metavar="N", help="jobs at a time in each process; default: no limit")
+    parser.add_argument("--skills", action="append", default=[], metavar="A,B", help="offers only these; default: all")
+    parser.add_argument("--reload", action="store_true", help="replaces a process when its source files change")
+    parser.add_argument("--verbose", action="store_true", help="also logs each job that succeeds")
     parser.add_argument("--grace", type=float, default=30, metavar="SECONDS", help="for running tasks; default: 30")
     parser.add_argument("--socket", default=os.environ.get("GOSSIP_SOCKET"), help="of a running agent [GOSSIP_SOCKET]")
     own = parser.add_argument_group("options of its own agent")
@@ -42,6 +43,8 @@ def _arguments() -> argparse.Namespace:
     arguments = parser.parse_args()
     if arguments.processes < 1:
         parser.error("--processes must be 1 or more")
+    if arguments.slots is not None and arguments.slots < 1:
+        parser.error("--slots must be 1 or more")
     if not 0 <= arguments.grace < math.inf:
         parser.error("--grace must be 0 or more seconds")
     return arguments
@@ -57,78 +60,19 @@ def _open(arguments: argparse.Namespace) -> Opening:
     return Mesh.connect(arguments.socket)
 
 
-class Child:
-    """A process with workers. It reports its start on its lifeline, and stops when the line is closed."""
-
-    def __init__(self, process: asyncio.subprocess.Process, lifeline: socket.socket) -> None:
-        self.process = process
-        self._lifeline = lifeline
-
-    @classmethod
-    async def start(cls, arguments: argparse.Namespace, address: str) -> "Child":
-        ours, theirs = socket.socketpair()
-        ours.setblocking(False)
-        with theirs:
-            # In a session of its own, the programs that its tasks run do not get the terminal's Ctrl-C.
-            process = await asyncio.create_subprocess_exec(
-                *[sys.executable, "-m", "gossip_mesh._process", str(theirs.fileno()), str(arguments.grace)],
-                *arguments.modules,
-                stdin=asyncio.subprocess.DEVNULL,
-                pass_fds=[theirs.fileno()],
-                env=os.environ | {"GOSSIP_SOCKET": address},
-                start_new_session=True,
-            )
-        return cls(process, ours)
-
-    async def last_stage(self) -> Stage:
-        """Waits until its start is over."""
-        stage = Stage.FAILED
-        while report := await asyncio.get_running_loop().sock_recv(self._lifeline, 1):
-            stage = Stage(report)
-            if stage is not Stage.OFFERING:
-                break
-        return stage
-
-    async def stop(self, seconds: float) -> None:
-        """Waits so long for its exit. Then, or when this call is cancelled, it kills the process and its children."""
-        self._lifeline.close()
-        try:
-            await asyncio.wait_for(self.process.wait(), seconds)
-        except asyncio.TimeoutError:
-            log.warning("process %d has not ended in time, and is killed", self.process.pid)
-        finally:
-            with contextlib.suppress(ProcessLookupError, PermissionError):
-                os.killpg(self.process.pid, signal.SIGKILL)
-            await self.process.wait()
-
-
-async def _keep_running(arguments: argparse.Namespace, address: str) -> None:
-    """Keeps one process running until it is cancelled. Raises an error if the first one cannot start."""
-    loop = asyncio.get_running_loop()
-    has_worked = False
-    pause = 0.0
-    while True:
-        started = loop.time()
-        child = await Child.start(arguments, address)
-        try:
-            stage = await child.last_stage()
-            has_worked |= stage is not Stage.FAILED
-            if stage is Stage.READY:
-                log.info("process %d is ready", child.process.pid)
-            code = await child.process.wait()
-        finally:
-            await child.stop(arguments.grace + _EXIT_SECONDS)
-        ending = f"was killed by signal {-code}" if code < 0 else f"has ended with exit code {code}"
-        if not has_worked:
-            raise Error(f"a process {ending} before its workers were ready", "its own message is above")
-        pause = min(max(2 * pause, 0.1), _STABLE_SECONDS) if loop.time() - started < _STABLE_SECONDS else 0
-        log.warning("process %d %s: starting another one in %g s", child.process.pid, ending, pause)
-        await asyncio.sleep(pause)
+def _process_arguments(arguments: argparse.Namespace) -> list[str]:
+    options = [f"--skill={skill.strip()}" for skills in arguments.skills for skill in skills.split(",")]
+    options += [f"--{flag}" for flag in ("reload", "verbose") if getattr(arguments, flag)]
+    if arguments.slots:
+        options.append(f"--slots={arguments.slots}")
+    return [str(arguments.grace), *arguments.modules, *options]
 
 
 async def _supervise(arguments: argparse.Namespace) -> None:
     async with _open(arguments) as mesh:
-        tasks = [asyncio.create_task(_keep_running(arguments, mesh.address)) for _ in range(arguments.processes)]
+        passed_on = _process_arguments(arguments)
+        successions = [Succession(passed_on, mesh.address, arguments.grace) for _ in range(arguments.processes)]
+        tasks = [asyncio.create_task(it.run()) for it in successions]
         tasks.append(asyncio.create_task(mesh.serve()))
         try:
             ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

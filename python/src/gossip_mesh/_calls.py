@@ -3,9 +3,12 @@
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import timedelta
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypedDict, TypeVar, cast, overload
+from uuid import UUID
 
+from ._marks import has_records
 from ._signature import Signature, encode_arguments
 from ._values import Json, millis
 from .errors import InvalidInput
@@ -23,12 +26,12 @@ _DECLARATION = "__gossip_worker__"
 
 
 class TaskOptions(TypedDict, total=False):
-    """The options of `gossip submit`. Times are in seconds."""
+    """The options of `gossip submit`. A time is a number of seconds or a timedelta."""
 
     retries: int
-    timeout: float
-    expires: float
-    delay: float
+    timeout: float | timedelta
+    expires: float | timedelta
+    delay: float | timedelta
     priority: int
     once: bool
     best: bool
@@ -36,7 +39,7 @@ class TaskOptions(TypedDict, total=False):
     tags: Mapping[str, str]
     share: int
     min_trust: float
-    idempotency_key: str
+    idempotency_key: str | UUID
 
 
 def check_options(options: TaskOptions, *, are_shared: bool = False) -> None:
@@ -145,7 +148,16 @@ class Target:
             fields.pop("delay", None)
         for name in fields.keys() & {"timeout", "expires", "delay"}:
             fields[f"{name}_ms"] = millis(fields.pop(name))
+        if isinstance(key := fields.get("idempotency_key"), UUID):
+            fields["idempotency_key"] = str(key)
         return fields
+
+    def encode(self, args: tuple[object, ...], kwargs: Mapping[str, object]) -> bytes:
+        """The input of a task. Raises InvalidInput for an argument that would arrive as its base class."""
+        data = encode_arguments(args, kwargs)
+        if self.signature and has_records(data):
+            self.signature.check_classes(args, kwargs)
+        return data
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,4 +191,4 @@ def call(function: Any, /, *args: Any, **kwargs: Any) -> Call[Any]:
     target = Target.of(function)
     if target.signature:
         target.signature.check_call(args, kwargs)
-    return Call(target, encode_arguments(args, kwargs))
+    return Call(target, target.encode(args, kwargs))

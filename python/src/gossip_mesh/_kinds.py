@@ -14,7 +14,9 @@ from enum import Enum
 from pathlib import PurePath
 from typing import Any, Literal, TypeVar
 
-from ._marks import COLLECTIONS, SCALARS, Mark, Marked, dumps, is_model, loads, to_json
+from ._annotations import warn_once, written_annotations
+from ._marks import COLLECTIONS, SCALARS, Mark, Marked, dumps, loads, to_json
+from ._models import Fields, ignored_keys, is_model, restore_unset, subclass_with_all_keys
 from .errors import InvalidInput
 
 # Takes a result of `loads`, and raises InvalidInput if that does not fit.
@@ -47,9 +49,14 @@ def _cached_reader(kind: object) -> Reader:
 
 def is_plain(kind: object) -> bool:
     """Whether the kind only describes built-in values. Other kinds make objects, such as dates and dataclasses."""
+    return all(it.__module__ in _PLAIN_MODULES or hasattr(it, "__total__") for it in classes_of(kind))
+
+
+def classes_of(kind: object) -> set[type]:
+    """The classes that a kind names, also in the fields of its dataclasses."""
     builder = _Builder()
     builder.build(kind)
-    return all(it.__module__ in _PLAIN_MODULES or hasattr(it, "__total__") for it in builder.classes)
+    return builder.classes
 
 
 def restore(node: Any) -> Any:
@@ -73,7 +80,10 @@ def _plain(node: Any) -> Any:
     if isinstance(node, Marked):
         return _plain(node.value)
     if isinstance(node, dict):
-        return {key: _plain(value) for key, value in node.items()}
+        fields = Fields((key, _plain(value)) for key, value in node.items())
+        if isinstance(node, Fields):
+            fields.unset = node.unset
+        return fields
     return [_plain(it) for it in node] if isinstance(node, list) else node
 
 
@@ -156,10 +166,34 @@ def _read_instance(kind: type, node: Any) -> Any:
     return value
 
 
+def _has_bytes(node: Any) -> bool:
+    if isinstance(node, Marked):
+        return node.mark == Mark.BYTES or _has_bytes(node.value)
+    if isinstance(node, dict):
+        return any(map(_has_bytes, node.values()))
+    return isinstance(node, list) and any(map(_has_bytes, node))
+
+
 def _read_model(kind: Any, node: Any) -> Any:
-    if hasattr(kind, "model_validate_json"):
-        return _construct(kind, kind.model_validate_json, to_json(_plain(node)))
-    return _construct(kind, kind.model_validate, restore(_content(node)))
+    # In JSON, a model would take the base64 of bytes for the bytes themselves.
+    if not hasattr(kind, "model_validate_json") or _has_bytes(node):
+        return _construct(kind, kind.model_validate, restore(_content(node)))
+
+    content = _plain(node)
+    model = _construct(kind, kind.model_validate_json, to_json(content))
+    restore_unset(model, content)
+
+    if isinstance(node, Marked) and (lost := ignored_keys(kind, content)) and not model.model_extra:
+        if subclass := subclass_with_all_keys(kind, content):
+            raise lost_subclass(subclass, kind)
+        # During a deploy, the sender may have a newer form of the model.
+        warn_once(f"an object with the field {min(lost)!r:.80} is read as {_name(kind)}, which has no such field")
+    return model
+
+
+def lost_subclass(subclass: type, base: type) -> InvalidInput:
+    hint = f"name it in the annotation or the kind, as in `{base.__name__} | {subclass.__name__}`"
+    return InvalidInput(f"an instance of {subclass.__name__} would arrive as its base class {base.__name__}", hint)
 
 
 def _read_union(kind: object, choices: list[Reader], node: Any) -> Any:
@@ -175,7 +209,9 @@ def _read_union(kind: object, choices: list[Reader], node: Any) -> Any:
     if len(fitting) > 1:
         # The value that was sent is one that is written in the same way.
         fitting = [it for it in fitting if repr(loads(dumps(it))) == repr(node)] or fitting
-    if any(it != fitting[0] for it in fitting[1:]):
+    # Members of two enums are equal if they are the same number or text.
+    enums = {type(it) for it in fitting if isinstance(it, Enum)}
+    if len(enums) > 1 or any(it != fitting[0] for it in fitting[1:]):
         hint = "give each class a field that tells it from the others, such as a Literal"
         raise InvalidInput(f"{_plain(node)!r:.80} fits several types of {kind}", hint)
     return fitting[0]
@@ -324,7 +360,8 @@ class _Builder:
 
         if hasattr(origin, "__total__"):
             # `__required_keys__` overlooks NotRequired in an annotation that is text.
-            required = {it for it in origin.__required_keys__ if "NotRequired" not in str(origin.__annotations__[it])}
+            written = written_annotations(origin)
+            required = {it for it in origin.__required_keys__ if "NotRequired" not in str(written[it])}
             return functools.partial(_read_typed_dict, origin, fields(hints), required)
         if hasattr(origin, "__dataclass_fields__"):
             return functools.partial(_read_dataclass, origin, fields(it.name for it in dataclasses.fields(origin)))

@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import inspect
 import os
+import sys
 import threading
 from collections.abc import Callable, Coroutine
 from contextvars import Context
@@ -26,10 +27,43 @@ def loop_in_thread(name: str) -> asyncio.AbstractEventLoop:
     if key not in _loops:
         loop = asyncio.new_event_loop()
         if _loops.setdefault(key, loop) is loop:
-            threading.Thread(target=loop.run_forever, name=name, daemon=True).start()
+            threading.Thread(target=_run_forever, args=(loop,), name=name, daemon=True).start()
         else:
             loop.close()
     return _loops[key]
+
+
+def _run_forever(loop: asyncio.AbstractEventLoop) -> None:
+    if has_green_threads() and (greenlet := sys.modules.get("greenlet")):
+        _hide_loop_from_other_greenlets(greenlet)
+    loop.run_forever()
+
+
+def _hide_loop_from_other_greenlets(greenlet: Any) -> None:
+    """Gives the calling greenlet and its children a running loop of their own.
+
+    asyncio keeps the running loop for each real thread. All greenlets would see ours, and Django would refuse their
+    queries. A real thread is no way out, because gevent starts child processes only from the main one.
+    """
+    owner = greenlet.getcurrent()
+    hidden = running_loop()
+    asyncio._set_running_loop(None)
+
+    def is_ours(candidate: Any) -> bool:
+        while candidate is not None and candidate is not owner:
+            candidate = candidate.parent
+        return candidate is owner
+
+    def on_switch(event: str, ends: tuple[Any, Any]) -> None:
+        nonlocal hidden
+        if event in ("switch", "throw") and is_ours(ends[0]) != is_ours(ends[1]):
+            visible = asyncio._get_running_loop()
+            asyncio._set_running_loop(hidden)
+            hidden = visible
+        if earlier_tracer:
+            earlier_tracer(event, ends)
+
+    earlier_tracer = greenlet.settrace(on_switch)
 
 
 def has_green_threads() -> bool:

@@ -1,7 +1,8 @@
 """JSON that keeps the types which JSON lacks.
 
 Such a value stands between two tabs, and the number of spaces behind the first tab names its type. Compact JSON has
-no other tabs, and all other parsers skip them as white space.
+no other tabs, and all other parsers skip them as white space. A space before a colon marks a field that a model
+has by default. Versions up to 0.1.3 skip that space too.
 """
 
 import base64
@@ -16,6 +17,8 @@ from enum import Enum, IntEnum
 from pathlib import PurePath
 from typing import Any, NamedTuple
 from uuid import UUID
+
+from ._models import Fields, is_model, model_content
 
 to_json = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode
 
@@ -75,11 +78,14 @@ COLLECTIONS: dict[type, Mark] = {tuple: Mark.TUPLE, set: Mark.SET, frozenset: Ma
 _PLAIN = (str, int, float, type(None))
 _TABS = re.compile("\t( *)")
 _OPENING = object()
+_STRINGS = re.compile(r'"([^"\\]*(?:\\.[^"\\]*)*)"( :)?')
+# Stands before the key of an unset field while the text is parsed. UTF-8 has no such character.
+_UNSET = "\udc00"
 
 
-def is_model(kind: object) -> bool:
-    """Whether the class has the methods of a model of pydantic."""
-    return hasattr(kind, "model_dump") and hasattr(kind, "model_validate")
+def has_records(data: bytes) -> bool:
+    """Whether an encoded value may contain a dataclass or a model."""
+    return b"\t" + b" " * Mark.OBJECT + b"{" in data
 
 
 def dumps(value: object) -> str:
@@ -99,7 +105,16 @@ def loads(text: str) -> Any:
     if "\t" not in text:
         return json.loads(text)
     nested = _TABS.sub(lambda it: f'{{"":NaN,"mark":{len(it[1])},"value":' if it[1] else "}", text)
-    return json.loads(nested, parse_constant=lambda _: _OPENING, object_hook=_unnest)
+    if '" :' not in nested:
+        return json.loads(nested, parse_constant=lambda _: _OPENING, object_hook=_unnest)
+    flagged = _STRINGS.sub(lambda it: f'"{_UNSET}{it[1]}":' if it[2] else it[0], nested)
+    return json.loads(flagged, parse_constant=lambda _: _OPENING, object_hook=lambda it: _unnest(_unflag(it)))
+
+
+def _unflag(flagged: dict[str, Any]) -> Fields:
+    fields = Fields((key.removeprefix(_UNSET), value) for key, value in flagged.items())
+    fields.unset = frozenset(fields.keys() - flagged.keys())
+    return fields
 
 
 def _unnest(fields: dict[str, Any]) -> object:
@@ -135,7 +150,7 @@ def _write_items(items: Iterable[object]) -> str:
     return f"[{','.join(map(_write, items))}]"
 
 
-def _write_entries(entries: Mapping[object, object]) -> str:
+def _write_entries(entries: Mapping[Any, object]) -> str:
     written: dict[str, str] = {}
     for key, value in entries.items():
         if isinstance(key, str):
@@ -149,7 +164,10 @@ def _write_entries(entries: Mapping[object, object]) -> str:
         if name in written:
             raise ValueError(f"two keys of a dict are both written as {name!r}")
         written[name] = text
-    return "{" + ",".join(f"{to_json(name)}:{text}" for name, text in written.items()) + "}"
+
+    unset = entries.unset if isinstance(entries, Fields) else ()
+    pairs = (to_json(name) + (" :" if name in unset else ":") + text for name, text in written.items())
+    return "{" + ",".join(pairs) + "}"
 
 
 def _content(value: Any) -> object:
@@ -163,23 +181,9 @@ def _content(value: Any) -> object:
     if isinstance(value, deque):
         return list(value)
     if is_model(type(value)):
-        return _model_content(value)
+        return model_content(value)
     if dataclasses.is_dataclass(type(value)):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if hasattr(type(value), "tolist") and isinstance(items := value.tolist(), list):
         return items
     raise TypeError(f"{type(value).__name__} has no form in JSON")
-
-
-def _model_content(model: Any) -> object:
-    if not hasattr(model, "model_validate_json"):
-        return model.model_dump()
-    # The JSON of a model may lack something: it hides secrets, and writes NaN as null.
-    for by_alias in (True, False):
-        text = model.model_dump_json(by_alias=by_alias, round_trip=True)
-        try:
-            if dict(model.model_validate_json(text)) == dict(model):
-                return json.loads(text)
-        except ValueError:
-            continue
-    raise ValueError(f"this {type(model).__name__} is not the same when it is read from its JSON")

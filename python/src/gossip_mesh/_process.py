@@ -1,76 +1,98 @@
-"""One process of `python -m gossip_mesh`. Arguments: the descriptor of its lifeline, the grace, and the modules."""
+"""One process of `python -m gossip_mesh`."""
 
+import argparse
 import asyncio
 import contextlib
-import importlib
 import logging
+import math
 import os
 import signal
 import socket
 import sys
 import threading
-from types import ModuleType
+from collections.abc import Awaitable
 
 from ._http import log
 from ._loops import start_service, tell
-from ._stage import Stage
+from ._modules import Modules, skills_of
+from ._retirement import Retirement, Sources
+from ._run import job_log
+from ._stage import RETIRE, Stage
 from ._watchdog import watchdog
-from .errors import Error, InvalidInput
+from .errors import Error
 from .mesh import Mesh
 
 # A stopped function gets the grace to return, and at least this time. Then its process is replaced.
 _MIN_HUNG_SECONDS = 1
-_EXIT_HUNG = 75
 
 
-def _load(name: str) -> ModuleType:
-    try:
-        return importlib.import_module(name)
-    except ModuleNotFoundError as error:
-        if not f"{name}.".startswith(f"{error.name}."):
-            raise
-        hint = "name it as in `import`, without .py, and start the command in its folder or set PYTHONPATH"
-        raise InvalidInput(f"there is no module {name}", hint) from None
+def _arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("lifeline", type=int)
+    parser.add_argument("grace", type=float)
+    parser.add_argument("modules", nargs="+")
+    parser.add_argument("--skill", action="append", default=[])
+    parser.add_argument("--slots", type=int)
+    parser.add_argument("--reload", action="store_true")
+    parser.add_argument("--verbose", action="store_true")
+    return parser.parse_args()
 
 
-async def _replace_when_hung(mesh: Mesh, grace: float) -> None:
-    """Only the end of the process frees the slot of a hung thread. This runs in the service loop, which never hangs."""
-    workers = list(mesh._workers)
-    while max(it.hung_seconds for it in workers) < max(grace, _MIN_HUNG_SECONDS):
-        await asyncio.sleep(0.25)
-    log.error("a function does not return after its task was stopped, so this process ends")
-    await asyncio.gather(*(it.retire() for it in workers))
-    await asyncio.wait([asyncio.create_task(it.finished()) for it in workers], timeout=max(grace, _MIN_HUNG_SECONDS))
-    with contextlib.suppress(OSError, ValueError):
-        sys.stdout.flush()
-    os._exit(_EXIT_HUNG)
-
-
-async def _work(modules: list[ModuleType], lifeline: socket.socket, grace: float) -> None:
+def _listen(lifeline: socket.socket, retirement: Retirement) -> asyncio.Event:
+    """Follows the supervisor and the signals. Returns the event with which they stop this process."""
     loop = asyncio.get_running_loop()
     stop = asyncio.Event()
     loop.add_signal_handler(signal.SIGTERM, stop.set)
     loop.add_signal_handler(signal.SIGINT, stop.set)
     os.register_at_fork(after_in_child=_reset_signals)
 
-    def wait_for_supervisor() -> None:
+    def follow_supervisor() -> None:
         with contextlib.suppress(OSError):
-            lifeline.recv(1)
+            while lifeline.recv(1) == RETIRE:
+                retirement.has_successor = True
         tell(loop, stop.set)
 
-    async with Mesh.connect() as mesh:
-        watchdog.grace = max(grace, _MIN_HUNG_SECONDS) + _MIN_HUNG_SECONDS
+    threading.Thread(target=follow_supervisor, daemon=True).start()
+    return stop
+
+
+async def _ends_before(stop: asyncio.Event, work: Awaitable[object]) -> bool:
+    """Awaits the work, or cancels it at the stop."""
+    working = asyncio.ensure_future(work)
+    stopping = asyncio.create_task(stop.wait())
+    await asyncio.wait([working, stopping], return_when=asyncio.FIRST_COMPLETED)
+    stopping.cancel()
+    if working.cancel():
+        return False
+    working.result()
+    return True
+
+
+async def _work(modules: Modules, lifeline: socket.socket, arguments: argparse.Namespace) -> None:
+    jobs = modules.jobs(arguments.skill)
+    hung_after = max(arguments.grace, _MIN_HUNG_SECONDS)
+    watchdog.grace = hung_after + _MIN_HUNG_SECONDS
+    retirement = Retirement(lifeline, hung_after, Sources() if arguments.reload else None)
+    stop = _listen(lifeline, retirement)
+
+    for hook in modules.start_coroutines():
+        if not await _ends_before(stop, hook):
+            return
+
+    async with Mesh.connect(patience=math.inf, slots=arguments.slots) as mesh:
+        if stop.is_set():
+            return
+        log.info("offering %s", ", ".join(skills_of(jobs)))
         Stage.OFFERING.report(lifeline)
         try:
-            mesh.offer(*modules)
-            watch = start_service(_replace_when_hung(mesh, grace))
-            await mesh._seated()
+            mesh._offer(jobs)
+            watch = start_service(retirement.watch(list(mesh._workers)))
+            if await _ends_before(stop, mesh._seated()):
+                Stage.READY.report(lifeline)
         except Exception:
             Stage.FAILED.report(lifeline)
             raise
-        threading.Thread(target=wait_for_supervisor, daemon=True).start()
-        Stage.READY.report(lifeline)
-        await mesh._serve(stop, grace)
+        await mesh._serve(stop, arguments.grace)
         watch.cancel()
 
 
@@ -81,17 +103,20 @@ def _reset_signals() -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
-def main(descriptor: str, grace: str, *names: str) -> None:
-    lifeline = socket.socket(fileno=int(descriptor))
+def main() -> None:
+    arguments = _arguments()
+    lifeline = socket.socket(fileno=arguments.lifeline)
     lifeline.set_inheritable(False)
     try:
-        modules = [_load(name) for name in names]
+        modules = Modules(arguments.modules)
         # This has no effect if a module has set the log up.
         logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s [%(process)d] %(name)s: %(message)s")
-        asyncio.run(_work(modules, lifeline, float(grace)))
+        if arguments.verbose:
+            job_log.setLevel(logging.DEBUG)
+        asyncio.run(_work(modules, lifeline, arguments))
     except Error as error:
         sys.exit(f"error: {error}")
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main()

@@ -5,20 +5,25 @@ import contextlib
 import contextvars
 import functools
 import inspect
+import logging
 import signal
 import threading
+import time
 import traceback
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Generator, Iterator
 from concurrent.futures import Future
 from typing import Any
 
 from ._calls import declaration_of
+from ._hooks import coroutine_hooks, thread_hooks
 from ._http import Client
 from ._loops import service_loop, start_service, tell
 from ._signature import Signature
 from ._threads import Threads
-from ._values import RECORD_END, Json, encode, encode_part, from_field, millis, to_field
+from ._values import RECORD_END, Json, encode_part, from_field, millis, to_field
 from .errors import Error, Fail, InvalidInput, Retry
+
+job_log = logging.getLogger("gossip_mesh.jobs")
 
 # The end of a traceback that is longer than this tells the most.
 _MAX_TRACEBACK = 8000
@@ -64,7 +69,8 @@ def current_task() -> CurrentTask:
     """Returns the task that the calling worker runs."""
     if task := CURRENT.get():
         return task
-    raise Error("no task runs here", "call current_task() in the function of a worker, and pass it to other threads")
+    hint = "call current_task() in the function of a worker, and pass it to other threads; tests have testing.fake_task"
+    raise Error("no task runs here", hint)
 
 
 class Function:
@@ -154,6 +160,7 @@ class Run:
         self._coroutine: asyncio.Task[None] | None = None
 
     def start(self) -> None:
+        self._started = time.monotonic()
         if self._function.is_async:
             self._to_loop(self._call)
         else:
@@ -177,6 +184,9 @@ class Run:
         return self._function.call(*args, **kwargs)
 
     def _end(self, end: Json) -> None:
+        if "error" not in end and not self.task.is_stopped:
+            seconds = time.monotonic() - self._started
+            job_log.debug("task %s of %s has succeeded in %.3f s", self.task.id, self._function.signature.name, seconds)
         self._ended(self, end)
 
     def _context(self) -> contextvars.Context:
@@ -192,10 +202,14 @@ class Run:
 
     def _in_thread(self, produce: Callable[[], Any]) -> Callable[[], None]:
         try:
-            result = produce()
-            if inspect.isawaitable(result) or isinstance(result, AsyncIterator):
-                return functools.partial(self._to_loop, lambda: result)
-            end = self._send_parts(result) if isinstance(result, Iterator) else self._result(result)
+            with thread_hooks():
+                result = produce()
+                if inspect.isawaitable(result) or isinstance(result, AsyncIterator):
+                    return functools.partial(self._to_loop, lambda: result)
+                end = self._send_parts(result) if isinstance(result, Iterator) else self._result(result)
+                # A hook must not commit the half-done work of a function that has returned early.
+                if self.task.is_stopped:
+                    raise asyncio.CancelledError
         except BaseException as error:  # noqa: BLE001
             end = _failure(error)
         return functools.partial(self._end, end)
@@ -223,14 +237,17 @@ class Run:
 
     async def _in_loop(self, produce: Callable[[], Any]) -> None:
         try:
-            result = produce()
-            if inspect.isawaitable(result):
-                result = await result
-            if isinstance(result, Iterator):
-                self._to_thread(lambda: result)
-            else:
-                is_stream = isinstance(result, AsyncIterator)
-                self._end(await self._stream_parts(result) if is_stream else self._result(result))
+            async with coroutine_hooks():
+                result = produce()
+                if inspect.isawaitable(result):
+                    result = await result
+                if isinstance(result, Iterator):
+                    last_step = functools.partial(self._to_thread, lambda: result)
+                else:
+                    is_stream = isinstance(result, AsyncIterator)
+                    end = await self._stream_parts(result) if is_stream else self._result(result)
+                    last_step = functools.partial(self._end, end)
+            last_step()
         except BaseException as error:
             self._end(_failure(error))
             if _may_be_ctrl_c(error):
@@ -258,4 +275,4 @@ class Run:
             if value is None or not signature.tolerance:
                 raise _Unfit(f"InvalidInput: {misfit}")
             signature.tolerance.warn(misfit)
-        return to_field("result", _converted(encode, value))
+        return to_field("result", _converted(signature.encode_result, value))

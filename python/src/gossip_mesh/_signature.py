@@ -11,8 +11,10 @@ from inspect import Parameter
 from types import SimpleNamespace
 from typing import Any
 
-from ._http import log
+from ._annotations import warn_once, written_signature
 from ._kinds import Reader, read_named, reader
+from ._marks import has_records
+from ._subclasses import check_subclasses
 from ._tolerance import Tolerance
 from ._values import Json, encode, parse, read_data
 from .errors import InvalidInput
@@ -21,6 +23,7 @@ _ARGUMENTS = b'{"$args":'
 _ANYTHING = inspect.Signature(
     [Parameter("args", Parameter.VAR_POSITIONAL), Parameter("kwargs", Parameter.VAR_KEYWORD)],
 )
+_VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 _STREAMS = (abc.Iterator, abc.Generator, abc.AsyncIterator, abc.AsyncGenerator, abc.AsyncIterable)
 
 
@@ -54,28 +57,81 @@ class Signature:
         self._function = function
         self.name: str = getattr(function, "__name__", type(function).__name__)
         try:
-            self._signature = inspect.signature(function)
+            self._signature = written_signature(function)
         except (TypeError, ValueError):
             self._signature = _ANYTHING
         self.tolerance = None if is_strict else Tolerance(self.name)
         self._kinds: dict[str, object] = {}
         self._readers: dict[str, Reader] = {}
-        # The parameter that gets a single argument, if the function can be called with one.
-        self._single: str | None = None
-        with contextlib.suppress(TypeError):
-            (self._single,) = self._signature.bind(None).arguments
+
+    @functools.cached_property
+    def _forms(self) -> list[inspect.Signature]:
+        """The ways to call the function, the likeliest first.
+
+        A decorator shows the parameters of the inner function, but may fill some itself. These are taken to be the
+        ones that cannot be sent, or else the first one.
+        """
+        whole = self._signature
+        if not hasattr(self._function, "__wrapped__"):
+            return [whole]
+
+        parameters = whole.parameters.values()
+        required = [it.name for it in parameters if it.default is Parameter.empty and it.kind not in _VARIADIC]
+        unsendable = [name for name in required if not self._can_be_sent(name)]
+        filled = unsendable or required[:1]
+        rest = whole.replace(parameters=[it for it in parameters if it.name not in filled])
+        return [rest, whole] if unsendable and not self.tolerance else [whole, rest]
+
+    def _can_be_sent(self, name: str) -> bool:
+        try:
+            reader(self._resolve(self._signature.parameters[name].annotation))
+        except InvalidInput:
+            return False
+        return True
+
+    @functools.cached_property
+    def _single(self) -> str | None:
+        """The parameter that gets a single argument, if the function can be called with one."""
+        try:
+            return next(iter(self.check_call([None], {}).arguments))
+        except InvalidInput:
+            return None
 
     def check(self) -> None:
         """Raises InvalidInput, or warns, if a parameter without a default has a type that cannot be sent."""
-        for name, parameter in self._signature.parameters.items():
+        for name, parameter in self._forms[0].parameters.items():
             if parameter.default is Parameter.empty:
                 self._reader(name)
 
     def check_call(self, args: abc.Sequence[object], kwargs: Mapping[str, object]) -> inspect.BoundArguments:
+        reasons = []
+        for form in self._forms:
+            try:
+                return form.bind(*args, **kwargs)
+            except TypeError as error:
+                reasons.append(str(error))
+        raise InvalidInput(f"cannot call {self.name}: {reasons[0]}")
+
+    def check_classes(self, args: abc.Sequence[object], kwargs: Mapping[str, object]) -> None:
+        """Raises InvalidInput for an argument that would arrive as its base class."""
         try:
-            return self._signature.bind(*args, **kwargs)
-        except TypeError as error:
-            raise InvalidInput(f"cannot call {self.name}: {error}") from None
+            bound = self.check_call(args, kwargs)
+        except InvalidInput:
+            # The worker reports that, unless its function has other parameters.
+            return
+        for name, value in bound.arguments.items():
+            check = functools.partial(check_subclasses, self._kind(name))
+            read_named(f"the argument {name} of {self.name}", check, value)
+
+    def encode_result(self, value: object) -> bytes:
+        """A subclass is no error here, because the reader may name it as the kind."""
+        data = encode(value)
+        if has_records(data):
+            try:
+                check_subclasses(self.result_kind, value)
+            except InvalidInput as error:
+                warn_once(f"the result of {self.name}: {error}")
+        return data
 
     @functools.cached_property
     def _returned(self) -> Any:
@@ -187,5 +243,5 @@ class Signature:
         try:
             return typing.get_type_hints(SimpleNamespace(__annotations__={"it": annotation}), names)["it"]
         except (NameError, AttributeError, SyntaxError, TypeError) as error:
-            log.warning("the annotation %r of %s is not checked: %s", annotation, self.name, error)
+            warn_once(f"the annotation {annotation!r} of {self.name} is not checked: {error}")
             return None

@@ -1,8 +1,11 @@
-"""The stages of a start. A process of `python -m gossip_mesh` writes one byte for each to its supervisor."""
+"""The stages of a process of `python -m gossip_mesh`. It writes one byte for each to its supervisor."""
 
 import contextlib
 import enum
 import socket
+
+# The supervisor's answer to `Stage.WORN`: a successor starts, so take no more jobs.
+RETIRE = b"r"
 
 
 class Stage(enum.Enum):
@@ -10,6 +13,8 @@ class Stage(enum.Enum):
     OFFERING = b"o"
     READY = b"r"
     FAILED = b"f"
+    # It asks for a successor.
+    WORN = b"w"
 
     def report(self, lifeline: socket.socket) -> None:
         with contextlib.suppress(OSError):

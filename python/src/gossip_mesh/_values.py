@@ -6,6 +6,7 @@ import json
 import math
 import types
 from collections.abc import Mapping
+from datetime import timedelta
 from typing import Any
 
 from ._kinds import Reader, reader, restore
@@ -140,9 +141,11 @@ def from_field(name: str, line: Mapping[str, Any]) -> bytes:
     return value.encode() if isinstance(value, str) else encode(value)
 
 
-def millis(seconds: float | None) -> int | None:
+def millis(seconds: float | timedelta | None) -> int | None:
     if seconds is None:
         return None
+    if isinstance(seconds, timedelta):
+        seconds = seconds.total_seconds()
     if not isinstance(seconds, int | float) and not hasattr(seconds, "__float__") or not math.isfinite(seconds):
         raise InvalidInput(f"{seconds!r} is no time", "times are numbers of seconds")
     return max(1, round(seconds * 1000))

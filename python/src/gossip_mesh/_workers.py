@@ -7,7 +7,7 @@ from concurrent.futures import Future
 from types import ModuleType
 from typing import Any, TypeVar
 
-from ._calls import Skills, declared_in, skill_names
+from ._calls import Declaration, Skills, declared_in, skill_names
 from ._http import Client, log
 from ._loops import in_service, start_service
 from ._pool import Pool
@@ -62,7 +62,9 @@ class Workers(Session):
 
     def offer(self, *sources: ModuleType | Callable[..., Any]) -> None:
         """Runs functions that `gossip_mesh.worker` has declared. A module stands for all such functions in it."""
-        declared = {function: it for source in sources for function, it in declared_in(source)}
+        self._offer({function: it for source in sources for function, it in declared_in(source)})
+
+    def _offer(self, declared: dict[Callable[..., Any], Declaration]) -> None:
         owners: dict[frozenset[str], Callable[..., Any]] = {}
         for function, it in declared.items():
             if (first := owners.setdefault(frozenset(it.skills), function)) is not function:

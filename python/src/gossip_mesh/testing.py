@@ -1,0 +1,30 @@
+"""Lets a test call the function of a job directly, without an agent."""
+
+import contextlib
+from collections.abc import Iterator
+
+from ._run import CURRENT, CurrentTask
+
+
+class FakeTask(CurrentTask):
+    """`reports` has the texts that the job has passed to `progress`."""
+
+    def __init__(self, id: str, attempt: int) -> None:
+        self.id = id
+        self.attempt = attempt
+        self.reports: list[str] = []
+        self._is_stopped = False
+
+    def progress(self, text: str) -> None:
+        self.reports.append(text)
+
+
+@contextlib.contextmanager
+def fake_task(id: str = "test", *, attempt: int = 1) -> Iterator[FakeTask]:
+    """Makes `current_task()` return a stand-in within a block."""
+    task = FakeTask(id, attempt)
+    token = CURRENT.set(task)
+    try:
+        yield task
+    finally:
+        CURRENT.reset(token)
