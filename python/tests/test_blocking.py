@@ -117,12 +117,16 @@ class OtherLoopTest(Case):
         await self.member("a")
         program = await self.program("""
             import gevent.monkey; gevent.monkey.patch_all()
+            import asyncio
             from gossip_mesh.blocking import Mesh
             with Mesh.join() as mesh, mesh.executor() as pool:
                 mesh.worker("abs")(abs)
                 print(mesh.run("abs", -1), mesh.map("abs", [-2]), pool.submit(abs, -3).result())
+                mesh.worker("loop")(lambda: repr(asyncio._get_running_loop()))
+                print(asyncio._get_running_loop(), asyncio.run(asyncio.sleep(0.001, "own")), mesh.run("loop"))
         """)
         self.assertEqual(await self.line(program), "1 [2] 3")
+        self.assertEqual(await self.line(program), "None own None")
 
     @unittest.skipUnless(importlib.util.find_spec("uvloop"), "needs uvloop")
     async def test_a_fork_under_uvloop_passes_over_closed_connections(self) -> None:

@@ -41,7 +41,7 @@ def other() -> None: ...
 """
 
 
-class CommandTest(Case):
+class CommandCase(Case):
     async def command(self, *args: str) -> asyncio.subprocess.Process:
         (self.folder / "chores.py").write_text(MODULE)
         path = os.pathsep.join(filter(None, [str(self.folder), os.environ.get("PYTHONPATH")]))
@@ -50,6 +50,13 @@ class CommandTest(Case):
         self.addCleanup((self.folder / "go").touch)
         return command
 
+    async def logged(self, command: asyncio.subprocess.Process, words: str) -> None:
+        """Reads the log up to these words."""
+        assert command.stderr
+        await soon(command.stderr.readuntil(words.encode()))
+
+
+class CommandTest(CommandCase):
     async def test_processes_share_an_agent_and_stop_gently(self) -> None:
         a = await self.member("a")
         command = await self.command("chores", "--processes=2", "--name=w", f"--bind={LOOPBACK}")

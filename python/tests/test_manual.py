@@ -71,7 +71,7 @@ class ManualTest(Case):
 
     async def test_the_recipes_of_the_job_queue(self) -> None:
         mesh = await self.member("a")
-        declaring, submitting, _periodic, testing = recipes("job-queue.md")
+        declaring, submitting, _periodic, testing, _django = recipes("job-queue.md")
         is_busy = mock.Mock(side_effect=[True, False, False])
         sources = [declaring, "mesh.offer(make_report)", submitting, testing]
         names = await self.run_recipes(sources, mesh=mesh, printer_is_busy=is_busy)

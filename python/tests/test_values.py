@@ -2,9 +2,11 @@
 
 import collections
 import enum
+import functools
 import importlib
 import importlib.util
 import json
+import sys
 import unittest
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,7 +16,8 @@ from pathlib import Path
 from typing import Annotated, Any, Generic, Literal, NamedTuple, NewType, TypedDict, TypeVar
 from uuid import UUID
 
-from gossip_mesh import InvalidInput
+from gossip_mesh import InvalidInput, call
+from gossip_mesh._calls import Target
 from gossip_mesh._signature import Signature, encode_arguments
 from gossip_mesh._values import JSON_END, decode, decode_result, encode, encode_part
 
@@ -207,6 +210,43 @@ class ValueTest(unittest.TestCase):
         self.assertRaisesRegex(InvalidInput, "parameter test of needs", Signature(needs).check)
         Signature(has).check()
         self.assertEqual(Signature(has).result_kind, list[Cat])
+
+    def test_a_decorator_may_fill_a_parameter(self) -> None:
+        def first(prefix: str, day: date) -> object:
+            return prefix, day
+
+        def unsendable(cat: Cat, count: int = 1, *, test: unittest.TestCase) -> object:
+            return cat, count
+
+        with_prefix: Any = functools.wraps(first)(lambda *args: first("on", *args))
+        with_test: Any = functools.wraps(unsendable)(lambda *args: unsendable(*args, test=self))
+        Signature(with_test).check()
+        self.assertEqual(received(with_prefix, DAY), ("on", DAY))
+        self.assertEqual(received(with_test, Cat("a"), 2), (Cat("a"), 2))
+        self.assertEqual(call(with_prefix, DAY).data, encode(DAY))
+        self.assertRaises(InvalidInput, call, with_prefix)
+
+    def test_a_value_does_not_arrive_as_another_class(self) -> None:
+        class Lion(Cat): ...
+
+        def feed(boxes: list[Box[Cat]]) -> None: ...
+
+        self.assertRaisesRegex(InvalidInput, "boxes of feed: .* Lion", call, feed, [Box([Cat("a"), Lion("b")])])
+        Size = enum.IntEnum("Size", "SMALL")
+        Rank = enum.IntEnum("Rank", "FIRST")
+        self.assertRaisesRegex(InvalidInput, "several types", decode, encode(Rank.FIRST), Size | Rank)
+
+    def test_options_take_spans_and_uuids(self) -> None:
+        fields = Target.of("mail").fields({"delay": timedelta(minutes=1), "idempotency_key": UUID(int=1)})
+        self.assertEqual(fields, {"can": "mail", "delay_ms": 60_000, "idempotency_key": str(UUID(int=1))})
+
+    def test_an_annotation_may_name_a_type_that_only_type_checkers_know(self) -> None:
+        unknown = "Unknown[int]" if sys.version_info >= (3, 14) else "'Unknown[int]'"
+        source = f"class Sums(TypedDict): all: {unknown}\ndef job(a: {unknown}, b: Sums, c: Cat): return a, b, c"
+        names: dict[str, Any] = {"Cat": Cat, "TypedDict": TypedDict}
+        exec(source, names)  # noqa: S102
+        with self.assertLogs("gossip_mesh"):
+            self.assertEqual(received(names["job"], [1], {"all": 2}, Cat("a")), ([1], {"all": 2}, Cat("a")))
 
     @unittest.skipUnless(importlib.util.find_spec("pydantic"), "needs pydantic")
     def test_models_arrive_whole_or_are_refused(self) -> None:

@@ -1,0 +1,75 @@
+"""Models of pydantic arrive as they were sent, or raise."""
+
+import importlib.util
+import json
+import unittest
+from dataclasses import make_dataclass
+from typing import Any
+from uuid import UUID, uuid4
+
+from gossip_mesh import InvalidInput, call
+from gossip_mesh._values import decode, encode
+
+from .test_compatibility import annotated
+
+
+@unittest.skipUnless(importlib.util.find_spec("pydantic"), "needs pydantic")
+class ModelTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.pydantic = importlib.import_module("pydantic")
+        self.model = self.pydantic.create_model
+        self.change = self.model(
+            "Change",
+            __config__={"frozen": True},
+            name=(str, ' :" :\\'),
+            mail=(str | None, self.pydantic.Field(None, alias="Mail")),
+            id=(UUID, self.pydantic.Field(default_factory=uuid4)),
+        )
+
+    def test_unset_fields_stay_unset_at_any_depth(self) -> None:
+        change = self.change
+        first = change(name="new")
+        second = change(Mail=None)
+        record = make_dataclass("Record", [("change", change)])
+        root = self.pydantic.RootModel[change]
+        renamed = self.model("Renamed", size=(int, self.pydantic.Field(0, serialization_alias="Size")))
+        cases: list[tuple[Any, object]] = [
+            (change | None, first),
+            (list[change], [first, second]),  # type: ignore[valid-type]
+            (set[change], {second}),  # type: ignore[valid-type]
+            (dict[int, change], {1: first, 2: second}),  # type: ignore[valid-type]
+            (record, record(second)),
+            (root, root(first)),
+            (renamed, renamed(size=0)),
+        ]
+        holders = [(self.model("Holder", it=(kind, ...)), value) for kind, value in cases]
+        for kind, value in cases + [(holder, holder(it=value)) for holder, value in holders]:
+            with self.subTest(value=value):
+                dump = self.pydantic.TypeAdapter(kind).dump_json
+                copy = decode(encode(value), kind)
+                self.assertEqual(copy, value)
+                self.assertEqual(dump(copy, exclude_unset=True), dump(value, exclude_unset=True))
+
+    def test_other_readers_get_all_fields(self) -> None:
+        change = self.change()
+        fields = change.model_dump(mode="json", by_alias=True)
+        self.assertEqual(json.loads(encode(change)), fields)
+        self.assertEqual(encode(decode(encode(change), dict)), encode(fields))
+
+    def test_a_subclass_needs_its_own_name_in_the_kind(self) -> None:
+        refund = self.model("Refund", __base__=self.change, amount=(int, ...))
+        value = refund(amount=5)
+        self.assertRaisesRegex(InvalidInput, "Refund would arrive as", call, annotated(self.change), value)
+        self.assertRaisesRegex(InvalidInput, "Refund would arrive as", decode, encode(value), self.change)
+        self.assertRaises(InvalidInput, encode, self.model("Holder", it=(self.change, ...))(it=value))
+        either = self.change | refund
+        self.assertEqual(decode(call(annotated(either), value).data, either), value)
+
+    def test_a_newer_form_of_a_model_passes_with_a_warning(self) -> None:
+        newer = self.model("Change", name=(str, ...), town=(str, "Ulm"))
+        with self.assertLogs("gossip_mesh") as logged:
+            self.assertEqual(decode(encode(newer(name="a")), self.change).name, "a")
+        self.assertIn("'town'", logged.output[0])
+
+    def test_bytes_in_a_dict_reach_a_model(self) -> None:
+        self.assertEqual(decode(encode({"data": b"abc"}), self.model("File", data=(bytes, ...))).data, b"abc")
