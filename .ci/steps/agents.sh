@@ -41,6 +41,42 @@ clients_python() {
     "$place/git/bin/python" -m unittest discover -s python -k first_program
 }
 
+# Makes a virtual environment. Takes its folder, the interpreter, and libraries of .ci/python-libraries.txt.
+python_environment() {
+    "$2" -m venv "$1"
+    "$1/bin/pip" install -q --disable-pip-version-check -c .ci/python-libraries.txt "${@:3}"
+}
+
+# The package's tests on the oldest and the newest Python.
+clients_pythons() {
+    local python
+    build_binary
+    for python in python3.10 python3.14; do
+        need $python "uv, pyenv and conda-forge have it"
+        python_environment "$target/$python" $python django gevent pydantic
+        basename -a python/tests/test_*.py | GOSSIP_BIN=$(realpath "$gossip") PYTHONPATH=$PWD/python/src \
+            xargs -P 4 -n 1 "$target/$python/bin/python" -B -m unittest discover -q -s python -p
+    done
+}
+
+# Runs a module of .ci/job_queue. Takes the interpreter, and the module's name.
+job_queue() {
+    build_binary
+    PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=.ci:python/src:python/examples "$1" -m "job_queue.$2" "$gossip"
+}
+
+load_jobs() {
+    job_queue python3 crowd
+}
+
+crashes_django() {
+    local servers=(/usr/lib/postgresql/*/bin)
+    PATH=$PATH:${servers[-1]}
+    need pg_ctl "Debian has it in postgresql"
+    python_environment "$target/django" python3 django psycopg psycopg-binary
+    job_queue "$target/django/bin/python" restarts
+}
+
 clients_node() {
     need npm "install Node.js 20 or later"
     need curl "Debian has it in curl"

@@ -30,11 +30,19 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
+      # The last version becomes `python3`.
+      - uses: actions/setup-python@v5
+        with:
+          python-version: |
+            3.10
+            3.14
+            3.12
       - name: Install the tools
         run: |
           sudo apt-get update
-          sudo apt-get install -y etcd-server nats-server nftables qemu-system-arm redis-server strace
+          sudo apt-get install -y etcd-server nats-server nftables postgresql qemu-system-arm redis-server strace
           sudo apt-get install -y "linux-tools-$(uname -r)" valgrind
+          python3 -m pip install pyyaml
           cargo install --locked cargo-deny cargo-semver-checks
           GOBIN="$HOME/.cargo/bin" go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
           rustup toolchain install 1.85 --profile minimal

@@ -1,0 +1,62 @@
+# mypy: disable-error-code="import-not-found, misc"
+"""The Django jobs of `restarts`."""
+
+import asyncio
+import contextlib
+import fcntl
+import os
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from django.db import connection, models
+from gossip_mesh import worker
+
+
+class Order(models.Model):
+    id = models.IntegerField(primary_key=True)
+    is_shipped = models.BooleanField(default=False)
+
+    class Meta:
+        app_label = "shop"
+
+
+@contextlib.contextmanager
+def recorded(number: int) -> Iterator[None]:
+    """Notes each run in its order's file. The lock ends with the run or with its process."""
+    with Path(os.environ["RUNS_FOLDER"], str(number)).open("a") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            print("alone", file=file, flush=True)
+        except BlockingIOError:
+            print("twice", file=file, flush=True)
+        yield
+
+
+@worker
+def create_table() -> None:
+    with connection.schema_editor() as editor:
+        editor.create_model(Order)
+
+
+@worker(slots=12)
+def ship(number: int, seconds: float) -> int:
+    with recorded(number):
+        Order.objects.get_or_create(id=number)
+        time.sleep(seconds)
+        Order.objects.filter(id=number).update(is_shipped=True)
+    return number
+
+
+@worker(slots=12)
+async def ship_async(number: int, seconds: float) -> int:
+    with recorded(number):
+        await Order.objects.aget_or_create(id=number)
+        await asyncio.sleep(seconds)
+        await Order.objects.filter(id=number).aupdate(is_shipped=True)
+    return number
+
+
+@worker
+def count_shipped() -> int:
+    return int(Order.objects.filter(is_shipped=True).count())
