@@ -13,6 +13,11 @@ import asyncio, atexit, fcntl, os, time
 import chores
 from gossip_mesh import current_task, worker
 
+def is_first_run():
+    with open(__file__ + ".runs", "a") as runs:
+        runs.write("x")
+        return runs.tell() == 1
+
 @worker(slots=3)
 def wait(file: str) -> int:
     return chores.work(file)
@@ -23,15 +28,15 @@ async def block() -> None:
 
 @worker
 async def neighbour() -> None:
-    print(os.getpid())
-    if current_task().attempt == 1:
+    if is_first_run():
+        print(os.getpid())
         await asyncio.Event().wait()
 
 @worker
 def exclusive() -> int:
     with open(__file__) as file:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        if current_task().attempt == 1:
+        if is_first_run():
             # A library that is slow to flush its buffers.
             atexit.register(time.sleep, 0.5)
             chores.work("go")
@@ -72,11 +77,12 @@ class SuccessionTest(CommandCase):
         neighbour = await self.mesh.submit("neighbour")
         await self.line(self.workers)
         await self.mesh.submit("block", timeout=0.5, retries=0)
-        self.assertIsNone(await soon(neighbour.result()))
+        await soon(neighbour.result())
+        self.assertEqual((await neighbour.status()).attempt, 1)
 
     async def test_a_job_that_a_stop_cuts_short_starts_again_after_its_process_has_ended(self) -> None:
         task = await self.mesh.submit("exclusive")
         await self.line(self.workers)
         await self.logged(await self.command(*self.arguments), "is ready")
         self.workers.terminate()
-        self.assertEqual(await soon(task.result()), 2)
+        self.assertEqual(await soon(task.result()), 1)

@@ -277,6 +277,12 @@ class Client:
         log.warning("the agent has ended %s: opening it again", route)
         await asyncio.sleep(0.1)
 
+    def hold_streams_until_exit(self) -> None:
+        """After `close`, the agent still sees the present streams as open."""
+        for connection in self._used:
+            if not connection.writer.is_closing():
+                os.dup(connection.writer.get_extra_info("socket").fileno())
+
     def close(self) -> None:
         self.is_closed = True
         for connection in (*self._idle, *self._used):

@@ -3,6 +3,7 @@
 import argparse
 import asyncio
 import contextlib
+import functools
 import logging
 import math
 import os
@@ -13,11 +14,11 @@ import threading
 from collections.abc import Awaitable
 
 from ._http import log
-from ._loops import start_service, tell
+from ._loops import in_service, start_service, tell
 from ._modules import Modules, skills_of
 from ._retirement import Retirement, Sources
 from ._run import job_log
-from ._stage import RETIRE, Stage
+from ._stage import EXIT_SECONDS, RETIRE, Stage
 from ._watchdog import watchdog
 from .errors import Error
 from .mesh import Mesh
@@ -94,6 +95,14 @@ async def _work(modules: Modules, lifeline: socket.socket, arguments: argparse.N
             raise
         await mesh._serve(stop, arguments.grace)
         watch.cancel()
+        if any(it.unfinished(None) for it in mesh._workers):
+            await in_service(functools.partial(_keep_jobs_until_exit, mesh))
+
+
+async def _keep_jobs_until_exit(mesh: Mesh) -> None:
+    """A thread runs until the process ends. If its connection closed earlier, its job would run twice at once."""
+    mesh._service_api.hold_streams_until_exit()
+    watchdog.watch(mesh, EXIT_SECONDS)
 
 
 def _reset_signals() -> None:

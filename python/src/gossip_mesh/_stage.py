@@ -4,6 +4,8 @@ import contextlib
 import enum
 import socket
 
+# After its grace, a process has so long to close its mesh and to exit.
+EXIT_SECONDS = 10
 # The supervisor's answer to `Stage.WORN`: a successor starts, so take no more jobs.
 RETIRE = b"r"
 

@@ -9,13 +9,11 @@ import socket
 import sys
 from typing import Any
 
-from ._stage import RETIRE, Stage
+from ._stage import EXIT_SECONDS, RETIRE, Stage
 from .errors import Error
 
 log = logging.getLogger("gossip_mesh.supervisor")
 
-# After its grace, a process has so long to close its mesh and to exit.
-_EXIT_SECONDS = 10
 # A process that ends sooner than this is started again after a pause, which doubles up to the same time.
 _STABLE_SECONDS = 10
 # The limit of replaced processes that finish their jobs beside one successor.
@@ -141,7 +139,7 @@ class Succession:
             child.ask_to_stop()
 
         try:
-            await asyncio.wait(ends, timeout=self._grace + _EXIT_SECONDS)
+            await asyncio.wait(ends, timeout=self._grace + EXIT_SECONDS)
             for child in self._living():
                 log.warning("process %d has not ended in time, and is killed", child.pid)
         finally:
