@@ -22,6 +22,8 @@ from launcher import Agent, Process, free_ports, wait_until
 LONG_SECONDS = 30
 SHORT_SECONDS = 0.1
 RESULT_SECONDS = 150
+# As in the manual. The pauses between the tries must outlast a slow restart of the database.
+RETRIES = 5
 
 
 class Database:
@@ -82,7 +84,7 @@ class Shop:
         """Submits one plain job and one coroutine, and returns their numbers."""
         skills = {next(self._numbers): skill for skill in ("ship", "ship_async")}
         for number, skill in skills.items():
-            self.tasks[number] = self.mesh.submit(call(skill, number, seconds))
+            self.tasks[number] = self.mesh.submit(call(skill, number, seconds), retries=RETRIES)
         return list(skills)
 
     def keep_ordering(self, end: threading.Event) -> None:

@@ -12,6 +12,9 @@ from pathlib import Path
 from django.db import connection, models
 from gossip_mesh import worker
 
+# The orders that this process works on.
+running: list[int] = []
+
 
 class Order(models.Model):
     id = models.IntegerField(primary_key=True)
@@ -23,14 +26,20 @@ class Order(models.Model):
 
 @contextlib.contextmanager
 def recorded(number: int) -> Iterator[None]:
-    """Notes each run in its order's file. The lock ends with the run or with its process."""
+    """Notes each run in its order's file. Unlike `flock`, this lock ends before the sockets of a process that exits."""
     with Path(os.environ["RUNS_FOLDER"], str(number)).open("a") as file:
+        running.append(number)
         try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            print("alone", file=file, flush=True)
+            fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            is_alone = running.count(number) == 1
         except BlockingIOError:
-            print("twice", file=file, flush=True)
-        yield
+            is_alone = False
+        print("alone" if is_alone else "twice", file=file, flush=True)
+
+        try:
+            yield
+        finally:
+            running.remove(number)
 
 
 @worker

@@ -1,6 +1,7 @@
 """A web process of `crowd`. It awaits so many results at once: by `run`, by a handle, and by an id."""
 
 import asyncio
+import logging
 import sys
 
 from gossip_mesh import Mesh
@@ -27,4 +28,6 @@ async def main(count: int) -> None:
 
 
 if __name__ == "__main__":
+    # The jobs wait on purpose, and each skill would warn of that.
+    logging.disable(logging.WARNING)
     asyncio.run(main(int(sys.argv[1])))

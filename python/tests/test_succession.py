@@ -34,8 +34,8 @@ async def neighbour() -> None:
 
 @worker
 def exclusive() -> int:
-    with open(__file__) as file:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    with open(__file__, "a") as file:
+        fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         if is_first_run():
             # A library that is slow to flush its buffers.
             atexit.register(time.sleep, 0.5)

@@ -158,8 +158,9 @@ class TaskTest(Case):
 
         @a.worker("moody")
         async def moody(_: str) -> AsyncIterator[str]:
-            yield next(tries)
-            if not seen.is_set():
+            word = next(tries)
+            yield word
+            if word == "first":
                 await seen.wait()
                 raise OSError
 
