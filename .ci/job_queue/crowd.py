@@ -26,17 +26,21 @@ STATUS_SECONDS = 10
 PHASE_SECONDS = 180
 
 
-def count_connections(socket: Path) -> int:
-    """The kernel lists the listener and each of its connections under the path."""
-    return Path("/proc/net/unix").read_text().count(f" {socket}\n") - 1
+def count_connections(agent: Agent) -> int:
+    """Counts all sockets of the agent, so also its few listeners."""
+    count = 0
+    for descriptor in Path(f"/proc/{agent.pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            count += descriptor.readlink().name.startswith("socket:")
+    return count
 
 
-def observe(binary: str, socket: Path, end: threading.Event) -> tuple[int, float]:
+def observe(binary: str, agent: Agent, socket: Path, end: threading.Event) -> tuple[int, float]:
     """Returns the most connections, and the longest time for `status`."""
     most = 0
     slowest = 0.0
     while not end.wait(0.1):
-        most = max(most, count_connections(socket))
+        most = max(most, count_connections(agent))
         started = time.monotonic()
         command = [binary, f"--socket={socket}", "--json", "status"]
         status = subprocess.run(command, capture_output=True, timeout=STATUS_SECONDS, check=False)
@@ -69,14 +73,15 @@ def run_jobs(folder: Path, socket: Path) -> None:
 def main(binary: str, folder: Path) -> None:
     socket = folder / "agent.sock"
     end = threading.Event()
-    with Agent(binary, "a", "--bind=127.0.0.1:0", socket=socket), ThreadPoolExecutor() as threads:
+    with Agent(binary, "a", "--bind=127.0.0.1:0", socket=socket) as agent, ThreadPoolExecutor() as threads:
         resource.setrlimit(resource.RLIMIT_NOFILE, (OPEN_FILES, OPEN_FILES))
-        observing = threads.submit(observe, binary, socket, end)
+        observing = threads.submit(observe, binary, agent, socket, end)
         try:
             run_jobs(folder, socket)
         finally:
             end.set()
         connections, slowest = observing.result()
+        print(f"the agent has used {agent.processor_seconds():.1f} s of processor time")
 
     print(f"{RESULTS} results, at most {connections} connections, `status` within {slowest:.2f} s")
     assert WORKERS + WAITERS <= connections < MAX_CONNECTIONS
