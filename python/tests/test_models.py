@@ -8,7 +8,7 @@ from typing import Any
 from uuid import UUID, uuid4
 
 from gossip_mesh import InvalidInput, call
-from gossip_mesh._values import decode, encode
+from gossip_mesh._values import decode, decode_shared, encode
 
 from .test_compatibility import annotated
 
@@ -62,6 +62,7 @@ class ModelTest(unittest.TestCase):
         self.assertRaisesRegex(InvalidInput, "Refund would arrive as", call, annotated(self.change), value)
         self.assertRaisesRegex(InvalidInput, "Refund would arrive as", decode, encode(value), self.change)
         self.assertRaises(InvalidInput, encode, self.model("Holder", it=(self.change, ...))(it=value))
+        self.assertEqual(decode_shared(encode(value), self.change).id, value.id)
         either = self.change | refund
         self.assertEqual(decode(call(annotated(either), value).data, either), value)
 

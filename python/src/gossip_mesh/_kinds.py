@@ -10,6 +10,7 @@ import types
 import typing
 from collections import abc
 from collections.abc import Callable
+from contextvars import ContextVar
 from enum import Enum
 from pathlib import PurePath
 from typing import Any, Literal, TypeVar
@@ -18,6 +19,9 @@ from ._annotations import warn_once, written_annotations
 from ._marks import COLLECTIONS, SCALARS, Mark, Marked, dumps, loads, to_json
 from ._models import Fields, ignored_keys, is_model, restore_unset, subclass_with_all_keys
 from .errors import InvalidInput
+
+# Whether the reader has asked for just the fields of its kind.
+TAKES_BASE_CLASS = ContextVar("gossip_takes_base_class", default=False)
 
 # Takes a result of `loads`, and raises InvalidInput if that does not fit.
 Reader = Callable[[Any], Any]
@@ -184,7 +188,7 @@ def _read_model(kind: Any, node: Any) -> Any:
     restore_unset(model, content)
 
     if isinstance(node, Marked) and (lost := ignored_keys(kind, content)) and not model.model_extra:
-        if subclass := subclass_with_all_keys(kind, content):
+        if not TAKES_BASE_CLASS.get() and (subclass := subclass_with_all_keys(kind, content)):
             raise lost_subclass(subclass, kind)
         # During a deploy, the sender may have a newer form of the model.
         warn_once(f"an object with the field {min(lost)!r:.80} is read as {_name(kind)}, which has no such field")

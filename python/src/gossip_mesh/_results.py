@@ -45,11 +45,15 @@ class Results:
     def close(self) -> None:
         self._direct.close()
 
+    def _peek_at_pool(self) -> tuple[bool, str | None]:
+        """Returns whether the agent knows all runs, and in which pool. Any thread may ask."""
+        pool_id = self._pool.id
+        # The service loop may open another pool meanwhile.
+        return (True, pool_id) if self._pool.is_current.is_set() and self._pool.id == pool_id else (False, None)
+
     def report_directly(self, run: Run, end: Json) -> bool:
         """Sends a short result from the thread of the user's code. Returns whether the agent has confirmed it."""
-        # The id is read before and after, because the service loop may open another pool meanwhile.
-        pool_id = self._pool.id
-        is_known = self._pool.is_current.is_set() and self._pool.id == pool_id
+        is_known, pool_id = self._peek_at_pool()
         is_short = "result" in end and len(end["result"]) <= MAX_BYTES and not run.output
         if not is_known or not is_short or run.task.is_stopped or running_loop():
             return False
@@ -99,39 +103,42 @@ class Results:
         """An adopted run has no parts at the agent."""
         if end.run.output and end.run.output_pool != pool_id and "error" not in end.fields:
             try:
-                await self._send_output(end.run, 0, pool_id)
+                await _send_output(self._client, end.run, 0, pool_id)
             except InvalidInput as error:
                 end.fields = _refusal(error)
 
-    async def add_part(self, run: Run, data: bytes) -> None:
-        """Streams a part of a result. It waits while the agent is away."""
+    async def add_part(self, client: Client, run: Run, data: bytes) -> None:
+        """Streams a part of a result, in the loop of `client`. It waits while the agent is away."""
         if not run.ticket:
-            await self._send_part(run, data, None)
+            await _send_part(client, run, data, None)
             return
 
         offset = len(run.output)
         run.output += data
         while run.is_awaited:
+            _, pool_id = self._peek_at_pool()
             try:
-                return await self._send_output(run, offset, await self._current_pool())
+                return await _send_output(client, run, offset, pool_id)
             except Error as error:
-                if self._client.is_closed or not may_pass(error):
+                if client.is_closed or not may_pass(error):
                     raise
             await asyncio.sleep(RETRY_SECONDS)
 
-    async def _send_output(self, run: Run, offset: int, pool_id: str | None) -> None:
-        """Sends the output from the length on that the agent names. `offset` is a guess at that length."""
-        try:
-            while offset < len(run.output) and run.is_awaited:
-                offset = await self._send_part(run, bytes(run.output[offset : offset + _MAX_PART_BYTES]), offset)
-                run.output_pool = pool_id if offset >= len(run.output) else None
-        except NotFound:
-            # The run was stopped, or its pool has closed. The end of the run finds out which.
-            run.output_pool = None
 
-    async def _send_part(self, run: Run, data: bytes, offset: int | None) -> int:
-        fields = to_field("data", data) | {"task": run.task.id, "try": run.task.attempt, "offset": offset}
-        return int((await self._client.call("POST /v1/tasks/part", **fields))["length"])
+async def _send_output(client: Client, run: Run, offset: int, pool_id: str | None) -> None:
+    """Sends the output from the length on that the agent names. `offset` is a guess at that length."""
+    try:
+        while offset < len(run.output) and run.is_awaited:
+            offset = await _send_part(client, run, bytes(run.output[offset : offset + _MAX_PART_BYTES]), offset)
+            run.output_pool = pool_id if offset >= len(run.output) else None
+    except NotFound:
+        # The run was stopped, or its pool has closed. The end of the run finds out which.
+        run.output_pool = None
+
+
+async def _send_part(client: Client, run: Run, data: bytes, offset: int | None) -> int:
+    fields = to_field("data", data) | {"task": run.task.id, "try": run.task.attempt, "offset": offset}
+    return int((await client.call("POST /v1/tasks/part", **fields))["length"])
 
 
 def _refusal(error: Error) -> Json:

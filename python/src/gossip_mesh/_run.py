@@ -11,7 +11,6 @@ import threading
 import time
 import traceback
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Generator, Iterator
-from concurrent.futures import Future
 from typing import Any
 
 from ._calls import declaration_of
@@ -81,6 +80,7 @@ class Function:
         self.signature = Signature(call, is_strict=declaration_of(call) is not None)
         self.signature.check()
         self.is_async = inspect.iscoroutinefunction(call) or inspect.isasyncgenfunction(call)
+        self.client = client
         self.loop = client.loop
         self.context = contextvars.copy_context()
 
@@ -137,7 +137,7 @@ class Run:
         client: Client,
         threads: Threads,
         ended: Callable[["Run", Json], None],
-        add_part: Callable[["Run", bytes], Coroutine[Any, Any, None]],
+        add_part: Callable[[Client, "Run", bytes], Coroutine[Any, Any, None]],
     ) -> None:
         self.task = CurrentTask(order, client)
         self.timeout: float | None = order["timeout_ms"] / 1000 if order.get("timeout_ms") else None
@@ -152,6 +152,7 @@ class Run:
         self.output_pool: str | None = None
         self._data = from_field("data", order)
         self._function = function
+        self._client = client
         self._add_part = add_part
         self._threads = threads
         self._ended = ended
@@ -219,7 +220,7 @@ class Run:
             for part in parts:
                 if self.task.is_stopped:
                     break
-                self._send(part).result()
+                start_service(self._send(self._client, _converted(encode_part, part))).result()
         return self._end_of_parts()
 
     def _to_loop(self, produce: Callable[[], Any]) -> None:
@@ -256,12 +257,12 @@ class Run:
     async def _stream_parts(self, parts: AsyncIterator[object]) -> Json:
         async with contextlib.aclosing(parts) if isinstance(parts, AsyncGenerator) else contextlib.nullcontext():
             async for part in parts:
-                await asyncio.wrap_future(self._send(part))
+                await self._send(self._function.client, _converted(encode_part, part))
         return self._end_of_parts()
 
-    def _send(self, part: object) -> Future[None]:
+    async def _send(self, client: Client, data: bytes) -> None:
         self._has_parts = True
-        return start_service(self._add_part(self, _converted(encode_part, part)))
+        await self._add_part(client, self, data)
 
     def _end_of_parts(self) -> Json:
         is_empty_list = not self._has_parts and self._function.signature.yields_records
