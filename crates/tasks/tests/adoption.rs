@@ -30,7 +30,7 @@ fn begin(cluster: &mut Cluster, submitter: usize, retries: u8) -> (u64, Ticket) 
     cluster.run(3 * S);
     assert_eq!(cluster.running_at(0), [job]);
 
-    cluster.world.running().into_iter().for_each(|member| _ = work(cluster, member));
+    cluster.world.running().into_iter().for_each(|member| work(cluster, member));
     (pool, Ticket::new(cluster.id(job), 1, &task))
 }
 
