@@ -59,6 +59,23 @@ impl Backlog {
         self.0.send_modify(|queue| queue.push(event));
     }
 
+    /// Adds an event. Without room, the oldest ones are dropped.
+    pub(super) fn displace_oldest(&self, event: Value) {
+        self.0.send_modify(|queue| {
+            while !queue.has_room()
+                && let Some(oldest) = queue.entries.front().map(|entry| entry.number)
+            {
+                queue.remove(|entry| entry.number == oldest);
+            }
+            queue.push(event);
+        });
+    }
+
+    /// Filters and maps the events, and removes none.
+    pub(super) fn select<T>(&self, pick: impl Fn(&Value) -> Option<T>) -> Vec<T> {
+        self.0.borrow().entries.iter().filter_map(|entry| pick(&entry.event)).collect()
+    }
+
     pub(super) fn add(&self, event: Value) {
         self.add_parts(vec![event]);
     }

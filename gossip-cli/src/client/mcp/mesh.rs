@@ -43,6 +43,7 @@ pub(super) struct Mesh {
     /// The locks that the AI agent has taken, by name.
     pub(super) locks: Arc<Mutex<HashMap<String, HeldLock>>>,
     pub(super) tools: ToolRouter<Self>,
+    pub(super) store: Store,
     started: Instant,
 }
 
@@ -82,11 +83,12 @@ impl Mesh {
         Self {
             calls: Arc::default(),
             mail: Mail::new(link.clone(), store.part("inbox")),
-            submitted: Arc::new(Submitted::new(link.clone(), notices.clone(), store.part("awaited"))),
+            submitted: Arc::new(Submitted::new(link.clone(), notices.clone(), store)),
             proposals: Arc::new(Proposals::new(link.clone(), notices.clone())),
             skills: Skills::new(link.clone()),
             taken: Arc::default(),
             locks: Arc::default(),
+            store: store.clone(),
             link,
             agent,
             notices,

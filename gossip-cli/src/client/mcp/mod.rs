@@ -16,6 +16,7 @@ mod name;
 mod parts;
 mod proposals;
 mod reasons;
+mod results;
 mod resume;
 mod skills;
 mod store;

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::answer::stopped;
 use super::backlog::Backlog;
 use super::link::{Link, RECONNECT};
-use crate::exit::Failure;
+use crate::exit::{Code, Failure};
 use crate::task;
 
 /// Interval of the looks for a committee. The agent reports neither a founding, nor the proposals that come with it.
@@ -62,23 +62,32 @@ impl Proposals {
             sleep(FOUNDING_CHECK).await;
         }
         let me = client.call(&GetInfo).await?.typed.name;
-        let mut changes = client.stream(&WatchEvents { kind: vec![EventKind::Decision], history: false }).await?;
+        let mut changes = match client.stream(&WatchEvents { kind: vec![EventKind::Decision], history: false }).await {
+            // An agent that refuses waits is polled.
+            Err(failure) if failure.code == Code::Busy => return self.look(&me).await,
+            changes => changes?,
+        };
         loop {
             // The first line says that the stream has begun.
             if let Ok(change) = timeout(RECHECK, changes.next()).await {
                 change?.ok_or_else(stopped)?;
             }
-            let decisions = client.call(&ListDecisions::default()).await?.typed.decisions;
-            let mut known = self.known.lock().await;
-            for decision in &decisions {
-                if let Some(event) = news(&mut known, &me, decision) {
-                    self.notices.withdraw(|older| is_request(older, decision.id));
-                    self.notices.add(event);
-                }
-            }
-            // The committee forgets old proposals.
-            known.retain(|id| decisions.first().is_none_or(|oldest| *id >= oldest.id));
+            self.look(&me).await?;
         }
+    }
+
+    async fn look(&self, me: &str) -> Result<(), Failure> {
+        let decisions = self.link.client()?.call(&ListDecisions::default()).await?.typed.decisions;
+        let mut known = self.known.lock().await;
+        for decision in &decisions {
+            if let Some(event) = news(&mut known, me, decision) {
+                self.notices.withdraw(|older| is_request(older, decision.id));
+                self.notices.add(event);
+            }
+        }
+        // The committee forgets old proposals.
+        known.retain(|id| decisions.first().is_none_or(|oldest| *id >= oldest.id));
+        Ok(())
     }
 }
 

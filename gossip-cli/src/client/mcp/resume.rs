@@ -42,6 +42,15 @@ impl Mesh {
             note += " This member does not know the `missing` tasks now. `wait` tells whether they end or are lost.";
             json["missing"] = missing.into();
         }
+
+        let mut unread = self.submitted.results.rows();
+        for task in &found.tasks {
+            unread.remove(&task.task);
+        }
+        if more == 0 && !unread.is_empty() {
+            note += &format!(" Further tasks have ended and are `unread`: {}. Show each for its result.", unread.len());
+            json["unread"] = unread.into_values().take(ITEMS).collect();
+        }
         Ok((note, json))
     }
 

@@ -2,10 +2,12 @@
 //!
 //! A data directory would keep them too. But the cluster expects such a member back, and gives it seats and copies first.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
 
@@ -15,7 +17,11 @@ use crate::output;
 ///
 /// The session has all items in memory, too. So a failure of the disk is only a warning.
 #[derive(Clone, Default)]
-pub(super) struct Store(Option<PathBuf>);
+pub(super) struct Store {
+    folder: Option<PathBuf>,
+    /// The error for each item that is only in memory. All parts of a store share this.
+    unsaved: Arc<Mutex<BTreeMap<PathBuf, String>>>,
+}
 
 impl Store {
     /// The store of the member that `key` stands for.
@@ -25,20 +31,20 @@ impl Store {
         if state.is_none() {
             output::warn("unread messages end with this session: set HOME or XDG_STATE_HOME to keep them");
         }
-        Self(state.map(|state| state.join("gossip/mcp").join(key)))
+        Self { folder: state.map(|state| state.join("gossip/mcp").join(key)), ..Self::default() }
     }
 
     pub(super) fn part(&self, name: &str) -> Self {
-        Self(self.0.as_ref().map(|folder| folder.join(name)))
+        Self { folder: self.folder.as_ref().map(|folder| folder.join(name)), unsaved: Arc::clone(&self.unsaved) }
     }
 
     pub(super) fn is_lasting(&self) -> bool {
-        self.0.is_some()
+        self.folder.is_some()
     }
 
     /// All items, in the order of their numbers.
     pub(super) fn load(&self) -> Vec<(u64, Value)> {
-        let files = self.0.as_ref().and_then(|folder| checked("read", folder, fs::read_dir(folder)));
+        let files = self.folder.as_ref().and_then(|folder| checked("read", folder, fs::read_dir(folder)));
         let read = |file: fs::DirEntry| {
             let number: u32 = file.file_name().to_str()?.parse().ok()?;
             let item = fs::read(file.path()).and_then(|bytes| Ok(Value::Object(serde_json::from_slice(&bytes)?)));
@@ -50,32 +56,60 @@ impl Store {
     }
 
     pub(super) fn put(&self, number: u64, item: &Value) {
-        let Some(folder) = &self.0 else { return };
-        let draft = folder.join("new");
-        let write = || {
-            DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-            fs::write(&draft, item.to_string())?;
-            fs::rename(&draft, folder.join(number.to_string()))
-        };
-        if let Err(error) = write() {
-            output::warn(&format!("the next session will lack an item: cannot write {}: {error}", draft.display()));
+        let Some(folder) = &self.folder else { return };
+        let file = folder.join(number.to_string());
+        self.unsaved().remove(&file);
+        if let Err(error) = write(folder, &file, item) {
+            output::warn(&format!("the next session will lack an item: {error}"));
+            self.unsaved().insert(file, error);
         }
     }
 
+    /// Fails if an item is not on the disk, or if a trial write fails.
+    pub(super) fn check(&self) -> Result<(), String> {
+        let Some(folder) = &self.folder else { return Ok(()) };
+        // The lock also keeps two trials apart.
+        let unsaved = self.unsaved();
+        if let Some(error) = unsaved.values().next() {
+            return Err(error.clone());
+        }
+
+        let file = folder.join("trial");
+        write(folder, &file, &Value::Null)?;
+        checked("remove", &file, fs::remove_file(&file));
+        Ok(())
+    }
+
+    fn unsaved(&self) -> MutexGuard<'_, BTreeMap<PathBuf, String>> {
+        self.unsaved.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn remove(&self, number: u64) {
-        let Some(folder) = &self.0 else { return };
+        let Some(folder) = &self.folder else { return };
         let file = folder.join(number.to_string());
+        self.unsaved().remove(&file);
         checked("remove", &file, fs::remove_file(&file));
     }
 
     /// Removes the folders that have no items.
     pub(super) fn prune(&self) {
-        let Some(folder) = &self.0 else { return };
+        let Some(folder) = &self.folder else { return };
         for part in fs::read_dir(folder).into_iter().flatten().flatten() {
             _ = fs::remove_dir(part.path());
         }
         _ = fs::remove_dir(folder);
     }
+}
+
+/// Replaces a file of a folder atomically.
+fn write(folder: &Path, file: &Path, item: &Value) -> Result<(), String> {
+    let draft = folder.join("new");
+    let steps = || {
+        DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+        fs::write(&draft, item.to_string())?;
+        fs::rename(&draft, file)
+    };
+    steps().map_err(|error| format!("cannot write to {}: {error}", folder.display()))
 }
 
 /// Warns of any error but a missing file.

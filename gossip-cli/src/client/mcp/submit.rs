@@ -10,17 +10,18 @@ use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::{CallToolResult, RequestId};
 use rmcp::service::RequestContext;
 use rmcp::{RoleServer, tool, tool_router};
-use serde_json::json;
-use tokio::time::Instant;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
 use super::super::reply::Reply;
-use super::answer::{Outcome, answer};
+use super::answer::{Outcome, answer, stopped};
 use super::arguments::{CancelTask, RateTask, ShowTasks, SubmitTask, milliseconds};
 use super::calls::deadline;
+use super::link::RECONNECT;
 use super::mesh::Mesh;
 use super::parts::{self, Text};
 use super::submitted::follow;
-use crate::exit::{Failure, Kind};
+use crate::exit::{Code, Failure, Kind};
 use crate::profile::parse_tags;
 
 /// Time for a worker to appear, before a skill counts as mistyped.
@@ -127,12 +128,30 @@ impl Mesh {
     /// Returns the state of a task at its end, or at the deadline.
     async fn await_end(&self, mut task: Reply<Task>, deadline: Instant) -> Reply<Task> {
         if !task.state.has_ended() && Instant::now() < deadline {
-            let id = task.task.clone();
             // The task exists, so its last state is returned whatever happens to the wait.
-            self.calls.wait(deadline, async { follow(&self.client()?, &id, &mut task).await }).await;
+            if let Some(Err(failure)) = self.calls.wait(deadline, self.follow_or_poll(&mut task)).await {
+                task.json["stale"] = failure.message.into();
+            }
         }
         self.explain(slice::from_mut(&mut task.json)).await;
         task
+    }
+
+    /// Keeps a task current until it has ended. It polls while an overloaded agent refuses waits.
+    async fn follow_or_poll(&self, task: &mut Reply<Task>) -> Result<(), Failure> {
+        let client = self.client()?;
+        let request = ShowTask { task: task.task.clone() };
+        while !task.state.has_ended() {
+            match follow(&client, &request.task, task).await {
+                Err(failure) if failure.code == Code::Busy => sleep(RECONNECT).await,
+                has_ended => return has_ended?.then_some(()).ok_or_else(stopped),
+            }
+            match client.call(&request).await {
+                Err(failure) if failure.code == Code::Busy => task.json["stale"] = failure.message.into(),
+                state => *task = state?,
+            }
+        }
+        Ok(())
     }
 
     /// Shows a task. An offset is one in its input until it has ended, and then in its result.
@@ -149,7 +168,7 @@ impl Mesh {
                 }
                 self.describe(call, task, 0)?
             }
-            Some(Err(failure)) if !is_held => return Err(failure),
+            Some(Err(failure)) if !is_held => return self.show_kept(call, id, offset, failure).await,
             _ => ("This is the input of your task.".into(), json!({ "task": id })),
         };
         let rest = self.add_input(&id, &mut json, offset).await?;
@@ -158,15 +177,45 @@ impl Mesh {
 
     /// The answer with a task, and with its result from an offset on. `wait` does not tell of an end that it shows.
     fn describe(&self, call: &RequestId, task: Reply<Task>, offset: usize) -> Outcome {
-        let Reply { typed: task, mut json } = task;
-        let next = Text::take(&mut json, "result").map(|result| result.put(&mut json, offset)).transpose()?.flatten();
+        let Reply { typed: task, json } = task;
         let warning = task.warning.map(|warning| format!(" Warning: {warning}.")).unwrap_or_default();
-        let note = format!("The task is {}.{warning}{}", task.state, parts::note(next));
+        let mut note = format!("The task is {}.{warning}", task.state);
         if task.state.has_ended() {
-            let submitted = Arc::clone(&self.submitted);
-            let id = task.task;
-            self.calls.on_delivery(call, async move { submitted.forget(&id).await });
+            let (rest, json) = self.deliver(call, task.task, json, offset)?;
+            return Ok((note + &rest, json));
+        }
+        if json["stale"].is_string() {
+            note += " This state may be out of date: `stale` says why.";
         }
         Ok((note, json))
+    }
+
+    /// Cuts the result of an ended task to one part. The whole result is kept until the model has its last part.
+    fn deliver(&self, call: &RequestId, id: String, whole: Value, offset: usize) -> Outcome {
+        let mut json = whole.clone();
+        let next = Text::take(&mut json, "result").map(|result| result.put(&mut json, offset)).transpose()?.flatten();
+        let submitted = Arc::clone(&self.submitted);
+        self.calls.on_delivery(call, async move {
+            if next.is_some() && submitted.is_open(&id).await {
+                submitted.results.keep_whole(&id, &whole);
+            }
+            submitted.forget(&id).await;
+            if next.is_none() {
+                submitted.results.drop_whole(&id);
+            }
+        });
+        Ok((parts::note(next), json))
+    }
+
+    /// Shows the unread result of a task that the agent has failed to show.
+    async fn show_kept(&self, call: &RequestId, id: String, offset: usize, failure: Failure) -> Outcome {
+        if let Some(task) = self.submitted.results.find(&id) {
+            let (rest, json) = self.deliver(call, id, task, offset)?;
+            return Ok((format!("The task has ended. This copy is kept until you have read all of it.{rest}"), json));
+        }
+        if failure.kind == Kind::NotFound && self.submitted.is_open(&id).await {
+            return Err(failure.hint("it may still run if a member that has it returns; `wait` then reports its end"));
+        }
+        Err(failure)
     }
 }

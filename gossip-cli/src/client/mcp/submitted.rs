@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use gossip_api::current::{GetReadiness, ListTasks, ShowTask, Task, WatchTask};
 use serde_json::{Value, json};
@@ -16,7 +16,7 @@ use super::answer::ITEMS;
 use super::backlog::Backlog;
 use super::link::{Link, RECONNECT};
 use super::mesh::DISCOVERY_TIME;
-use super::parts::Text;
+use super::results::Results;
 use super::store::Store;
 use crate::exit::{Failure, Kind};
 use crate::task;
@@ -27,10 +27,14 @@ const MAX_FOLLOWED: usize = 4;
 const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
 /// Further pause for each open task, since the agent lists them all.
 const SWEEP_PAUSE_PER_TASK: Duration = Duration::from_micros(500);
+/// Time for which a lost task is still looked for.
+const LOST_SECONDS: u64 = 24 * 60 * 60;
+/// Pause after each look at a lost task.
+const LOST_PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) struct Submitted {
     link: Link,
-    notices: Backlog,
+    pub(super) results: Results,
     store: Store,
     /// The agent limits the number of open tasks.
     open: Mutex<HashMap<String, Awaited>>,
@@ -46,13 +50,23 @@ struct Awaited {
     input: String,
     /// From this time on, the task is lost if the agent does not know it.
     known_by: Instant,
+    /// The time at which it was reported as lost, in Unix seconds.
+    lost_at: Option<u64>,
     follower: JoinHandle<()>,
 }
 
+impl Awaited {
+    fn is_lost(&self) -> bool {
+        self.lost_at.is_some()
+    }
+}
+
 impl Submitted {
-    pub(super) fn new(link: Link, notices: Backlog, store: Store) -> Self {
+    pub(super) fn new(link: Link, notices: Backlog, store: &Store) -> Self {
+        let results = Results::new(notices, store.part("long"));
+        let store = store.part("awaited");
         let connections = Semaphore::new(MAX_FOLLOWED);
-        Self { link, notices, store, open: Mutex::default(), connections, submitting: RwLock::default() }
+        Self { link, results, store, open: Mutex::default(), connections, submitting: RwLock::default() }
     }
 
     /// Follows the tasks of the member's earlier sessions, and begins the sweeps.
@@ -62,10 +76,15 @@ impl Submitted {
         for (number, item) in self.store.load() {
             if let (Some(id), Some(input)) = (item["task"].as_str(), item["input"].as_str()) {
                 let follower = task::spawn(Arc::clone(self).await_end(id.into()));
-                open.insert(id.into(), Awaited { number, input: input.into(), known_by, follower });
+                let lost_at = item["lost_at"].as_u64();
+                if lost_at.is_some() {
+                    follower.abort();
+                }
+                open.insert(id.into(), Awaited { number, input: input.into(), known_by, lost_at, follower });
             }
         }
 
+        task::spawn(Arc::clone(self).look_for_lost());
         let submitted = Arc::clone(self);
         task::spawn(async move {
             loop {
@@ -91,7 +110,10 @@ impl Submitted {
         let number = open.values().map(|awaited| awaited.number + 1).max().unwrap_or(0);
         self.store.put(number, &json!({ "task": id, "input": input }));
         let follower = task::spawn(Arc::clone(self).await_end(id.into()));
-        open.insert(id.into(), Awaited { number, input: input.into(), known_by: Instant::now(), follower });
+        open.insert(
+            id.into(),
+            Awaited { number, input: input.into(), known_by: Instant::now(), lost_at: None, follower },
+        );
     }
 
     pub(super) async fn contains(&self, task: &str) -> bool {
@@ -105,14 +127,14 @@ impl Submitted {
     }
 
     pub(super) async fn count(&self) -> usize {
-        self.open.lock().await.len()
+        self.open.lock().await.values().filter(|awaited| !awaited.is_lost()).count()
     }
 
     /// The awaited tasks that a list lacks, each with the start of its input.
     pub(super) async fn missing_from(&self, listed: &[Task]) -> Vec<Value> {
         let listed: HashSet<&String> = listed.iter().map(|task| &task.task).collect();
         let open = self.open.lock().await;
-        let missing = open.iter().filter(|(task, _)| !listed.contains(task)).take(ITEMS);
+        let missing = open.iter().filter(|(task, awaited)| !awaited.is_lost() && !listed.contains(task)).take(ITEMS);
         missing.map(|(task, awaited)| json!({ "task": task, "input": awaited.input })).collect()
     }
 
@@ -122,7 +144,7 @@ impl Submitted {
             self.store.remove(awaited.number);
             awaited.follower.abort();
         }
-        self.notices.withdraw(|event| event["event"] == "result" && event["task"] == task);
+        self.results.withdraw(task);
     }
 
     /// Follows a task, also across restarts of the agent. Its removal from the open tasks aborts this.
@@ -142,7 +164,7 @@ impl Submitted {
 
     /// Looks at each task that the agent does not list as unfinished.
     async fn sweep(&self) -> Result<(), Failure> {
-        let mut ids: HashSet<String> = self.open.lock().await.keys().cloned().collect();
+        let mut ids = self.ids(|awaited| !awaited.is_lost()).await;
         if ids.len() <= MAX_FOLLOWED {
             return Ok(());
         }
@@ -172,21 +194,47 @@ impl Submitted {
 
     /// Makes the event for `wait`, if the agent's answer says that the task is over.
     async fn update(&self, task: &str, state: Result<Reply<Task>, Failure>) {
-        self.notices.room().await;
+        self.results.room().await;
         let mut open = self.open.lock().await;
-        let Some(awaited) = open.get(task) else { return };
-        let end = match state {
-            Ok(state) if state.state.has_ended() => state.json,
-            Err(failure) if failure.kind == Kind::NotFound && Instant::now() >= awaited.known_by => {
-                json!({ "task": task, "state": "lost", "why": failure.message })
+        let Some(awaited) = open.get_mut(task) else { return };
+        let is_unknown = |failure: &Failure| failure.kind == Kind::NotFound && Instant::now() >= awaited.known_by;
+        match (state, awaited.lost_at) {
+            (Ok(mut end), lost_at) if end.state.has_ended() => {
+                end.json["input"] = awaited.input.as_str().into();
+                end.json["late"] = lost_at.map(|_| true).into();
+                self.results.announce(task, &end.json);
             }
+            (Err(failure), None) if is_unknown(&failure) => return self.report_lost(task, awaited, &failure.message),
+            (Err(failure), Some(at)) if is_unknown(&failure) && unix_seconds().saturating_sub(at) > LOST_SECONDS => {}
             _ => return,
-        };
+        }
 
-        self.notices.keep(result(end, &awaited.input));
         self.store.remove(awaited.number);
         awaited.follower.abort();
         open.remove(task);
+    }
+
+    fn report_lost(&self, task: &str, awaited: &mut Awaited, why: &str) {
+        self.results.announce(task, &json!({ "task": task, "input": awaited.input, "state": "lost", "why": why }));
+        awaited.lost_at = Some(unix_seconds());
+        self.store.put(awaited.number, &json!({ "task": task, "input": awaited.input, "lost_at": awaited.lost_at }));
+        awaited.follower.abort();
+    }
+
+    /// Looks at the lost tasks in turn, since a member that has one may return. Never ends.
+    async fn look_for_lost(self: Arc<Self>) {
+        loop {
+            sleep(SWEEP_INTERVAL).await;
+            for task in self.ids(Awaited::is_lost).await {
+                self.look(&task).await;
+                sleep(LOST_PAUSE).await;
+            }
+        }
+    }
+
+    async fn ids(&self, is_wanted: impl Fn(&Awaited) -> bool) -> HashSet<String> {
+        let open = self.open.lock().await;
+        open.iter().filter(|(_, awaited)| is_wanted(awaited)).map(|(task, _)| task.clone()).collect()
     }
 }
 
@@ -202,16 +250,6 @@ pub(super) async fn follow(client: &Client, task: &str, state: &mut Reply<Task>)
     Ok(false)
 }
 
-/// The event for a task that has ended, with the first part of its result.
-fn result(mut task: Value, input: &str) -> Value {
-    let mut event = json!({ "event": "result", "input": input });
-    for field in ["task", "can", "state", "worker", "why"] {
-        if !task[field].is_null() {
-            event[field] = task[field].take();
-        }
-    }
-    if let Some(text) = Text::take(&mut task, "result") {
-        text.put_first(&mut event);
-    }
-    event
+fn unix_seconds() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }

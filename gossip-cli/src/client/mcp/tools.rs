@@ -1,7 +1,8 @@
 //! The tools for members, keys and messages.
 
 use gossip_api::current::{
-    self as api, DeleteKey, ListKeys, ListMembers, ListWorkers, Query, QueryCounts, QueryLine, SetKey, Written, millis,
+    self as api, DeleteKey, Json as _, ListKeys, ListMembers, ListWorkers, Query, QueryCounts, QueryLine, SetKey,
+    Written, millis,
 };
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::CallToolResult;
@@ -131,6 +132,9 @@ impl Mesh {
             return Ok(("The aggregate is over the live members.".into(), aggregates));
         }
         let mut health = self.request(&api::GetStatus).await?;
+        if let Err(error) = self.store.check() {
+            add_store_problem(&mut health, &error);
+        }
         health.json["aggregates"] = aggregates["aggregates"].take();
         let advice = if health.problems.is_empty() { "" } else { " Their `next` steps are for an operator." };
         Ok((format!("Status: {}. Problems: {}.{advice}", health.status, health.problems.len()), health.json))
@@ -198,4 +202,18 @@ impl Mesh {
         let note = format!("Members asked: {asked}. Answers: {answered}. Failures: {failed}.{more}");
         Ok((note, json!({ "replies": list.items, "more": list.more })))
     }
+}
+
+/// Adds a failure of the state directory, which the agent does not know of.
+fn add_store_problem(health: &mut Reply<api::Health>, error: &str) {
+    health.typed.problems.push(api::Problem {
+        kind: "mcp_state".into(),
+        age_ms: None,
+        failure: true,
+        problem: format!("unread messages, unread results and awaited tasks will not outlast this session: {error}"),
+        next: "make the directory writable, or set XDG_STATE_HOME to another one".into(),
+    });
+    health.typed.status = api::Condition::Failing;
+    health.typed.healthy = false;
+    health.json = health.typed.to_json();
 }

@@ -1,6 +1,7 @@
 //! The tool that waits for whatever comes.
 
 use std::future::pending;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use rmcp::handler::server::wrapper::Parameters;
@@ -17,7 +18,7 @@ use super::calls::{MAX_WAIT, deadline};
 use super::inbox::Inbox;
 use super::link::RECONNECT;
 use super::mesh::{Mesh, MissingResult};
-use crate::exit::{Failure, Kind};
+use crate::exit::{Code, Failure, Kind};
 
 /// Delay of the search for a task. A reservation that another event ends at once would decline a task for nothing.
 const HEAD_START: Duration = Duration::from_millis(50);
@@ -29,6 +30,25 @@ const NEXT_STEPS: [(&str, &str); 2] =
 enum Wakeup {
     Task(Box<Offer>),
     Events,
+}
+
+/// The waits that an overloaded agent has refused during a call.
+#[derive(Default)]
+struct Refused {
+    messages: AtomicBool,
+    tasks: AtomicBool,
+}
+
+impl Refused {
+    fn note(&self) -> String {
+        let missing = match (self.messages.load(Relaxed), self.tasks.load(Relaxed)) {
+            (false, false) => return String::new(),
+            (true, false) => "messages",
+            (false, true) => "tasks for your skills",
+            (true, true) => "messages and tasks for your skills",
+        };
+        format!(" Warning: the agent is overloaded, so this answer may lack {missing}. Call again later.")
+    }
 }
 
 #[tool_router(router = wait_router, vis = "pub(super)")]
@@ -50,8 +70,9 @@ impl Mesh {
         self.proposals.follow();
 
         let turn = self.mail.turn(&self.calls, deadline).await?;
-        let mut inbox = self.open_inbox().await?;
-        let wakeup = self.calls.wait(deadline, self.wakeup(&mut inbox, &skills)).await.transpose()?;
+        let refused = Refused::default();
+        let mut inbox = self.open_inbox(&refused).await?;
+        let wakeup = self.calls.wait(deadline, self.wakeup(&mut inbox, &skills, &refused)).await.transpose()?;
         if let Some(Wakeup::Task(offer)) = wakeup {
             let (note, task) = self.hand_over(id, *offer, MissingResult::Refused).await?;
             return Ok((note, json!({ "events": [task], "more": false })));
@@ -76,23 +97,29 @@ impl Mesh {
 
         let warning =
             if list.items.is_empty() { self.reminder().await + &self.readiness_note().await } else { String::new() };
-        Ok((note(&list.items, more) + &warning, json!({ "events": list.items, "more": more })))
+        Ok((note(&list.items, more) + &warning + &refused.note(), json!({ "events": list.items, "more": more })))
     }
 
-    async fn wakeup(&self, inbox: &mut Option<Inbox>, skills: &[String]) -> Result<Wakeup, Failure> {
+    async fn wakeup(&self, inbox: &mut Option<Inbox>, skills: &[String], refused: &Refused) -> Result<Wakeup, Failure> {
         let offer = async {
             if skills.is_empty() {
                 return pending().await;
             }
             sleep(HEAD_START).await;
-            self.reserve(skills, OwnTask::Leave).await
+            loop {
+                match self.reserve(skills, OwnTask::Leave).await {
+                    Err(failure) if failure.code == Code::Busy => refused.tasks.store(true, Relaxed),
+                    offer => return offer,
+                }
+                sleep(RECONNECT).await;
+            }
         };
         tokio::select! {
             biased;
             offer = offer => Ok(Wakeup::Task(Box::new(offer?))),
             () = self.notices.arrival() => Ok(Wakeup::Events),
             () = self.published_by_others() => Ok(Wakeup::Events),
-            arrival = self.direct_message(inbox) => arrival.map(|()| Wakeup::Events),
+            arrival = self.direct_message(inbox, refused) => arrival.map(|()| Wakeup::Events),
         }
     }
 
@@ -106,21 +133,24 @@ impl Mesh {
         }
     }
 
-    async fn direct_message(&self, inbox: &mut Option<Inbox>) -> Result<(), Failure> {
+    async fn direct_message(&self, inbox: &mut Option<Inbox>, refused: &Refused) -> Result<(), Failure> {
         loop {
             if let Some(inbox) = inbox {
                 return inbox.arrival().await;
             }
             sleep(RECONNECT).await;
-            *inbox = self.open_inbox().await?;
+            *inbox = self.open_inbox(refused).await?;
         }
     }
 
-    /// `None` while another client of the agent reads the inbox. The other events still come then.
-    async fn open_inbox(&self) -> Result<Option<Inbox>, Failure> {
-        match self.mail.inbox(self.client()?).await {
+    /// `None` while the agent is overloaded, or another client reads the inbox. The other events still come then.
+    async fn open_inbox(&self, refused: &Refused) -> Result<Option<Inbox>, Failure> {
+        let inbox = self.mail.inbox(self.client()?).await;
+        let is_busy = inbox.as_ref().is_err_and(|failure| failure.code == Code::Busy);
+        refused.messages.store(is_busy, Relaxed);
+        match inbox {
             Ok(inbox) => Ok(Some(inbox)),
-            Err(failure) if failure.kind == Kind::Failed => Ok(None),
+            Err(failure) if is_busy || failure.kind == Kind::Failed => Ok(None),
             Err(failure) => Err(failure),
         }
     }
@@ -138,6 +168,12 @@ fn note(events: &[Value], more: bool) -> String {
     }
     if events.iter().any(|event| event["event"] == "result" && event["cut"] == true) {
         note += " The result is a part: call `show_tasks` with its task and `next_offset` as offset for the rest.";
+    }
+    if events.iter().any(|event| event["state"] == "lost") {
+        note += " A lost task may still run if a member that has it returns. `wait` then reports its end.";
+    }
+    if events.iter().any(|event| event["late"] == true) {
+        note += " A `late` result is that of a task which seemed lost.";
     }
     if more {
         note += " There are more: call again.";
