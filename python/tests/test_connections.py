@@ -95,3 +95,12 @@ class ConnectionsTest(Case):
             self.assertRaisesRegex(AgentUnreachable, "ulimit -n"),
         ):
             await Mesh.connect(self.folder / "a.sock")
+
+    async def test_an_agent_stops_while_clients_wait_for_a_decision(self) -> None:
+        a = await self.member("a")
+        await a.set_committee("a")
+        proposal = await a.propose("tea")
+        waiting = asyncio.create_task(a.api.call("GET /v1/committee/decisions", id=proposal, wait_ms=60_000))
+        await a.decisions()
+        await soon(a.api.call("POST /v1/leave"))
+        self.assertEqual((await soon(waiting))["decisions"][0]["outcome"], "open")

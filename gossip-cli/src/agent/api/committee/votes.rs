@@ -78,7 +78,7 @@ pub(crate) async fn decisions(state: &State, request: ListDecisions) -> Result<D
         });
         let (found, is_open) = known.await?.unwrap_or_default();
         let ends = !is_open && !found.is_empty();
-        if ends || tokio::time::timeout_at(deadline, changes.next()).await.is_err() {
+        if ends || tokio::time::timeout_at(deadline, changes.next()).await != Ok(true) {
             return match id {
                 Some(id) if found.is_empty() => Err(no_proposal(id)),
                 _ => Ok(filled!(Decisions { decisions: found, stale: !is_current })),
