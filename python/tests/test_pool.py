@@ -6,9 +6,9 @@ import signal
 from collections.abc import AsyncIterator
 from typing import Any
 
-from gossip_mesh import InvalidInput, Mesh, current_task
+from gossip_mesh import InvalidInput, Mesh, TaskFailed, current_task
 
-from .support import Case, agent_pid, eventually, soon, without_pools
+from .support import Case, agent_pid, eventually, soon, take, without_pools
 
 
 class PoolTest(Case):
@@ -105,3 +105,25 @@ class PoolTest(Case):
 
         gate.set()
         self.assertEqual((await soon(task.result()), began), (False, [1]))
+
+    async def test_a_result_may_be_longer_than_a_request_to_a_port(self) -> None:
+        a = await self.member("a", args=[*self.args, "--http=127.0.0.1:0"])
+        address = (await a.api.call("GET /v1/info"))["http"]
+        async with Mesh.connect(f"http://{address}") as remote:
+            remote.worker("repeat")(lambda count: "€" * count)
+            self.assertTrue(await soon(a.run("repeat", 400_000, retries=0)) == "€" * 400_000)
+
+    async def test_a_late_result_replaces_the_loss_that_a_handle_has_seen(self) -> None:
+        a = await self.member("a")
+        task = await a.submit("pay", retries=0)
+        worker = {"worker": 0, "can": ["pay"], "slots": 1}
+        async with a.api.stream("POST /v1/tasks/work/pool") as orders:
+            await a.api.call("PUT /v1/tasks/work/pool", pool=(await take(orders))["pool"], workers=[worker])
+            worker["runs"] = [(await take(orders))["ticket"]]
+        with self.assertRaisesRegex(TaskFailed, "was lost"):
+            await soon(task.result())
+
+        async with a.api.stream("POST /v1/tasks/work/pool") as orders:
+            await a.api.call("PUT /v1/tasks/work/pool", pool=(await take(orders))["pool"], workers=[worker])
+            await a.api.call("POST /v1/tasks/end", task=task.id, result="paid")
+        self.assertEqual(await soon(task.result()), "paid")

@@ -9,7 +9,7 @@ from ._kinds import reader
 from ._submitter import Submitter, has_ended
 from ._ticket import Ticket
 from ._values import Kind, decode_result
-from .errors import NotFound, WaitTimeout
+from .errors import Error, NotFound, TaskFailed, WaitTimeout
 
 U = TypeVar("U")
 if TYPE_CHECKING:
@@ -91,6 +91,10 @@ class Task(Generic[T]):
                 if not status.has_ended:
                     detail = status.why or status.progress or status.state
                     raise WaitTimeout(f"task {self.id} has not ended in {timeout:g} s: {detail}") from None
+        elif isinstance(self._ticket.outcome, TaskFailed) and self._ticket.outcome.state == "lost":
+            # Its worker may have come back with the result.
+            with contextlib.suppress(Error, asyncio.TimeoutError):
+                await asyncio.wait_for(self.status(), timeout)
         return self._ticket.result()
 
     async def _follow(self) -> None:

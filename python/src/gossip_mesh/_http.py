@@ -27,6 +27,9 @@ MAX_IDLE_SECONDS = 20
 _QUICK_CALLS = 4
 _MAX_CALLS = 32
 _SLOW_SECONDS = 0.05
+# A request that is refused for 5 s is logged, once a minute at most.
+_REFUSED_SECONDS = 5
+_WARNING_SECONDS = 60
 _open: "weakref.WeakSet[Connection]" = weakref.WeakSet()
 
 
@@ -130,6 +133,7 @@ class Client:
         self.is_closed = False
         self.loop = loop or asyncio.get_running_loop()
         self._token = token
+        self._next_warning = 0.0
         self._buffer = memoryview(bytearray(1 << 18))
         self._others: list[Client] = []
         self._head = "HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
@@ -217,6 +221,7 @@ class Client:
                 may_pass = (waits_for_room and isinstance(error, Busy)) or error.kind == "leaving"
                 if is_answered or not may_pass or time.monotonic() >= started + self.patience:
                     raise
+                self._warn_of_refusal(route, error, started)
             except (OSError, EOFError) as error:
                 if is_answered or (connection and not route.startswith("GET")):
                     message = f"the connection to the agent broke during {route}"
@@ -227,6 +232,12 @@ class Client:
                 if connection:
                     self._release(connection)
             await asyncio.sleep(pause := min(2 * pause, 0.25))
+
+    def _warn_of_refusal(self, route: str, error: Error, since: float) -> None:
+        now = time.monotonic()
+        if now >= max(since + _REFUSED_SECONDS, self._next_warning):
+            self._next_warning = now + _WARNING_SECONDS
+            log.warning("the agent refuses %s, which is repeated: %s", route, error)
 
     def _unreachable(self, error: OSError | EOFError) -> AgentUnreachable:
         if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):

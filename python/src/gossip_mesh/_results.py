@@ -11,7 +11,7 @@ from ._http import Client, log
 from ._loops import running_loop, spawn
 from ._run import Run
 from ._session import take_batch
-from ._values import Json, to_field
+from ._values import Json, from_field, to_field
 from .errors import AgentUnreachable, Busy, Error, InvalidInput, NotFound
 
 if TYPE_CHECKING:
@@ -93,6 +93,8 @@ class Results:
                 if isinstance(error, NotFound) and pool_id:
                     self._pool.reopen(pool_id)
                     continue
+                if isinstance(error, InvalidInput) and _move_to_parts(ends[0]):
+                    continue
                 if not has_warned:
                     log.warning("the agent has not taken %d results yet: %s", len(ends), error)
                     has_warned = True
@@ -139,6 +141,17 @@ async def _send_output(client: Client, run: Run, offset: int, pool_id: str | Non
 async def _send_part(client: Client, run: Run, data: bytes, offset: int | None) -> int:
     fields = to_field("data", data) | {"task": run.task.id, "try": run.task.attempt, "offset": offset}
     return int((await client.call("POST /v1/tasks/part", **fields))["length"])
+
+
+def _move_to_parts(end: _End) -> bool:
+    """Makes parts of a result that may be too long for one request. Such a result is alone in its batch."""
+    result = b"" if "error" in end.fields else from_field("result", end.fields)
+    if not end.run.ticket or len(result) <= _MAX_PART_BYTES:
+        return False
+    end.run.output += result
+    end.run.output_pool = None
+    end.fields = {"result": ""}
+    return True
 
 
 def _refusal(error: Error) -> Json:

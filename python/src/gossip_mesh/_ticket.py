@@ -75,6 +75,9 @@ class Ticket:
         state = line["state"]
         output = from_field("result", line)
         if state == "done":
+            # A late result replaces a loss or a failure.
+            if isinstance(self.outcome, TaskFailed):
+                self.outcome = output
             return self.settle(output)
         where = f" at {self.worker}" if self.worker else ""
         why = output.decode(errors="replace")

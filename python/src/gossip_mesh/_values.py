@@ -51,7 +51,7 @@ def _encode_text(text: str) -> bytes:
 def _encode_json(value: object) -> bytes:
     try:
         return dumps(value).encode()
-    except (TypeError, ValueError, RecursionError) as error:
+    except (TypeError, ValueError, OverflowError, RecursionError) as error:
         raise _unsendable(error) from None
 
 

@@ -20,7 +20,7 @@ const ANSWER_GRACE: Duration = Duration::from_secs(2);
 pub(crate) enum Class {
     /// It holds its connection until something happens.
     Wait,
-    /// The stream of a worker, or one that replaces many waits.
+    /// The stream of a worker.
     Service,
     /// It ends by itself.
     Call,
@@ -34,9 +34,7 @@ impl Class {
         match route.operation() {
             _ if is_of_worker && route.is_stream() => Self::Service,
             _ if is_of_worker => Self::Urgent,
-            Operation::ReserveTask | Operation::StandBy | Operation::ServeQuery | Operation::WatchResults => {
-                Self::Service
-            }
+            Operation::ReserveTask | Operation::StandBy | Operation::ServeQuery => Self::Service,
             Operation::EndTask
             | Operation::EndTasks
             | Operation::AddPart
@@ -64,8 +62,10 @@ impl Class {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// The agent waits for a request, or for the rest of one.
+    /// The agent waits for the first request, or for the rest of a long one.
     Receiving,
+    /// The client keeps the connection for its next request.
+    Idle,
     Serving(Class),
     /// The agent waits for the client to read an answer that has an end.
     Sending,
@@ -77,7 +77,9 @@ pub(super) enum Stage {
 #[derive(Debug)]
 struct Budget {
     max_waits: usize,
-    /// The size of each of the four reserves on top of that.
+    /// Maximum number of waits and streams of workers together.
+    max_streams: usize,
+    /// Further connections for calls, and as many again for urgent requests.
     reserve: usize,
     connections: usize,
     /// Requests that are being served, by class.
@@ -87,26 +89,28 @@ struct Budget {
 impl Budget {
     fn of_listener(listener: Guard) -> Self {
         let max_waits = listener.max_waits();
-        Self { max_waits, reserve: max_waits / 8, connections: 0, serving: [0; 4] }
+        // However many clients wait, as many workers find room again after a restart.
+        Self { max_waits, max_streams: 2 * max_waits, reserve: max_waits / 8, connections: 0, serving: [0; 4] }
     }
 
     fn of_files(files: usize) -> Self {
         // Other members, handlers and the disk need files too.
         let for_clients = files - (files / 8).max(64).min(files / 2);
         let reserve = (for_clients / 12).clamp(1, 32);
-        Self { max_waits: for_clients.saturating_sub(4 * reserve), reserve, connections: 0, serving: [0; 4] }
+        let max_waits = for_clients.saturating_sub(4 * reserve);
+        Self { max_waits, max_streams: max_waits + 2 * reserve, reserve, connections: 0, serving: [0; 4] }
     }
 
     fn is_full(&self) -> bool {
-        self.connections >= self.max_waits + 4 * self.reserve
+        self.connections >= self.max_streams + 2 * self.reserve
     }
 
     fn admits(&self, class: Class) -> bool {
         let [waits, services, calls, _] = self.serving;
-        let has_room = waits + services + calls < self.max_waits + 3 * self.reserve;
+        let has_room = waits + services + calls < self.max_streams + self.reserve;
         match class {
-            Class::Wait => has_room && waits < self.max_waits && waits + services < self.max_waits + self.reserve,
-            Class::Service => has_room && waits + services < self.max_waits + 2 * self.reserve,
+            Class::Wait => has_room && waits < self.max_waits && waits + services + self.reserve < self.max_streams,
+            Class::Service => has_room && waits + services < self.max_streams,
             Class::Call => has_room,
             Class::Urgent => true,
         }
@@ -198,6 +202,9 @@ impl Admission {
     pub(super) fn note_progress(&mut self, now: Instant, id: u64) {
         if let Some(connection) = self.connections.get_mut(&id) {
             connection.since = now;
+            if connection.stage == Stage::Idle {
+                connection.stage = Stage::Receiving;
+            }
         }
     }
 
@@ -206,6 +213,8 @@ impl Admission {
         let [own, _] = self.budgets(listener);
         let needs_own = own.is_full();
         let stands_still = |connection: &Connection| match connection.stage {
+            // Otherwise clients that poll would keep all places.
+            Stage::Idle => true,
             Stage::Receiving => now >= connection.since + REQUEST_GRACE,
             Stage::Sending => now >= connection.since + ANSWER_GRACE,
             Stage::Serving(_) | Stage::Evicted => false,
@@ -243,8 +252,8 @@ mod tests {
     fn each_class_leaves_room_for_the_more_urgent_ones() {
         let now = Instant::now();
         for (files, listener, expected) in [
-            (8192, Guard::Owner, [1024, 256, 128, 128]),
-            (8192, Guard::Loopback, [64, 16, 8, 8]),
+            (8192, Guard::Owner, [1024, 1024, 128, 128]),
+            (8192, Guard::Loopback, [64, 64, 8, 8]),
             (256, Guard::Owner, [128, 32, 16, 16]),
         ] {
             let mut admission = Admission::new(files);
@@ -262,6 +271,20 @@ mod tests {
             fill(&mut admission, now, Guard::Application, class);
         }
         assert_eq!(fill(&mut admission, now, Guard::Owner, Class::Urgent), 16);
+    }
+
+    #[test]
+    fn clients_that_await_results_take_no_place_of_a_worker() {
+        let mut routes = gossip_api::current::ROUTES.iter();
+        let route = routes.find(|route| route.operation() == Operation::WatchResults).unwrap();
+        let now = Instant::now();
+        let mut admission = Admission::new(8192);
+        fill(&mut admission, now, Guard::Loopback, Class::of(route, ""));
+        assert_eq!(fill(&mut admission, now, Guard::Loopback, Class::Service), 64);
+
+        let polling = admission.open(now, Guard::Loopback).unwrap();
+        admission.set_stage(now, polling, Stage::Idle);
+        assert_eq!(admission.evict(now, Guard::Loopback), Some(polling));
     }
 
     #[test]

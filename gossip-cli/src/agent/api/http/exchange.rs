@@ -129,7 +129,7 @@ impl Exchange {
             state.output = Output::Flushed;
             // The next request may have arrived already.
             if state.stage != Stage::Answering {
-                self.report(admission::Stage::Receiving);
+                self.report(admission::Stage::Idle);
             }
         }
         if state.stage == Stage::Answered {

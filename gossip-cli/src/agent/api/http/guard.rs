@@ -192,7 +192,7 @@ impl Guard {
         matches!(self, Self::Owner | Self::Application)
     }
 
-    /// Maximum number of requests that wait. Half as many further connections are reserved for other requests.
+    /// Maximum number of requests that wait. Further connections are reserved for other requests.
     pub(crate) fn max_waits(self) -> usize {
         if self.is_socket() { 1024 } else { 64 }
     }

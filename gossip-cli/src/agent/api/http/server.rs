@@ -75,7 +75,7 @@ async fn accept(
     let mut connections = JoinSet::new();
     let gauge = state.mesh.add_limit(guard.connection_limit());
     loop {
-        gauge.set(connections.len());
+        gauge.set(connections.len().min(guard.max_waits()));
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok(stream) => {
