@@ -20,7 +20,7 @@ pub struct Merkle {
 pub fn hash(key: &Key, version: u64) -> u64 {
     let mut hasher = DefaultHasher::new();
     hasher.write(key);
-    hasher.write_u64(version);
+    hasher.write(&version.to_le_bytes());
     hasher.finish()
 }
 

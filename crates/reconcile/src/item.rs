@@ -28,7 +28,7 @@ impl HashKey {
     /// bits expose numbers that are no version of this key.
     pub(crate) fn version(&self, key: &[u8], hash_of_key: KeyHash, version: &[u8]) -> NonZeroU64 {
         let mut hasher = self.0;
-        hasher.write_u64(key.len() as u64);
+        hasher.write(&(key.len() as u64).to_le_bytes());
         hasher.write(key);
         hasher.write(version);
         let hash = (hasher.finish() >> 32).clamp(1, u64::from(u32::MAX) - 1);

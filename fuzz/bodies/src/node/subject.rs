@@ -161,7 +161,7 @@ impl Subject {
             assert!(0 < len && len <= allowed, "{len} bytes, {allowed} allowed");
             Some((to, len))
         })?;
-        self.sent.write_u64(to);
+        self.sent.write(&to.to_le_bytes());
         self.sent.write(&buf[..len]);
         Some((to, len))
     }
