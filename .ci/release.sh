@@ -1,12 +1,21 @@
 # shellcheck shell=bash
 # The releases, for the scripts that compare with them. CONTRIBUTING.md explains how to add one.
-declare -A commits=([0.1.0]=fb338c9 [0.1.1]=83565ed [0.1.2]=2601eddf [0.1.3]=361a2385)
 # The oldest comes first.
-mapfile -t releases < <(printf '%s\n' "${!commits[@]}" | sort -V)
+commits=("0.1.0=fb338c9" "0.1.1=83565ed" "0.1.2=2601eddf" "0.1.3=361a2385")
+releases=("${commits[@]%=*}")
+
+# Takes a key and pairs KEY=VALUE, and prints the key's value, if any. The bash of macOS has no associative arrays.
+value_of() {
+    local pair
+    for pair in "${@:2}"; do
+        [ "${pair%%=*}" != "$1" ] || printf '%s\n' "${pair#*=}"
+    done
+}
 
 # Prints the commit of a released version.
 commit_of() {
-    local commit=${commits[$1]-}
+    local commit
+    commit=$(value_of "$1" "${commits[@]}")
     if [ -z "$commit" ]; then
         printf 'error: %s is no release\n hint: there are %s\n' "$1" "${releases[*]}" >&2
         return 2
