@@ -81,7 +81,7 @@ async fn a_node_in_javascript_joins_reads_writes_stays_and_leaves() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("interop");
     let there = std::process::Command::new("node").arg("--version").output().is_ok();
     if !there || !folder.join("node_modules").is_dir() {
-        eprintln!("skipped: needs Node.js 20, and `npm install` in {}", folder.display());
+        gossip_conformance::machine::skip(&format!("Node.js 20, and `npm install` in {}", folder.display()));
         return;
     }
     let (a, addr) = node(None).await;

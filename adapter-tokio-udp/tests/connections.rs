@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use gossip_adapter_tokio_udp::{Options, UdpNode, bind};
+use gossip_conformance::machine::{Need, lacks};
 use gossip_core::kv::Scope;
 use gossip_core::{Config, Event, Identity, MemberChange, NodeId};
 use gossip_handle::frame::Preamble;
@@ -30,7 +31,7 @@ async fn start(name: &str) -> UdpNode {
     bind("127.0.0.1:0".parse().unwrap(), options(name)).await.unwrap()
 }
 
-/// Connects from `from` if the machine has that address. This leaves the address of the real members to them.
+/// Connects from `from`. This leaves the address of the real members to them.
 fn connect(to: SocketAddr, from: Ipv4Addr) -> Option<TcpStream> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).ok()?;
     if socket.bind(&SocketAddr::new(from.into(), 0).into()).is_err() {
@@ -40,21 +41,8 @@ fn connect(to: SocketAddr, from: Ipv4Addr) -> Option<TcpStream> {
     Some(socket.into())
 }
 
-/// Raises the limit of open files, which this test shares with all others of the program.
-#[cfg(unix)]
-fn allow_more_open_files() {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let limit = getrlimit(Resource::Nofile);
-    let wanted = limit.maximum.map_or(4096, |most| most.min(4096));
-    if limit.current.is_some_and(|current| current < wanted) {
-        setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), ..limit }).expect("the hard limit allows it");
-    }
-}
-
 /// Opens `count` connections to `target`. Some come from the address of the members and claim to be `member`.
 fn flood(target: SocketAddr, member: SocketAddr, count: usize, opened: &AtomicUsize) {
-    #[cfg(unix)]
-    allow_more_open_files();
     let mut held = VecDeque::new();
     // A linear congruential generator with a fixed seed, for the same connections in each run.
     let mut state = 1_u32;
@@ -113,6 +101,9 @@ fn memory() -> Option<(i64, i64)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_that_make_no_sense_cost_no_memory_and_disturb_no_member() {
+    if lacks(Need::OpenFiles) || lacks(Need::LoopbackRange) {
+        return;
+    }
     let count = std::env::var("GOSSIP_CONNECTIONS").map_or(2000, |count| count.parse().expect("a number"));
     let (target, member) = (start("target").await, start("member").await);
     member.handle().join(target.local_addr()).await.unwrap();

@@ -4,6 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Output};
 
+use gossip_conformance::machine::{Need, lacks, skip};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -163,16 +164,17 @@ fn a_client_refuses_a_default_socket_in_a_folder_of_others() {
     assert!(both().iter().all(|said| said.contains("other users can write")), "{:?}", both());
     fs::set_permissions(&folder, Permissions::from_mode(0o700)).unwrap();
     assert!(both().iter().all(|said| said.contains("alive")), "{:?}", both());
-    // Only root can give a folder away.
     if std::os::unix::fs::chown(&folder, Some(54321), None).is_ok() {
         assert!(both().iter().all(|said| said.contains("belongs to user 54321")), "{:?}", both());
+    } else {
+        skip("root, to give a folder away");
     }
 }
 
 #[test]
 fn a_client_without_variables_finds_the_agent_in_the_usual_runtime_folder() {
-    if !Command::new("unshare").args(["-rm", "true"]).status().is_ok_and(|status| status.success()) {
-        return eprintln!("skipped: this needs a mount namespace, for a /run of its own");
+    if lacks(Need::MountNamespace) {
+        return;
     }
     let site = Site::new();
     let _agent = site.start("a", &[]);

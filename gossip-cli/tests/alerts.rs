@@ -2,6 +2,7 @@
 //!
 //! `.ci/full packages/alerts` evaluates the rules with `promtool`.
 
+use gossip_conformance::machine::{Need, lacks};
 use gossip_member::Kind;
 use serde_json::Value;
 
@@ -57,9 +58,11 @@ fn a_log_can_be_json_and_members_show_their_versions() {
     }
 }
 
-#[cfg(target_os = "linux")]
 #[test]
 fn an_agent_raises_its_soft_limit_of_open_files() {
+    if lacks(Need::Proc) || lacks(Need::OpenFiles) {
+        return;
+    }
     let site = Site::new();
     let limited = ["sh", "-c", r#"ulimit -Sn 200 && ulimit -Hn 900 && exec "$0" "$@""#];
     let agent = crate::support::Agent::spawn_by(&site, "a", &limited, &site.agent_args("a", &[]));

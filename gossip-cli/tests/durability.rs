@@ -11,6 +11,8 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use gossip_conformance::machine::{Need, lacks};
+
 use crate::support::client::{Client, request};
 use crate::support::{Agent, PATIENCE, Site, number};
 use serde_json::{Value, json};
@@ -257,26 +259,22 @@ fn many_clients_share_the_trips_to_the_disk() {
     assert!(held(&site.path("a.sock")).contains_key("c63k0"));
 }
 
-/// Runs an agent whose data folder is a separate file system of 8 MiB. Returns `None` where mounting is not allowed.
-fn agent_on_a_small_disk(site: &Site) -> Option<Agent> {
+/// Runs an agent whose data folder is a separate file system of 8 MiB.
+fn agent_on_a_small_disk(site: &Site) -> Agent {
     std::fs::create_dir(site.path("data")).expect("the folder is writable");
     let mount = format!("mount -t tmpfs -o size=8m gossip-test '{}'", site.arg("data"));
-    let possible = Command::new("unshare").args(["-rm", "sh", "-c", &mount]).output();
-    if !possible.is_ok_and(|output| output.status.success()) {
-        return None;
-    }
     let script = format!("{mount} && exec \"$@\"");
     let args = site.agent_args("a", &["--data-dir", &site.arg("data")]);
-    Some(Agent::spawn_by(site, "a", &["unshare", "-rm", "sh", "-c", &script, "sh"], &args))
+    Agent::spawn_by(site, "a", &["unshare", "-rm", "sh", "-c", &script, "sh"], &args)
 }
 
 #[test]
 fn a_full_disk_refuses_writes_answers_reads_and_recovers() {
-    let site = Site::new();
-    let Some(agent) = agent_on_a_small_disk(&site) else {
-        println!("no file system of one's own can be mounted here: the unit tests of gossip-member show the same");
+    if lacks(Need::MountNamespace) {
         return;
-    };
+    }
+    let site = Site::new();
+    let agent = agent_on_a_small_disk(&site);
     agent.run(&["set", "before", "1"]).ok();
     let rival = Path::new("/proc").join(agent.pid().to_string()).join(format!("root{}/rival", site.arg("data")));
     let mut file = std::fs::File::create(&rival).expect("the agent's disk can be reached");

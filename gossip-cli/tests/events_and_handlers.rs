@@ -63,7 +63,7 @@ fn a_handler_need_not_read_its_event() {
 fn a_handler_that_takes_too_long_is_killed_with_all_that_it_started() {
     let site = Site::new();
     let pipe = site.path("pipe");
-    rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).unwrap();
+    crate::support::make_fifo(&pipe);
     let command = format!("message=exec > '{}'; echo begun; sleep 1000 & sleep 1000", pipe.display());
     let table = format!("[agent]\non_event = [\"{command}\"]\non_event_seconds = 1\n");
     site.file("gossip.toml", format!("preset = \"local\"\n{table}"));
@@ -103,7 +103,7 @@ fn a_handler_of_an_unknown_kind_is_refused_at_the_start() {
 fn handlers_that_are_too_slow_cost_events_and_nothing_else() {
     let site = Site::new();
     let pipe = site.path("pipe");
-    rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).unwrap();
+    crate::support::make_fifo(&pipe);
     // Each handler waits until the test writes to the pipe.
     let command = format!("message=read x < '{}'", pipe.display());
     let limits = "on_event_at_once = 2\non_event_waiting = 3\n";

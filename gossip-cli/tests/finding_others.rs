@@ -1,20 +1,9 @@
 //! Contacts as they occur in practice: names that resolve late or to several addresses, beside contacts that are gone.
 
-use std::process::Command;
-
+use gossip_conformance::machine::{Need, lacks};
 use gossip_conformance::unused_addr;
 
 use crate::support::{Agent, Site};
-
-/// Returns true if the test may mount files of its own, which define the names that it invents.
-fn has_namespaces() -> bool {
-    let tried = Command::new("unshare").args(["-rm", "true"]).status();
-    let has = tried.is_ok_and(|status| status.success());
-    if !has {
-        println!("no file system of one's own can be mounted here");
-    }
-    has
-}
 
 /// Starts an agent that knows the names in the file `hosts`, and has no name server.
 fn start_with_hosts(site: &Site, name: &str, more: &[&str]) -> Agent {
@@ -27,7 +16,7 @@ fn start_with_hosts(site: &Site, name: &str, more: &[&str]) -> Agent {
 
 #[test]
 fn a_name_that_comes_late_is_found_and_one_that_never_comes_delays_nobody() {
-    if !has_namespaces() {
+    if lacks(Need::MountNamespace) {
         return;
     }
     let site = Site::new();
@@ -45,7 +34,7 @@ fn a_name_that_comes_late_is_found_and_one_that_never_comes_delays_nobody() {
 
 #[test]
 fn all_addresses_of_a_name_are_tried_and_the_own_one_is_left_out() {
-    if !has_namespaces() {
+    if lacks(Need::MountNamespace) || lacks(Need::LoopbackRange) {
         return;
     }
     let site = Site::new();

@@ -5,6 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use gossip_conformance::machine::{Need, lacks};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde::Deserialize;
 
@@ -132,9 +133,7 @@ impl Cluster {
     fn run_example(&self, example: &str, case: &Case) {
         assert!(!FOREIGN_PLACES.iter().any(|place| example.contains(place)), "add a replacement for: {example}");
 
-        let mut needed = OPTIONAL_PROGRAMS.iter().filter(|program| example.contains(*program));
-        if let Some(program) = needed.find(|program| self.run(&format!("command -v {program}")).is_err()) {
-            eprintln!("skipped, because {program} is missing: {example}");
+        if OPTIONAL_PROGRAMS.into_iter().any(|program| example.contains(program) && lacks(Need::Program(program))) {
             return;
         }
 

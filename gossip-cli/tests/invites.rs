@@ -4,6 +4,8 @@ use std::fs::File;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
+use gossip_conformance::machine::{Need, lacks};
+
 use crate::support::{Agent, Site, gossip};
 
 fn program() -> Command {
@@ -19,6 +21,9 @@ fn agent(site: &Site, name: &str) -> Command {
 
 #[test]
 fn three_commands_make_an_encrypted_cluster_whose_members_invite_others() {
+    if lacks(Need::LoopbackRange) {
+        return;
+    }
     let site = Site::new();
     // No other test uses this address, so the default port is free there.
     let file = File::create(site.path("invite")).unwrap();
@@ -65,6 +70,9 @@ fn an_invite_carries_the_label_and_is_refused_as_an_argument_and_on_http_ports()
 
 #[test]
 fn after_a_key_change_by_invites_only_the_new_invite_works() {
+    if lacks(Need::LoopbackRange) {
+        return;
+    }
     let site = Site::new();
     let keep = |invite: &str| {
         site.file("invite", invite);

@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use gossip_conformance::machine::{Need, lacks};
+
 use crate::support::{Agent, Site, gossip_with_input};
 
 fn input(number: usize, len: usize) -> Vec<u8> {
@@ -44,10 +46,12 @@ fn parts_are_printed_as_they_come_and_only_once() {
     }
 }
 
-#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "long: moves 1 GB through the cluster"]
 fn a_hundred_large_tasks_outlast_a_killed_agent_within_the_limit_of_memory() {
+    if lacks(Need::Proc) {
+        return;
+    }
     let (count, len) = (crate::support::number("GOSSIP_LARGE_TASKS", 100) as usize, 5_000_000);
     let peak = |agent: &Agent| -> usize {
         let status = std::fs::read_to_string(format!("/proc/{}/status", agent.pid().as_raw_nonzero())).unwrap();

@@ -10,6 +10,8 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use gossip_conformance::machine::{Need, lacks};
+
 use crate::support::client::{Client, request};
 use crate::support::{Agent, PATIENCE, Site, number};
 use serde_json::Value;
@@ -231,6 +233,9 @@ fn info(client: &mut Client) -> Value {
 }
 
 fn all_writes_arrive(data: bool) {
+    if lacks(Need::Proc) {
+        return;
+    }
     let load = Load::asked_for();
     let cluster = Cluster::start("preset = \"lan\"\n", data);
     assert_eq!(cluster.agents.len(), AGENTS);
@@ -253,6 +258,9 @@ fn writes_that_are_kept_on_disk_arrive_at_all_within_their_memory() {
 
 #[test]
 fn keys_beyond_the_limit_of_the_map_are_refused_by_name_and_the_others_arrive() {
+    if lacks(Need::Proc) {
+        return;
+    }
     let load = Load { keys: u64::MAX, ..Load::asked_for() };
     // A third of the attempted writes.
     let max = load.rate * load.length.as_secs() / 3;

@@ -4,6 +4,8 @@ use std::io::{BufRead as _, BufReader, Lines, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use gossip_conformance::machine::skip;
+
 use crate::access::{TOKEN, read_only, token_file};
 use crate::support::{Agent, PATIENCE, Site};
 use serde_json::{Value, json};
@@ -36,7 +38,7 @@ impl Browser {
         let mut command = Command::new("chromedriver");
         let started = command.arg("--port=0").stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
         let Ok(mut driver) = started else {
-            eprintln!("skipped: there is no chromedriver; Debian has it in the packages chromium and chromium-driver");
+            skip("chromedriver; Debian has it in chromium-driver");
             return None;
         };
         let mut output = BufReader::new(driver.stdout.take().expect("piped")).lines();

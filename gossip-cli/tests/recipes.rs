@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use gossip_conformance::machine::{Need, lacks};
+
 use crate::manual::{Shell, blocks, root};
 use crate::support::{Agent, Site};
 
@@ -113,8 +115,10 @@ fn the_crawler_fetches_each_page_once_and_repeats_only_failures() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
 fn the_state_reaches_another_member_both_ways() {
+    if lacks(Need::Proc) || lacks(Need::Program("shuf")) {
+        return;
+    }
     let [by_messages, by_key] = recipe("State for everybody");
     let shell = Shell::new(true);
     let [_own, other] = two_machines(&shell);

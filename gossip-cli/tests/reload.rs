@@ -1,5 +1,7 @@
 //! SIGHUP and `config check`: what a changed file changes, and what it does not.
 
+use gossip_conformance::machine::{Need, lacks};
+
 use crate::support::{Agent, Site, gossip};
 use serde_json::{Value, json};
 
@@ -57,10 +59,12 @@ fn http_begins_moves_and_ends_without_a_restart() {
     let first = agent.ask(&["info"])["http"].clone();
     agent.ready["http"] = first.clone();
     assert_eq!(agent.http_get("/v1/info").status, 200);
-    reload(&site, &agent, "[agent]\nhttp = \"[::1]:0\"\n");
-    agent.ready["http"] = agent.ask(&["info"])["http"].clone();
-    assert_ne!(agent.ready["http"], first);
-    assert_eq!(agent.http_get("/v1/info").status, 200);
+    if !lacks(Need::Ipv6) {
+        reload(&site, &agent, "[agent]\nhttp = \"[::1]:0\"\n");
+        agent.ready["http"] = agent.ask(&["info"])["http"].clone();
+        assert_ne!(agent.ready["http"], first);
+        assert_eq!(agent.http_get("/v1/info").status, 200);
+    }
     reload(&site, &agent, "");
     assert_eq!(agent.ask(&["info"])["http"], Value::Null);
 }

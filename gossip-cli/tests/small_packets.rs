@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use gossip_conformance::machine::{Need, lacks};
+
 use crate::support::{Agent, Site};
 
 /// Starts an agent in the network namespace of process `of`, whose loopback device carries 1100 bytes at a time.
@@ -12,16 +14,15 @@ fn start(site: &Site, name: &str, of: &str, more: &[&str]) -> Agent {
 
 #[test]
 fn what_does_not_fit_a_link_arrives_all_the_same() {
+    if lacks(Need::NetworkNamespace) {
+        return;
+    }
     let site = Site::new();
     let ready = site.arg("ready");
     let script = format!("ip link set lo mtu 1100 up && echo > '{ready}' && exec sleep 600");
-    let Ok(mut network) = Command::new("unshare").args(["-rn", "sh", "-c", &script]).spawn() else {
-        return println!("no network of one's own can be had here");
-    };
+    let mut network = Command::new("unshare").args(["-rn", "sh", "-c", &script]).spawn().unwrap();
     while !site.path("ready").exists() {
-        if network.try_wait().unwrap().is_some() {
-            return println!("no network of one's own can be had here");
-        }
+        assert_eq!(network.try_wait().unwrap(), None, "{script}");
     }
     let of = network.id().to_string();
     // Once with datagrams alone, and once with a stream lane for large data.

@@ -47,7 +47,7 @@ fn a_list_says_why_a_task_waits_and_a_failure_what_went_wrong() {
     assert_eq!(row(&agents[0])["why"], "no live member can \"break\"");
     let script = "gossip=$0; $gossip task progress $GOSSIP_TASK half; read line < $1; echo no ink; exit 3";
     let pipe = site.arg("pipe");
-    rustix::fs::mkfifoat(rustix::fs::CWD, site.path("pipe"), rustix::fs::Mode::RWXU).unwrap();
+    crate::support::make_fifo(&site.path("pipe"));
     let command = ["--", "sh", "-c", script, env!("CARGO_BIN_EXE_gossip"), &pipe];
     let worker = agents[1].stream(&[&["work", "--can", "break"], &command[..]].concat());
     let progress = agents[0].poll("progress", |agent| Some(row(agent)).filter(|row| row["progress"] == "half"));

@@ -1,5 +1,6 @@
 //! Trust and the choice of workers, with real agents.
 
+use gossip_conformance::machine::{Need, lacks};
 use serde_json::{Value, json};
 
 use crate::support::client::Client;
@@ -77,9 +78,11 @@ fn tasks_follow_skills_and_keys_and_say_what_they_wait_for() {
     }
 }
 
-#[cfg(target_os = "linux")]
 #[test]
 fn a_worker_above_its_limit_takes_no_task() {
+    if lacks(Need::Proc) {
+        return;
+    }
     let site = Site::new();
     let a = site.start("a", &[]);
     let is_over = std::sync::atomic::AtomicBool::new(false);

@@ -22,6 +22,7 @@ T = TypeVar("T")
 # Far more than is needed, even on a busy machine.
 PATIENCE = 30
 LONG = os.environ.get("GOSSIP_LONG") == "1"
+HAS_PROC = os.path.exists("/proc/self/stat")
 LOOPBACK = "127.0.0.1:0"
 
 os.environ.pop("GOSSIP_INVITE", None)

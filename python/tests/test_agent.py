@@ -3,16 +3,28 @@
 import asyncio
 import os
 import signal
+import subprocess
 import time
 from pathlib import Path
 from unittest import mock
 
 from gossip_mesh import AgentUnreachable, Change, Error, InvalidInput, Mesh, Unconfirmed
 
-from .support import LOOPBACK, Case, agent_pid, eventually, soon, take
+from .support import HAS_PROC, LOOPBACK, Case, agent_pid, eventually, soon, take
+
+
+def ps(pid: int, column: str) -> str:
+    command = ["ps", "-ww", "-o", f"{column}=", "-p", str(pid)]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout.strip()
+
+
+def command_line(pid: int) -> str:
+    return Path(f"/proc/{pid}/cmdline").read_text() if HAS_PROC else ps(pid, "command")
 
 
 def is_running(pid: int) -> bool:
+    if not HAS_PROC:
+        return ps(pid, "stat")[:1] not in ("", "Z")
     try:
         return ") Z " not in Path(f"/proc/{pid}/stat").read_text()
     except OSError:
@@ -51,7 +63,7 @@ class AgentTest(Case):
     async def test_members_meet_by_an_invite_and_leave_when_closed(self) -> None:
         a, b = await self.pair()
         self.assertEqual([it.name for it in await a.members(tags={"role": "b"})], ["b"])
-        self.assertNotIn(self.invite.encode(), Path(f"/proc/{agent_pid(b)}/cmdline").read_bytes())
+        self.assertNotIn(self.invite, command_line(agent_pid(b)))
         async with a.events("member") as events:
             await b.close()
             while (event := await take(events))["change"] != "left":

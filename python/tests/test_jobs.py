@@ -11,7 +11,7 @@ from gossip_mesh import Busy, Conflict, Error, Fail, NotFound, Retry, TaskFailed
 from gossip_mesh._http import Connection
 from gossip_mesh.errors import from_agent
 
-from .support import LONG, PATIENCE, Case, agent_pid, eventually, soon
+from .support import HAS_PROC, LONG, PATIENCE, Case, agent_pid, eventually, soon
 
 
 class JobTest(Case):
@@ -138,6 +138,7 @@ class JobTest(Case):
             self.assertEqual((await messages.get(PATIENCE)).read(list[int]), [1, 2])
 
     @unittest.skipUnless(LONG, "long")
+    @unittest.skipUnless(HAS_PROC, "needs /proc")
     async def test_map_over_large_inputs_needs_little_memory(self) -> None:
         a = await self.member("a")
         a.worker("size", slots=4)(len)

@@ -16,7 +16,7 @@ import gossip_mesh
 from gossip_mesh import Fail, Mesh, Retry, TaskFailed, TaskOptions, current_task
 from gossip_mesh._http import Connection
 
-from .support import Case, agent_pid, eventually, soon, take, without_pools
+from .support import HAS_PROC, Case, agent_pid, eventually, soon, take, without_pools
 
 TYPES = {str: {"string"}, bool: {"boolean"}, int: {"integer", "number"}, float: {"number"}, list: {"array"}}
 
@@ -95,7 +95,7 @@ async def use_everything(a: Mesh) -> None:
     await asyncio.gather(a.get_agreed("k"), a.delete_agreed("k"))
     proposal = await a.propose("t", voters=["a"], tags={"x": "y"}, percent=50, expires=60)
     await asyncio.gather(a.vote(proposal, True, "why"), a.decision(proposal))
-    a.worker(["s", "t"], max_load=100)(lambda text: iter([text]))
+    a.worker(["s", "t"], max_load=100 if HAS_PROC else None)(lambda text: iter([text]))
     task = await a.submit("s", "x")
     await a.task(task.id).status()
     await steer_retries(a)

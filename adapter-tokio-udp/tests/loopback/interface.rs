@@ -2,9 +2,10 @@
 #![cfg(target_os = "linux")]
 
 use std::env;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use gossip_adapter_tokio_udp::bind;
+use gossip_conformance::machine::{Need, lacks};
 use gossip_core::Status;
 use gossip_core::kv::Scope;
 
@@ -24,10 +25,7 @@ fn an_address_that_goes_away_and_comes_back_needs_no_restart() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         return runtime.block_on(goes_away_and_comes_back());
     }
-    let probe =
-        Command::new("unshare").args(["-rn", "ip", "link"]).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    if !probe.is_ok_and(|status| status.success()) {
-        eprintln!("skipped: no network namespace to be had");
+    if lacks(Need::NetworkNamespace) {
         return;
     }
     let test = "loopback::interface::an_address_that_goes_away_and_comes_back_needs_no_restart";

@@ -3,6 +3,7 @@
 use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 
 use gossip_adapter_tokio_udp::{JoinFailure, bind};
+use gossip_conformance::machine::{Need, lacks, skip};
 use gossip_conformance::unused_addr;
 
 use super::support::{any_port, cluster, join, live, options, start, until, until_counted, with_keys, within};
@@ -70,11 +71,10 @@ async fn an_address_of_the_other_family_fails_the_join_but_not_the_node() {
 
 #[tokio::test]
 async fn nodes_find_each_other_over_ipv6() {
-    let loopback: SocketAddr = "[::1]:0".parse().unwrap();
-    if UdpSocket::bind(loopback).is_err() {
-        eprintln!("skipped: this machine has no ::1");
+    if lacks(Need::Ipv6) {
         return;
     }
+    let loopback: SocketAddr = "[::1]:0".parse().unwrap();
     let a = bind(loopback, options("a", 1)).await.unwrap();
     let b = bind(loopback, options("b", 1)).await.unwrap();
     join(&b, &a).await;
@@ -83,11 +83,10 @@ async fn nodes_find_each_other_over_ipv6() {
 
 #[tokio::test]
 async fn a_dual_stack_node_speaks_plain_ipv4_with_an_ipv4_node() {
-    let any: SocketAddr = "[::]:0".parse().unwrap();
-    if UdpSocket::bind(any).is_err() {
-        eprintln!("skipped: this machine has no IPv6");
+    if lacks(Need::Ipv6) {
         return;
     }
+    let any: SocketAddr = "[::]:0".parse().unwrap();
     let mut both = options("a", 1);
     both.advertise = Some("127.0.0.1:0".parse().unwrap());
     let dual = bind(any, both).await.unwrap();
@@ -116,7 +115,7 @@ fn link_local() -> Option<SocketAddrV6> {
 #[tokio::test]
 async fn nodes_find_each_other_over_link_local_addresses_and_exchange_frames() {
     let Some(addr) = link_local().filter(|addr| UdpSocket::bind(addr).is_ok()) else {
-        eprintln!("skipped: this machine has no link-local address");
+        skip("a link-local address");
         return;
     };
     let full = with_keys(options("a", 1), 500, addr.into()).await;
@@ -135,17 +134,13 @@ async fn nodes_find_each_other_over_link_local_addresses_and_exchange_frames() {
 
 #[tokio::test]
 async fn a_node_on_all_addresses_exchanges_frames_with_one_on_a_named_address() {
+    if lacks(Need::LoopbackRange) {
+        return;
+    }
     let mut everywhere = options("a", 1);
     everywhere.advertise = Some(any_port());
     let full = with_keys(everywhere, 2000, "0.0.0.0:0".parse().unwrap()).await;
-    let named = bind("127.0.0.2:0".parse().unwrap(), options("b", 1)).await;
-    let named = match named {
-        Ok(named) => named,
-        Err(error) => {
-            eprintln!("skipped: this machine has one loopback address: {error}");
-            return;
-        }
-    };
+    let named = bind("127.0.0.2:0".parse().unwrap(), options("b", 1)).await.unwrap();
     let contact = SocketAddr::new("127.0.0.1".parse().unwrap(), full.local_addr().port());
     within("join", named.handle().join(contact)).await.unwrap();
     until(named.handle(), "all keys", |cluster| cluster.with(|node, _| node.kv().len()) == 2000).await;

@@ -65,7 +65,7 @@ struct Process {
 
 impl Process {
     fn start(example: &str, at: usize, version: usize, places: &[String]) -> Self {
-        let test = env::current_exe().expect("the path of the test");
+        let test = env::current_exe().and_then(|path| path.canonicalize()).expect("the path of the test");
         let program = test.with_file_name("../examples").join(example).with_extension(env::consts::EXE_EXTENSION);
         let name = format!("web-{at}");
         let endpoint = format!("v{version}");

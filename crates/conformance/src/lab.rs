@@ -49,6 +49,8 @@ pub(crate) fn run_alone<A: Adapter>(adapter: &A, behaviour: &'static str, body: 
 }
 
 fn run_now<A: Adapter>(adapter: &A, behaviour: &'static str, body: impl AsyncFnOnce(&mut Lab<'_, A>)) {
+    crate::machine::allow_open_files();
+
     // A run may reuse the ports of earlier ones. A unique cluster name keeps their nodes apart.
     static RUNS: AtomicUsize = AtomicUsize::new(0);
     let cluster = format!("run {} of process {}", RUNS.fetch_add(1, Relaxed), process::id());

@@ -68,6 +68,8 @@ pub mod behaviour;
 pub mod discovery;
 mod lab;
 pub mod lifecycle;
+#[doc(hidden)]
+pub mod machine;
 mod mixed;
 mod ports;
 pub mod relay;

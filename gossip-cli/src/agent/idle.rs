@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Parser as _;
+use gossip_conformance::machine::{Need, lacks};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -95,6 +96,9 @@ fn wakeups_since(before: &BTreeMap<PathBuf, u64>) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_agents_in_one_process_cost_little() {
+    if lacks(Need::Proc) {
+        return;
+    }
     let (agents, seconds) = (number("GOSSIP_IDLE_AGENTS", 3), number("GOSSIP_IDLE_SECONDS", 1));
     let folder = tempfile::tempdir().unwrap();
     let resident = || status(Path::new("/proc/self"), "VmRSS:");

@@ -27,7 +27,10 @@ fn released_members_get_no_large_data() {
     old.poll("the end", |old| old.run(&["tasks", "--all"]).stdout.contains("too large for this member").then_some(()));
     old.run(&fill).refused(1, &["too large for the version"]);
     assert_eq!(
-        old.run_with_input(&["submit", "--can", "count", "--each-line", "--wait", "-k"], "a\nbc\n").ok().stdout,
+        old.run_with_input(&["submit", "--can", "count", "--each-line", "--wait", "-k"], "a\nbc\n")
+            .ok()
+            .stdout
+            .replace(' ', ""),
         "1\n2\n"
     );
 }

@@ -14,7 +14,7 @@ const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 /// Appends its token to the file `$0` until that is gone. It ignores SIGTERM, so it uses all its time to stop.
 const HOLD: &str = r#"trap '' TERM; while [ -e "$0" ]; do echo "$GOSSIP_LOCK_TOKEN" >> "$0"; sleep 0.05; done"#;
 /// Appends its task to the file `$0`. Each run has another result.
-const WORK: &str = r#"echo "$GOSSIP_TASK" >> "$0"; echo "$(wc -c) $$""#;
+const WORK: &str = r#"echo "$GOSSIP_TASK" >> "$0"; echo "$(($(wc -c))) $$""#;
 
 /// An agent, and clients of its version that run beside it.
 struct Host {

@@ -6,6 +6,7 @@ use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use gossip_conformance::machine::skip;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -152,7 +153,7 @@ fn signals_are_passed_on_once_and_ignored_ones_stay_ignored() {
 fn process_1_reaps_orphans_and_ends_on_sigterm() {
     const UNSHARE: &str = "unshare --user --map-root-user --pid --fork --mount-proc";
     if !Command::new("sh").args(["-c", &format!("{UNSHARE} true")]).status().unwrap().success() {
-        return eprintln!("skipped: this machine allows no namespaces");
+        return skip("a PID namespace");
     }
     let job = "(true & echo $! > orphan); while [ -e /proc/$(cat orphan) ]; do sleep 0.02; done; echo > reaped";
     let end = |trial: &mut Trial| {

@@ -23,6 +23,11 @@ pub(crate) fn number(variable: &str, otherwise: u64) -> u64 {
     std::env::var(variable).ok().map_or(otherwise, |text| text.parse().expect("a number"))
 }
 
+/// Creates a named pipe. rustix has no call for that on macOS.
+pub(crate) fn make_fifo(path: &Path) {
+    assert!(Command::new("mkfifo").arg(path).status().expect("mkfifo is installed").success());
+}
+
 /// Exit code and output of a command.
 #[derive(Debug)]
 pub(crate) struct Ended {
@@ -113,6 +118,7 @@ impl Site {
 
     /// Returns a site whose agents start without `--cluster`.
     pub(crate) fn unlabelled() -> Self {
+        gossip_conformance::machine::allow_open_files();
         let folder = tempfile::tempdir().expect("a temporary folder");
         std::fs::write(folder.path().join("gossip.toml"), "preset = \"local\"\n").expect("the folder is writable");
         Self { folder, label: None }

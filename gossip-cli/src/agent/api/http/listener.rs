@@ -154,6 +154,7 @@ impl Drop for SocketFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use gossip_conformance::machine::{Need, lacks};
 
     fn bind(path: &Path) -> Result<Listener, Failure> {
         Listener::bind(path, SocketMode::Owner)
@@ -187,7 +188,8 @@ mod tests {
     async fn every_path_that_the_system_allows_works_and_a_longer_one_is_refused_with_the_limit() {
         let folder = tempfile::tempdir().unwrap();
         // The shorter the socket's name, the less room there is for the temporary one beside it.
-        for name in [1, 9, 30] {
+        let names: &[usize] = if lacks(Need::Proc) { &[30] } else { &[1, 9, 30] };
+        for &name in names {
             let deep = folder.path().join("d".repeat(MAX_PATH - name - 2 - folder.path().as_os_str().len()));
             fs::create_dir(&deep).unwrap();
             let path = deep.join("s".repeat(name));
@@ -196,7 +198,8 @@ mod tests {
             UnixStream::connect(&path).await.unwrap();
             assert_eq!(fs::read_dir(&deep).unwrap().count(), 1);
             let failure = bind(&deep.join("s".repeat(name + 1))).err().unwrap();
-            assert!(failure.message.contains("108 bytes") && failure.message.contains("107"), "{}", failure.message);
+            let limit = format!("{} bytes, but the system allows {MAX_PATH}", MAX_PATH + 1);
+            assert!(failure.message.contains(&limit), "{}", failure.message);
         }
     }
 
