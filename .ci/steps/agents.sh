@@ -84,15 +84,30 @@ clients_node() {
     .ci/node "$gossip"
 }
 
+# This part counts as skipped if one of its tests is. The step `clients` has those that need Chromium or Node.js.
 busy_sockets() {
+    local log=$target/busy.log
     build_tests
     trap 'jobs -p | xargs kill' EXIT
     for _ in 1 2 3 4; do
         timeout 3600 sh -c 'while :; do :; done' &
     done
     for _ in $(seq "$(size 1 4)"); do
-        cargo test --locked --workspace --no-fail-fast --test adapter --test mesh --test cli
+        cargo test --locked --workspace --no-fail-fast --test adapter --test mesh --test cli 2>&1 | tee "$log"
     done
+    if grep -ao 'skipped: .*' "$log" | grep -vE 'chromedriver|Node\.js'; then
+        skip "the tests above lack something of this machine"
+    fi
+}
+
+# The module `processes` is not compiled on a Mac. The long form adds all other tests.
+busy_mac() {
+    local programs=(--test adapter --test mesh --test cli)
+    if $long; then programs=(--tests); fi
+    or_skip .ci/as-mac true
+    build_tests
+    cargo test --locked --workspace --no-fail-fast "${programs[@]}" \
+        --config "target.'cfg(unix)'.runner = '.ci/as-mac'" -- --skip processes::
 }
 
 crashes_kills() {
