@@ -22,6 +22,23 @@ jobs:
       - run: rustup toolchain install 1.95 --component clippy,rustfmt && rustup default 1.95
       - run: .ci/run
 
+  # README's two commands.
+  systems:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-15, windows-2025, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal --no-self-update && rustup default 1.95
+      - run: cargo run --locked -p gossip-demo
+      - run: cargo test --locked --workspace --no-fail-fast
+
   full:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
@@ -37,16 +54,25 @@ jobs:
             3.10
             3.14
             3.12
+      # It gets Python for Windows.
+      - uses: mamba-org/setup-micromamba@v2
       - name: Install the tools
         run: |
           sudo apt-get update
           sudo apt-get install -y etcd-server nats-server nftables postgresql qemu-system-arm redis-server strace
           sudo apt-get install -y "linux-tools-$(uname -r)" valgrind
+          sudo apt-get install -y --no-install-recommends crossbuild-essential-arm64 prometheus qemu-user
+          sudo apt-get install -y --no-install-recommends gcc-mingw-w64-x86-64 wine wine64
+          promtool --version
           python3 -m pip install pyyaml
           cargo install --locked cargo-deny cargo-semver-checks
           GOBIN="$HOME/.cargo/bin" go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
           rustup toolchain install 1.85 --profile minimal
-          rustup toolchain install 1.95 --component clippy --target thumbv7m-none-eabi
+          rustup toolchain install 1.95 --component clippy --target thumbv7m-none-eabi,x86_64-pc-windows-gnu
           rustup default 1.95
+      # Ubuntu restricts user namespaces, which some tests and the imitated Mac need.
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      # Root has no access to the home directory of another user from such a namespace.
+      - run: chmod o+x "$HOME"
       # Network namespaces need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/full --seed "$GITHUB_RUN_NUMBER" all
