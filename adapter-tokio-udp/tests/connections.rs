@@ -31,7 +31,7 @@ async fn start(name: &str) -> UdpNode {
     bind("127.0.0.1:0".parse().unwrap(), options(name)).await.unwrap()
 }
 
-/// Connects from `from`. This leaves the address of the real members to them.
+/// Connects from `from` if the machine has that address. This leaves the address of the real members to them.
 fn connect(to: SocketAddr, from: Ipv4Addr) -> Option<TcpStream> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).ok()?;
     if socket.bind(&SocketAddr::new(from.into(), 0).into()).is_err() {
@@ -101,7 +101,7 @@ fn memory() -> Option<(i64, i64)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_that_make_no_sense_cost_no_memory_and_disturb_no_member() {
-    if lacks(Need::OpenFiles) || lacks(Need::LoopbackRange) {
+    if lacks(Need::OpenFiles) {
         return;
     }
     let count = std::env::var("GOSSIP_CONNECTIONS").map_or(2000, |count| count.parse().expect("a number"));

@@ -187,6 +187,10 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_datagram_comes_from_the_address_that_its_peer_used_while_the_machine_has_that() {
+        if UdpSocket::bind("127.0.0.2:0").is_err() {
+            eprintln!("skipped: this machine has one loopback address");
+            return;
+        }
         let used_and_seen = [("127.0.0.1", "127.0.0.1"), ("127.0.0.2", "127.0.0.2"), ("203.0.113.77", "127.0.0.1")];
         let peers = used_and_seen.map(|_| UdpSocket::bind("127.0.0.1:0").unwrap());
         let mut outbox = outbox(&peers.each_ref().map(|peer| peer.local_addr().unwrap()));

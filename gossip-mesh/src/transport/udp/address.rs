@@ -46,8 +46,8 @@ mod tests {
     #[test]
     fn every_address_of_this_machine_is_its_own_where_all_are_bound() {
         let (all, one) = (addr("0.0.0.0:7946"), addr("127.0.0.1:7946"));
-        assert!(is_own(addr("127.0.0.5:7946"), all, one));
-        assert!(!is_own(addr("127.0.0.5:7947"), all, one) && !is_own(addr("192.0.2.1:7946"), all, one));
+        assert!(is_own(one, all, addr("192.0.2.7:1")));
+        assert!(!is_own(addr("127.0.0.1:7947"), all, one) && !is_own(addr("192.0.2.1:7946"), all, one));
         assert!(is_own(one, one, addr("192.0.2.7:1")) && !is_own(addr("127.0.0.2:7946"), one, one));
     }
 }

@@ -153,8 +153,9 @@ impl Drop for SocketFile {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use gossip_conformance::machine::{Need, lacks};
+
+    use super::*;
 
     fn bind(path: &Path) -> Result<Listener, Failure> {
         Listener::bind(path, SocketMode::Owner)
