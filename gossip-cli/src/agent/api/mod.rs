@@ -12,6 +12,7 @@ mod members;
 mod messages;
 mod names;
 mod pools;
+mod result_streams;
 mod results;
 mod runs;
 mod state;

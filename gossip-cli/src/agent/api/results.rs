@@ -1,7 +1,7 @@
 //! Streams that bring the results of many tasks over one connection.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_api::current::{ResultEnded, ResultEvent, ResultPart, ResultRefused, ResultStream};
@@ -16,13 +16,12 @@ use tokio::time::sleep;
 use super::error::ApiError;
 use super::http::stream::{self, Stream, Writer};
 use super::names::name_of;
+use super::result_streams::MAX_AWAITED;
 use super::state::State;
 use super::tasks::{REFRESH, not_found, unknown};
 use crate::exit::Failure;
 use crate::{digits, task};
 
-/// Maximum number of tasks in all streams together.
-const MAX_AWAITED: usize = 1 << 17;
 /// No id of a task is longer than this number of bytes.
 const MAX_ID_LEN: usize = 128;
 /// Maximum number of lines that are queued for one reader.
@@ -33,36 +32,9 @@ const QUESTION_GAP: Duration = Duration::from_millis(2);
 /// A line, and the result that belongs into it.
 type Line = (ResultEvent, Option<Arc<[u8]>>);
 
-/// The open streams.
-pub(super) struct Results {
-    streams: Mutex<Streams>,
-    room: Arc<Semaphore>,
-}
-
-#[derive(Default)]
-struct Streams {
-    opened: u64,
-    by_name: HashMap<String, mpsc::Sender<UpdateResults>>,
-}
-
-impl Results {
-    pub(super) fn new() -> Self {
-        Self { streams: Mutex::default(), room: Arc::new(Semaphore::new(MAX_AWAITED)) }
-    }
-
-    fn streams(&self) -> MutexGuard<'_, Streams> {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Opens a stream.
 pub(super) fn watch(state: &State, request: WatchResults) -> Stream<ResultEvent> {
-    let (update_sender, updates) = mpsc::channel(1);
-    let mut streams = state.results.streams();
-    streams.opened += 1;
-    let name = format!("{}-{}", state.run(), streams.opened);
-    streams.by_name.retain(|_, stream| !stream.is_closed());
-    streams.by_name.insert(name.clone(), update_sender);
+    let (name, updates) = state.results.open(&state.run());
 
     let (line_sender, lines) = mpsc::channel(MAX_QUEUED);
     let (to, answer) = stream::writer();
@@ -86,7 +58,7 @@ pub(super) async fn update(state: &State, request: UpdateResults) -> Result<Resu
     let stream = request.stream.clone();
     let ended =
         || ApiError::not_found(format!("no stream `{stream:.80}` is open")).hint("open one by POST /v1/tasks/results");
-    let session = state.results.streams().by_name.get(&stream).cloned().ok_or_else(ended)?;
+    let session = state.results.find(&stream).ok_or_else(ended)?;
     session.send(request).await.map_err(|_| ended())?;
     Ok(filled!(ResultStream { stream }))
 }

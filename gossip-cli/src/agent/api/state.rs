@@ -18,7 +18,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::http::guard::{Access, Port};
 use super::http::room::Room;
-use super::results::Results;
+use super::result_streams::ResultStreams;
 use super::uploads::Uploads;
 use crate::agent::feed::Feed;
 use crate::agent::hooks;
@@ -49,7 +49,7 @@ pub(in crate::agent) struct State {
     pub(super) config: Mutex<Configuration>,
     pub(super) http: Access,
     pub(super) room: Arc<Room>,
-    pub(super) results: Results,
+    pub(super) results: ResultStreams,
     pub(super) http_addr: Mutex<[Option<SocketAddr>; 2]>,
     pub(in crate::agent) feed: Feed,
     pub(in crate::agent) changes: Arc<ChangeLog<SocketAddr>>,
@@ -92,7 +92,7 @@ impl State {
             config: Mutex::default(),
             http: Access::default(),
             room: Arc::new(Room::new(mesh)),
-            results: Results::new(),
+            results: ResultStreams::new(),
             http_addr: Mutex::default(),
             changes: Arc::clone(mesh.change_log()),
             hooks: Arc::default(),

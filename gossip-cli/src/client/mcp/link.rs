@@ -9,6 +9,8 @@ use crate::socket;
 
 /// Pause between two attempts to reach an agent that has stopped.
 pub(super) const RECONNECT: Duration = Duration::from_millis(200);
+/// Time in which a cluster finds a member that has started again at the address of the invite.
+pub(super) const DISCOVERY_TIME: Duration = Duration::from_secs(75);
 
 /// The way to the gossip agent.
 #[derive(Clone)]

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use gossip_api::current::{GetReadiness, Json, ListMembers, Request};
 use rmcp::handler::server::router::tool::ToolRouter;
@@ -16,16 +16,13 @@ use super::super::http::Client;
 use super::super::reply::Reply;
 use super::backlog::Backlog;
 use super::calls::Calls;
-use super::link::Link;
+use super::link::{DISCOVERY_TIME, Link};
 use super::mail::Mail;
 use super::proposals::Proposals;
 use super::skills::Skills;
 use super::store::Store;
 use super::submitted::Submitted;
 use crate::exit::{Failure, Kind};
-
-/// Time in which a cluster finds a member that has started again at the address of the invite.
-pub(super) const DISCOVERY_TIME: Duration = Duration::from_secs(75);
 
 /// The cluster as the AI agent sees it, through a gossip agent.
 pub(super) struct Mesh {
