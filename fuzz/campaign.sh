@@ -9,7 +9,12 @@
 # Findings are in fuzz/artifacts. Logs and new inputs are in fuzz/found. Neither folder is committed.
 # shellcheck disable=SC2329 # xargs calls the exported functions.
 set -euo pipefail
-cd "$(dirname "$(realpath "$0")")/.."
+script=$0
+while [ -L "$script" ]; do
+    cd -P "$(dirname "$script")"
+    script=$(readlink "${script##*/}")
+done
+cd -P "$(dirname "$script")/.."
 source fuzz/common.sh
 
 json=false
@@ -27,7 +32,8 @@ seconds=${1-60}
 jobs=${FUZZ_JOBS:-$(getconf _NPROCESSORS_ONLN)}
 [[ $seconds =~ ^[1-9][0-9]{0,8}$ ]] || fail 2 "'$seconds' is no number of seconds; write them first, as in: 60 tasks"
 [[ $jobs =~ ^[1-9][0-9]{0,3}$ ]] || fail 2 "FUZZ_JOBS must be a number above 0, not '$jobs'"
-choose_targets "${@:2}"
+(($# == 0)) || shift
+choose_targets "$@"
 
 # A process ends after this many findings. More of them usually have the same cause.
 max_findings=5
@@ -64,6 +70,8 @@ fuzz() {
         *) options+=(-max_len=2048) ;;
     esac
     [ ! -f "fuzz/dictionaries/$target.dict" ] || options+=(-dict="fuzz/dictionaries/$target.dict")
+    # A log may hold any bytes, which BSD's sed and tr refuse in other locales.
+    export LC_ALL=C
     printf 'fuzzing %s for %d s\n' "$target" "$seconds" >&2
     while ((SECONDS < end && findings++ < max_findings)); do
         log=$logs/$target.$2-$findings.log
@@ -92,7 +100,7 @@ note_finding() {
 
 # Prints the executions, the executions a second in one process, and the edges from the logs of a target.
 figures() {
-    cat "$logs/$1".*.log 2> /dev/null | awk '
+    cat "$logs/$1".*.log 2> /dev/null | LC_ALL=C awk '
         /^stat::number_of_executed_units/ { executions += $2 }
         /^stat::average_exec_per_sec/ { if ($2 > 0) { rates += $2; runs++ } }
         /^#[0-9]+.* cov: / { for (i = 1; i < NF; i++) if ($i == "cov:" && $(i + 1) > edges) edges = $(i + 1) }
@@ -105,7 +113,7 @@ report() {
     $json || printf "\n$format|---|--:|--:|--:|--:|---|\n" target executions 'a second' edges findings result
     for target in "${targets[@]}"; do
         read -r executions rate edges < <(figures "$target")
-        findings=$(cut -d: -f1 "$logs/$target.findings" | sort -u | wc -l)
+        findings=$(LC_ALL=C cut -d: -f1 "$logs/$target.findings" | sort -u | wc -l | tr -d ' ')
         result=ok
         ((executions > 0 || exit_code == 0)) || result='not run'
         ((findings == 0)) || result=crash
@@ -140,7 +148,7 @@ done > "$logs/plan"
 
 # The processes get a group of their own, so that a signal to this script can end all of them.
 set -m
-xargs -r -P "$jobs" -n 2 bash -o pipefail -c 'fuzz "$@"' fuzz < "$logs/plan" &
+xargs -P "$jobs" -n 2 "$BASH" -o pipefail -c '(($# == 0)) || fuzz "$@"' fuzz < "$logs/plan" &
 group=$!
 set +m
 exit_code=0
@@ -154,7 +162,7 @@ has_failed=false
 report
 if $has_failed; then
     printf '\n' >&2
-    sort -u -t: -k1,1 "$logs"/*.findings >&2
+    LC_ALL=C sort -u -t: -k1,1 "$logs"/*.findings >&2
     printf 'hint: "%s/TARGET FILE" replays a finding; the logs are in %s\n' "$programs" "$logs" >&2
     exit 1
 fi

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # Functions of the scripts in this folder. They run in the root of the repository.
+# They also run on macOS, which has bash 3.2 and BSD's tools.
 
 fuzz_builds=${CARGO_TARGET_DIR:-fuzz/target}
 # The counters by which libFuzzer sees new paths.
@@ -20,7 +21,10 @@ choose_targets() {
         [[ $target != -* ]] || fail 2 "'$target' is no option here; the usage is at the top of $0"
         grep -Fqx -- "$target" <<< "$known" || fail 2 "there is no fuzz target '$target'; there are: ${known//$'\n'/ }"
     done
-    mapfile -t targets < <(printf '%s\n' "${@:-$known}" | awk '!seen[$0]++')
+    targets=()
+    while read -r target; do
+        targets+=("$target")
+    done < <(printf '%s\n' "${@:-$known}" | awk '!seen[$0]++')
 }
 
 # Builds the targets. Takes the name of the build, and the flags for the code under test. Sets `programs` to their
@@ -39,7 +43,9 @@ build() {
     local -x RUSTC_WRAPPER=$PWD/fuzz/instrument FUZZ_FLAGS="-Cdebug-assertions -Coverflow-checks $2"
     "${cargo[@]}" >&2 && return
     # A program of an earlier build must not stand in for one that has failed.
-    rm -f "${targets[@]/#/$programs/}"
+    for target in "${targets[@]}"; do
+        rm -f "$programs/$target"
+    done
     "${cargo[@]}" > /dev/null 2>&1 || true
 }
 
