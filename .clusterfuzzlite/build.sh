@@ -6,7 +6,7 @@ set -euo pipefail
 sanitizer=${SANITIZER:-address}
 # A coverage build gets its flags through RUSTFLAGS.
 [ "$sanitizer" != coverage ] || sanitizer=none
-cargo fuzz build --release --debug-assertions --features agent --sanitizer "$sanitizer"
+cargo fuzz build --release --debug-assertions --sanitizer "$sanitizer"
 
 programs=${CARGO_TARGET_DIR:-fuzz/target}/$(rustc -vV | sed -n 's/^host: //p')/release
 for target in $(cargo fuzz list); do

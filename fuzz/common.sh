@@ -30,7 +30,7 @@ choose_targets() {
 # Builds the targets. Takes the name of the build, and the flags for the code under test. Sets `programs` to their
 # folder. A target that does not build has no program there.
 build() {
-    local target cargo=(cargo build --release --locked --keep-going --features agent --manifest-path fuzz/Cargo.toml)
+    local target cargo=(cargo build --release --locked --keep-going --manifest-path fuzz/Cargo.toml)
     cargo+=(--target-dir "$fuzz_builds/$1")
     command -v cargo > /dev/null || fail 3 "cargo is missing: install Rust from https://rustup.rs"
     local compiler=${CXX:-c++}
