@@ -2,6 +2,7 @@
 # Builds the fuzz targets for ClusterFuzzLite and OSS-Fuzz, and puts each one into $OUT with its corpus and dictionary.
 # It runs in the root of the repository, with a nightly compiler and cargo-fuzz.
 set -euo pipefail
+source fuzz/common.sh
 
 sanitizer=${SANITIZER:-address}
 # A coverage build gets its flags through RUSTFLAGS.
@@ -9,9 +10,14 @@ sanitizer=${SANITIZER:-address}
 cargo fuzz build --release --debug-assertions --sanitizer "$sanitizer"
 
 programs=${CARGO_TARGET_DIR:-fuzz/target}/$(rustc -vV | sed -n 's/^host: //p')/release
-for target in $(cargo fuzz list); do
+inputs=$(mktemp -d)
+trap 'rm -rf "$inputs"' EXIT
+# shellcheck disable=SC2119
+choose_targets
+for target in "${targets[@]}"; do
     cp "$programs/$target" "$OUT/"
-    zip -qj "$OUT/${target}_seed_corpus.zip" "fuzz/corpus/$target"/*
+    unpack "$target" "$inputs/$target"
+    zip -qj "$OUT/${target}_seed_corpus.zip" "$inputs/$target"/*
     [ ! -f "fuzz/dictionaries/$target.dict" ] || cp "fuzz/dictionaries/$target.dict" "$OUT/"
     printf '[libfuzzer]\nlen_control = 0\nmax_len = 2048\n' > "$OUT/$target.options"
 done

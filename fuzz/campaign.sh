@@ -55,8 +55,8 @@ prepare() {
         for number in {1..64}; do
             head -c $((6 * number)) /dev/urandom > "$folder/seed-$number"
         done
-    elif [ -d "fuzz/corpus/$1" ]; then
-        cp -R "fuzz/corpus/$1/." "$folder"
+    else
+        unpack "$1" "$folder"
     fi
 }
 
@@ -84,6 +84,8 @@ fuzz() {
 # Shortens the input of a finding, and lists it with its cause. Takes the target, the input, the log and the time.
 note_finding() {
     local cause limit
+    # The finding will be moved there.
+    mkdir -p "fuzz/corpus/$1"
     # If it is one of the inputs, it would end the next start too.
     find "$(inputs "$1")" -type f -size "$(wc -c < "$2" | tr -d ' ')c" -exec cmp -s "$2" {} \; -delete
     cause=$(grep -a -m 1 -A 1 'panicked at' "$3" | tr '\n' ' ' || grep -a -m 1 'ERROR: libFuzzer' "$3" || echo 'it died')

@@ -27,6 +27,28 @@ choose_targets() {
     done < <(printf '%s\n' "${@:-$known}" | awk '!seen[$0]++')
 }
 
+# Writes each input of a packed corpus as a file. Takes the corpus and the folder.
+unpack_file() {
+    local damaged name escapes
+    mkdir -p "$2"
+    # A new target has no corpus yet.
+    [ -s "$1" ] || return 0
+    damaged=$(LC_ALL=C awk '!/^[A-Za-z0-9_][A-Za-z0-9_.-]* [0-9a-f]*$/ || length($2) % 2 { print NR; exit }' "$1")
+    [ -z "$damaged" ] || fail 1 "$1:$damaged: expected a name and bytes in hex"
+
+    # The versions of awk differ about backslashes, so tr writes them.
+    while read -r name escapes; do
+        # shellcheck disable=SC2059 # The format holds only escapes.
+        printf "$escapes" > "$2/$name"
+    done <<< "$(LC_ALL=C awk '{ gsub(/../, "/x&", $2); print }' "$1" | tr / '\134')"
+}
+
+# Writes the packed inputs and the findings of a target to a folder. Takes the target and the folder.
+unpack() {
+    unpack_file "fuzz/corpus/$1.hex" "$2"
+    [ ! -d "fuzz/corpus/$1" ] || cp -R "fuzz/corpus/$1/." "$2"
+}
+
 # Builds the targets. Takes the name of the build, and the flags for the code under test. Sets `programs` to their
 # folder. A target that does not build has no program there.
 build() {

@@ -33,7 +33,8 @@ mkdir -p "$out"
 objects=()
 for target in "${targets[@]}"; do
     printf 'replaying %s\n' "$target" >&2
-    LLVM_PROFILE_FILE=$out/$target.profraw "$programs/$target" "fuzz/corpus/$target"/* > "$out/$target.log" 2>&1 ||
+    unpack "$target" "$out/inputs/$target"
+    LLVM_PROFILE_FILE=$out/$target.profraw "$programs/$target" "$out/inputs/$target"/* > "$out/$target.log" 2>&1 ||
         fail 1 "$target failed: see $out/$target.log"
     objects+=(-object "$programs/$target")
 done

@@ -6,13 +6,41 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source fuzz/common.sh
 
+# Moves the inputs that libFuzzer has named by their hashes. Takes their folder and the new one.
+move_unnamed() {
+    local file hash='/[0-9a-f]{40}$'
+    for file in "$1"/*; do
+        [[ ! $file =~ $hash ]] || mv "$file" "$2"
+    done
+}
+
+# Prints a folder as a packed corpus, without the findings. Takes the target and the folder.
+pack() {
+    local file
+    for file in "$2"/*; do
+        [[ -f $file && ! -f fuzz/corpus/$1/${file##*/} ]] || continue
+        printf '%s ' "${file##*/}"
+        od -An -v -tx1 "$file" | tr -cd '0123456789abcdef'
+        printf '\n'
+    done | LC_ALL=C sort
+}
+
 minimise() {
-    local corpus=fuzz/corpus/$1 found=fuzz/found/$1
-    mkdir -p "$corpus" "$found"
-    find "$corpus" -type f | { grep -E '/[0-9a-f]{40}$' || true; } | xargs -r mv -t "$found"
-    "$programs/$1" -set_cover_merge=1 -use_counters=0 -timeout=10 -artifact_prefix="$found." "$corpus" "$found" \
-        > "$found.merge.log" 2>&1
-    printf '%s: %d inputs, %d bytes\n' "$1" "$(find "$corpus" -type f | wc -l)" "$(cat "$corpus"/* | wc -c)"
+    local found=fuzz/found/$1 kept=fuzz/found/$1.kept
+    rm -rf "$kept"
+    mkdir -p "$found"
+    # cargo-fuzz leaves its inputs among the findings.
+    move_unnamed "fuzz/corpus/$1" "$found"
+    unpack "$1" "$kept"
+    move_unnamed "$kept" "$found"
+
+    "$programs/$1" -set_cover_merge=1 -use_counters=0 -timeout=10 -artifact_prefix="$found." "$kept" "$found" \
+        > "$found.merge.log" 2>&1 || fail 1 "the merge of $1 failed, and its corpus is unchanged: see $found.merge.log"
+
+    pack "$1" "$kept" > "$kept.hex"
+    mv "$kept.hex" "fuzz/corpus/$1.hex"
+    printf '%s: %d inputs, %d bytes\n' "$1" "$(find "$kept" -type f | wc -l)" "$(cat "$kept"/* | wc -c)"
+    rm -r "$kept"
 }
 
 choose_targets "$@"
@@ -20,6 +48,6 @@ build_guided
 for target in "${targets[@]}"; do
     [ -x "$programs/$target" ] || fail 1 "the target $target does not build"
 done
-export -f minimise
+export -f fail minimise move_unnamed pack unpack unpack_file
 export programs
-printf '%s\n' "${targets[@]}" | xargs -P "$(getconf _NPROCESSORS_ONLN)" -n 1 bash -ec 'minimise "$@"' minimise
+printf '%s\n' "${targets[@]}" | xargs -P "$(getconf _NPROCESSORS_ONLN)" -n 1 "$BASH" -o pipefail -ec 'minimise "$@"' minimise

@@ -11,7 +11,7 @@ use std::{env, fs, io};
 
 use gossip_core::wire::{ClusterKey, Packet, Sender};
 use gossip_core::{InvalidPeer, NodeId, Peer};
-use gossip_fuzz_bodies::Packets;
+use gossip_fuzz_bodies::{Packets, corpus};
 
 /// Stands for the id behind a short name.
 const SENDER: NodeId = NodeId::from_bytes(*b"behind the name.");
@@ -41,9 +41,8 @@ impl Display for Key {
 fn main() -> io::Result<()> {
     let folder = env::args_os().nth(1).ok_or_else(|| io::Error::other("name a folder to write to"))?;
     fs::create_dir_all(&folder)?;
-    for input in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus/decode"))? {
-        let input = input?.path();
-        let Packets { label, transport, packets } = Packets::of(&fs::read(&input)?);
+    for (name, input) in corpus("decode")? {
+        let Packets { label, transport, packets } = Packets::of(&input);
         for (number, packet) in packets.iter().enumerate() {
             let result = match transport {
                 "u64" => result::<u64>(label, packet),
@@ -52,7 +51,6 @@ fn main() -> io::Result<()> {
             };
             let bytes = packet.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
             let text = format!("cluster {label}\naddress {transport}\nbytes\n  {bytes}\n{result}");
-            let name = input.file_name().unwrap_or_default().to_string_lossy();
             fs::write(Path::new(&folder).join(format!("{name}-{number}.txt")), text)?;
         }
     }

@@ -8,6 +8,7 @@ mod choices;
 mod committee;
 #[cfg(feature = "agent")]
 mod config;
+mod corpus;
 mod crdt;
 mod decode;
 mod disk;
@@ -42,6 +43,7 @@ pub use aggregates::aggregates;
 pub use committee::committee;
 #[cfg(feature = "agent")]
 pub use config::config;
+pub use corpus::corpus;
 pub use crdt::crdt;
 pub use decode::{Packets, decode};
 #[cfg(unix)]

@@ -1,19 +1,14 @@
 //! Replays the committed inputs of every fuzz target, with any compiler.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::panic::catch_unwind;
 
 fn replay(target: &str, body: fn(&[u8])) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus").join(target);
-    let mut inputs: Vec<PathBuf> =
-        fs::read_dir(folder).expect("the corpus").map(|entry| entry.expect("an entry").path()).collect();
-    inputs.sort();
+    let inputs = gossip_fuzz_bodies::corpus(target).expect("the corpus");
     assert!(!inputs.is_empty(), "the corpus of {target} is empty");
-    for input in inputs {
-        let bytes = fs::read(&input).expect("an input");
-        let replayed = std::panic::catch_unwind(|| body(&bytes));
-        assert!(replayed.is_ok(), "{}: see above", input.display());
-    }
+
+    let failed = inputs.iter().filter(|(_, bytes)| catch_unwind(|| body(bytes)).is_err());
+    let names: Vec<_> = failed.map(|(name, _)| name).collect();
+    assert!(names.is_empty(), "{names:?} failed: see above. `fuzz/unpack.sh {target}` writes them to fuzz/found");
 }
 
 #[test]
