@@ -1,14 +1,22 @@
 //! Fuzz target for replicated values.
 
 use gossip_crdt::{
-    AddWinsSet, Causal, Change, Codec, Context, Counter, Keyed, OrMap, Register, RemoveWinsSet, Sketch, Value,
+    AddWinsSet, Causal, Change, Codec, Content, Context, Counter, Keyed, OrMap, Register, RemoveWinsSet, Retirement,
+    Sketch, Value,
 };
+
+use crate::input::Input;
 
 /// Decodes the two halves of the input as replicas of one value, of any type, joins them and encodes them again.
 ///
 /// # Panics
 /// If a value has two encodings, or if the result of a join cannot be decoded.
 pub fn crdt(bytes: &[u8]) {
+    let mut input = Input(bytes);
+    if input.escape() {
+        return retire(&mut input);
+    }
+
     let Some((kind, rest)) = bytes.split_first() else { return };
     let (left, right) = rest.split_at(rest.len() / 2);
     match kind % 7 {
@@ -20,6 +28,19 @@ pub fn crdt(bytes: &[u8]) {
         5 => value::<OrMap<u64, u64, OrMap<u64, u64, Counter<u64>>>>(left, right),
         _ => change(left, right),
     }
+}
+
+/// Decodes a value, moves some of its writers into ledgers, and joins the result with the value.
+fn retire(input: &mut Input<'_>) {
+    let gone = input.byte();
+    let is_gone = |writer: &u64| gone >> (writer % 8) & 1 == 1;
+    let terms = Retirement { is_gone: &is_gone, elapsed: input.number(), max_age: input.number() };
+    let Ok(mut replica) = Causal::<u64, Content<u64, u64>>::from_bytes(input.0) else { return };
+
+    replica.write(7, |content, pen| content.retire(pen, &terms));
+    let retired = replica.to_bytes();
+    assert_eq!(Causal::from_bytes(&retired), Ok(replica), "decoding returns the encoded value");
+    value::<Content<u64, u64>>(input.0, &retired);
 }
 
 /// Decodes the halves as the state of a key and as a change of that key, and applies the change.

@@ -92,8 +92,10 @@ const CHECKS: [fn(&[u8]); 81] = [
 /// # Panics
 /// If a reader panics, an error has no text, or a request differs after it is written and read again.
 pub fn http(bytes: &[u8]) {
-    if let Some((route, rest)) = bytes.split_first() {
-        CHECKS[usize::from(*route) % CHECKS.len()](rest);
+    let Some((route, rest)) = bytes.split_first() else { return };
+    // The number does not wrap around, so an input keeps its route when routes are added.
+    if let Some(check) = CHECKS.get(usize::from(*route)) {
+        check(rest);
     }
 }
 

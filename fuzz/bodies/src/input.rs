@@ -2,6 +2,9 @@
 
 use gossip_core::{Identity, NodeId};
 
+/// The byte for [`Input::escape`]. It is rare in other places of the corpora.
+const ESCAPE: u8 = 0xb0;
+
 /// Remaining bytes of the input.
 #[derive(Debug)]
 pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
@@ -20,6 +23,14 @@ impl<'a> Input<'a> {
     /// Returns a number below `bound`, which is at most 256.
     pub(crate) fn below(&mut self, bound: usize) -> usize {
         usize::from(self.byte()) % bound
+    }
+
+    /// Takes the next byte only if it is [`ESCAPE`]. Further choices go behind it, because another bound for
+    /// [`Self::below`] would change the meaning of the committed inputs.
+    pub(crate) fn escape(&mut self) -> bool {
+        let Some(rest) = self.0.strip_prefix(&[ESCAPE]) else { return false };
+        self.0 = rest;
+        true
     }
 
     pub(crate) fn flag(&mut self) -> bool {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use gossip_core::broadcast::{Class, MessageId, SendOptions, Survey};
 use gossip_core::kv::Scope;
+use gossip_core::unread::Arrears;
 use gossip_core::wire::broadcast::ShortId;
 use gossip_core::wire::bulk::{Part, Run};
 use gossip_core::wire::{ClusterKey, tag};
@@ -58,8 +59,10 @@ pub fn payloads(bytes: &[u8]) {
         }
         match input.below(8) {
             0 | 1 => sent.extend(send(&mut network, &mut input)),
+            2 if input.escape() => hold_back(&mut network.hosts[1], network.now, &mut input),
             2 => call(&mut network, &sent, &mut input),
             3..5 => network.disturb(&mut input),
+            _ if input.escape() => lie_about_progress(&mut network, &mut input),
             _ => lie(&mut network, &sent, &mut input),
         }
         network.run(DELAY);
@@ -107,6 +110,38 @@ fn call(network: &mut Network<Member>, sent: &[(usize, MessageId)], input: &mut 
         (4, _) => node.handle_no_stream(now, &(input.below(LIAR + 1) as u64)),
         _ => _ = node.kv_mut(now).set(Scope::Shared, b"k", &payload(LENGTHS[input.below(LENGTHS.len())])),
     }
+}
+
+/// Lets a receiver join again without the earlier payloads, fetch them after all, or report a slow reader.
+fn hold_back(member: &mut Member, now: Instant, input: &mut Input<'_>) {
+    match input.below(3) {
+        0 => {
+            member.node = network::restarted(&member.node, now);
+            member.node.broadcasts_mut(now).skip_payloads_before(now);
+            member.delivered.clear();
+        }
+        1 => {
+            let mut broadcasts = member.node.broadcasts_mut(now);
+            assert!(
+                broadcasts.skipped_payloads().all(|id| !member.delivered.contains(&id)),
+                "a delivered payload counts as skipped"
+            );
+            broadcasts.fetch_skipped_payloads();
+        }
+        _ => {
+            let mut arrears = Arrears::default();
+            arrears.unread = input.u32() as usize;
+            arrears.dropped = input.byte().into();
+            member.node.broadcasts_mut(now).handle_arrears(arrears);
+        }
+    }
+}
+
+/// A section of flow control, or of the exchange of heads.
+fn lie_about_progress(network: &mut Network<Member>, input: &mut Input<'_>) {
+    let kind = [tag::FLOW_QUESTION, tag::FLOW_REPORT, tag::HEAD_DIGEST, tag::HEADS][input.below(4)];
+    let section = Model::Apart(kind, apart::body(kind, Aim::default(), input));
+    network.forge(LIAR, input.below(LIAR), Lane::Datagram, |packet| _ = section.write(packet));
 }
 
 fn lie(network: &mut Network<Member>, sent: &[(usize, MessageId)], input: &mut Input<'_>) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use gossip_core::kv::{Scope, WriteOptions};
 use gossip_core::reserved::{key, port, topic};
+use gossip_member::query::Workload;
 use gossip_member::{Member, Phase};
 use siphasher::sip::SipHasher13;
 
@@ -60,6 +61,7 @@ pub fn queries(bytes: &[u8]) {
             0 => number = services.queries().ask(node, now, query(&mut input)).map_or(number, |(id, _)| id),
             1 => number = services.reach().ask(node, now, Duration::from_secs(1)).unwrap_or(number),
             2 => network.run(DELAY * 4 * u32::from(input.byte())),
+            3 if input.escape() => _ = Workload::decode(input.bytes(255)),
             3 => publish_opinions(&mut network, &mut input),
             4 => _ = network.hosts[LIAR].member.node.set_metadata(now, metadata(&mut input).as_bytes()),
             _ => send(&mut network, number, &mut input),

@@ -11,7 +11,7 @@ use crate::node::Subject;
 use crate::snapshot::{mutate, seal};
 
 /// First bytes of every snapshot.
-const MAGIC: &[u8] = b"gossip-snapshot\x02";
+const MAGIC: &[u8] = b"gossip-snapshot";
 
 /// Restores snapshots: any bytes, or those that a node wrote, with changes. A refused snapshot must change nothing. The
 /// state after an accepted one must survive further snapshots unchanged, and the node must continue to work.
@@ -45,7 +45,9 @@ fn snapshot(input: &mut Input<'_>) -> Vec<u8> {
         0 => written(input),
         1 => journal(input),
         2 => {
-            let mut snapshot = [MAGIC, input.bytes(255), &[0; 8]].concat();
+            // The versions after 2 have a position in the journal, hints of members, or both.
+            let version = if input.escape() { 3 + input.below(3) as u8 } else { 2 };
+            let mut snapshot = [MAGIC, &[version], input.bytes(255), &[0; 8]].concat();
             seal(&mut snapshot);
             snapshot
         }

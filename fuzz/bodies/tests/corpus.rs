@@ -59,6 +59,16 @@ fn http_stands_its_corpus() {
     replay("http", gossip_fuzz_bodies::http);
 }
 
+#[cfg(feature = "agent")]
+#[test]
+fn each_route_has_an_input() {
+    let inputs = gossip_fuzz_bodies::corpus("http").expect("the corpus");
+    for route in 0..gossip_api::current::ROUTES.len() as u8 {
+        let is_seed = |(name, bytes): &(String, Vec<u8>)| name.starts_with("route-") && bytes.starts_with(&[route]);
+        assert!(inputs.iter().any(is_seed), "add `route-NAME {route:02x}` and a request to fuzz/corpus/http.hex");
+    }
+}
+
 #[test]
 fn identity_stands_its_corpus() {
     replay("identity", gossip_fuzz_bodies::identity);

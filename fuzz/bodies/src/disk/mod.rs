@@ -28,6 +28,8 @@ use crate::tasks::skill;
 struct Sample {
     stored: Stored,
     backup: Vec<u8>,
+    /// A record for the journal of keys, with the other members and the heads of their broadcasts.
+    member_record: Vec<u8>,
     /// When it was taken.
     at: Instant,
 }
@@ -50,8 +52,15 @@ static SAMPLE: LazyLock<Sample> = LazyLock::new(|| {
     let mut stored = stored.clone();
     stored.node.get_or_insert_with(|| node.snapshot().to_vec());
     stored.task_snapshot.get_or_insert_with(|| services.tasks().save(network.now));
-    Sample { stored, backup: snapshot.to_bytes(), at: network.now }
+    let at = network.now;
+    Sample { stored, backup: snapshot.to_bytes(), member_record: member_record(&mut network), at }
 });
+
+fn member_record(network: &mut Network<Machine>) -> Vec<u8> {
+    network.hosts[1].member.node.broadcasts_mut(network.now).send(b"topic", b"message").expect("room");
+    network.run(Duration::from_millis(100));
+    network.hosts[0].member.node.member_record(network.now)
+}
 
 /// Lets the first member write each kind of record.
 fn write_everything(network: &mut Network<Machine>) {

@@ -31,6 +31,7 @@ pub fn stored(bytes: &[u8]) {
                 damage(snapshot, &mut input);
                 seal(snapshot);
             }),
+            1 if input.escape() => change_sealed_batch(&mut stored.keys, &mut input),
             1 => change_batch(&mut stored.keys, &mut input),
             2 => stored.task_snapshot.iter_mut().for_each(|snapshot| damage(snapshot, &mut input)),
             3 => change_batch(&mut stored.tasks, &mut input),
@@ -66,6 +67,16 @@ fn change_batch(batches: &mut Vec<Batch>, input: &mut Input<'_>) {
         2 => batches[at].stamp = input.number(),
         _ => damage(&mut batches[at].bytes, input),
     }
+}
+
+/// Appends the member record. Then changes it or an earlier batch of keys, and writes a valid checksum.
+fn change_sealed_batch(batches: &mut Vec<Batch>, input: &mut Input<'_>) {
+    let stamp = batches.last().map_or(0, |batch| batch.stamp);
+    batches.push(Batch { stamp, bytes: SAMPLE.member_record.clone() });
+
+    let at = batches.len() - 1 - input.below(batches.len());
+    damage(&mut batches[at].bytes, input);
+    seal(&mut batches[at].bytes);
 }
 
 /// Changes, removes or repeats one record of the committee's log.

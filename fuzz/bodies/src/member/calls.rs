@@ -79,11 +79,19 @@ fn command(input: &mut Input<'_>) -> Command {
     }
 }
 
-/// Writes a permit, a mark or the floor of permits, with any numbers.
+/// Writes a permit, a reservation, a mark or the floor of permits, with any numbers.
 fn permit(input: &mut Input<'_>) -> Command {
     let origin = format!("started/{:.8}.{}", id(0).to_string(), input.number());
     let [first, second] = [input.number(), input.number()];
     let (key, value) = match input.below(4) {
+        0 if input.escape() => {
+            let values = [
+                format!("reserved/{first}"),
+                format!("unchecked/{first}"),
+                format!("a.1 1:{first:x}-{second}:reserved {first} {second}"),
+            ];
+            (format!("{origin}.t1/1"), values[input.below(values.len())].clone())
+        }
         0 => (format!("{origin}.t1/1"), format!("a.1 1 {first} {second}")),
         1 => (format!("{origin}.t{first}/1"), format!("a.1 {second}")),
         2 => (origin, format!("{first}/{second}")),

@@ -1,12 +1,14 @@
 //! Fuzz target for nodes: anything that can happen to a node, in any order.
 
+mod retired;
 mod subject;
 
 use std::time::Duration;
 
 use gossip_core::kv::{Quorum, Scope};
+use gossip_core::wire::kv::{Entry, State};
 use gossip_core::wire::{ClusterKey, Packet, Writer};
-use gossip_core::{Config, Instant};
+use gossip_core::{Config, ExtraConfig, Instant};
 
 use crate::fix_checksum;
 use crate::input::Input;
@@ -20,6 +22,8 @@ const ADDRESSES: [u64; 2] = [1, 2];
 const MAX_STEPS: usize = 400;
 /// Maximum number of floods, which is enough to fill every table and queue.
 const MAX_FLOODS: usize = 12;
+/// The smallest memory budget that an input can choose.
+const MIN_BUDGET: usize = 200_000;
 
 /// Runs packets, commands, restores and the passing of time against two nodes, which may be joined to each other.
 /// Returns a hash of all packets that the nodes sent. The same bytes give the same hash.
@@ -51,7 +55,11 @@ struct Run {
 impl Run {
     fn new(input: &mut Input<'_>) -> Self {
         let config = small_config(input);
-        let nodes = ADDRESSES.map(|at| Subject::new(at, &config));
+        let mut nodes = ADDRESSES.map(|at| Subject::new(at, &config));
+        if input.escape() {
+            let extra = ExtraConfig::default().with_memory(MIN_BUDGET << input.below(4));
+            assert!(nodes[0].run(|node| node.set_extra(&extra).is_ok()), "the memory budget is refused");
+        }
         let key = ClusterKey::new(&config.cluster);
         let mut run = Self { now: Instant::ZERO, nodes, config, key, floods: 0 };
         if !input.flag() {
@@ -69,6 +77,7 @@ impl Run {
     fn step(&mut self, input: &mut Input<'_>) {
         match input.below(20) {
             0..4 => self.forged(input),
+            4 if input.escape() => self.retire(input),
             4 => self.raw(input),
             5 => self.flood(input),
             6 | 7 => self.pass(input),
@@ -110,6 +119,27 @@ impl Run {
         buf.truncate(len);
         let from = if input.flag() { input.number() % 32 } else { ADDRESSES[other] };
         self.nodes[at].receive(self.now, from, &mut buf);
+    }
+
+    /// Delivers a forged record of retired writers to the first node.
+    fn retire(&mut self, input: &mut Input<'_>) {
+        let (key, value) = retired::record(input);
+        let entry = Entry {
+            writer: input.identity(),
+            counter: input.counter(),
+            own: false,
+            expires: input.flag().then(|| input.number()),
+            key: &key,
+            state: State::Value { stamp: input.number(), value: &value },
+        };
+
+        let mut ids = Vec::new();
+        let mut buf = vec![0; 4096];
+        let sender = self.nodes[1].node().identity();
+        let mut writer = Writer::new(&mut buf, &mut ids, &self.key, sender, false).expect("room for a header");
+        _ = Model::States { wants_answer: input.flag(), entries: vec![entry] }.write(&mut writer);
+        let len = writer.finish(&self.key);
+        self.nodes[0].receive(self.now, ADDRESSES[1], &mut buf[..len]);
     }
 
     /// Delivers many forged packets, which are made from few bytes.

@@ -42,6 +42,9 @@ pub(super) fn tell(cluster: &mut Cluster, input: &mut Input<'_>) {
     let from = if is_trusting || input.flag() { STRANGER } else { LIAR };
     cluster.is_liar_silent |= from == LIAR;
     let receivers = input.byte();
+    if input.escape() {
+        return send(cluster, from, receivers, &census(input));
+    }
     let kind = match input.byte() {
         u8::MAX if !is_trusting => return vote_twice(cluster, receivers),
         other => usize::from(other) % (GENERATORS.len() + 3),
@@ -56,6 +59,19 @@ pub(super) fn tell(cluster: &mut Cluster, input: &mut Input<'_>) {
         }
         _ => {}
     }
+}
+
+/// The question of a census, or a response: without a vote, with a failing disk, or with a vote.
+fn census(input: &mut Input<'_>) -> Vec<u8> {
+    let is_response = input.flag();
+    let mut out = vec![if is_response { 11 } else { 10 }, 0];
+    out.put_integer(3 << 47);
+    if is_response {
+        out.put_integer(input.number());
+        out.put_integer(u64::MAX - 1 - input.below(3) as u64);
+        out.push(0);
+    }
+    out
 }
 
 /// Sends 3 MB of a state that nobody has asked for.

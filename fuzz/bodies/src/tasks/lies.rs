@@ -40,8 +40,10 @@ pub(super) fn tell(network: &mut Network<Member>, input: &mut Input<'_>) {
         Some(0..3) => send(network, to, &message(3 + kind % 2, false, input)),
         Some(3..5) => send_long(network, to, input),
         Some(_) => {
+            let adopts: &[u8] = if input.escape() { b" adopts=1" } else { b"" };
             let advert = ADVERTS.get(input.below(5)).map_or_else(|| input.bytes(64), |advert| advert.as_bytes());
-            _ = network.hosts[LIAR].node.kv_mut(network.now).set(Scope::Own(identity(LIAR).id), key::WORK, advert);
+            let advert = [advert, adopts].concat();
+            _ = network.hosts[LIAR].node.kv_mut(network.now).set(Scope::Own(identity(LIAR).id), key::WORK, &advert);
         }
     }
 }
@@ -191,6 +193,9 @@ fn task(lie: &mut Lie<'_, '_>) {
 }
 
 fn extras(lie: &mut Lie<'_, '_>) {
+    if lie.input.escape() {
+        return notes(lie);
+    }
     let mut entry = vec![lie.input.below(16) as u8];
     match lie.input.below(4) {
         0 => entry.put_block(&[lie.input.byte() % 2; 16]),
@@ -199,6 +204,28 @@ fn extras(lie: &mut Lie<'_, '_>) {
         _ => entry.put_block(lie.input.bytes(32)),
     }
     lie.out.put_block(&entry);
+}
+
+/// Any of the notes of a record: its claims, its returned starts, whether it stems from a disk, and its adoption.
+fn notes(lie: &mut Lie<'_, '_>) {
+    let mut notes = Lie { input: &mut *lie.input, out: Vec::new(), is_head: false };
+    if notes.input.flag() {
+        notes.out.push(6);
+        claim_list(&mut notes);
+    }
+    if notes.input.flag() {
+        let mut starts = Vec::new();
+        starts.put_integer((notes.input.number() as u32).into());
+        notes.out.push(8);
+        notes.out.put_block(&starts);
+    }
+    if notes.input.flag() {
+        notes.out.extend([10, 0]);
+    }
+    if notes.input.flag() {
+        notes.out.extend([12, 1, notes.input.below(3) as u8]);
+    }
+    lie.out.put_block(&notes.out);
 }
 
 fn state(lie: &mut Lie<'_, '_>) {

@@ -2,13 +2,14 @@
 
 mod calls;
 mod lies;
+mod pools;
 
 use std::num::NonZeroU32;
 use std::time::Duration;
 
 use gossip_core::reserved::port::TASKS;
 use gossip_core::{Instant, Layer, Node};
-use gossip_tasks::{LARGE, News, Outcome, Task, TaskId, Tasks, TasksConfig};
+use gossip_tasks::{LARGE, News, Outcome, Task, TaskId, Tasks, TasksConfig, Ticket};
 
 pub(crate) use self::calls::{any_task, skill};
 use crate::input::Input;
@@ -37,6 +38,9 @@ struct Member {
     /// The tasks that run here, and those that wait for a permit.
     runs: Vec<TaskId>,
     permits: Vec<(TaskId, u32)>,
+    /// The pools that were opened since the last start, and the tickets of the runs of all starts.
+    pools: Vec<u64>,
+    tickets: Vec<Ticket>,
     /// The outcome of the honest task after the last lie.
     outcome: Option<Outcome>,
 }
@@ -60,6 +64,7 @@ pub fn tasks(bytes: &[u8]) {
         match choice % 8 {
             0 if choice == 248 => network.run(LONG_RUN),
             0 => network.disturb(&mut input),
+            1..4 if input.escape() => pools::call(&mut network.hosts[input.below(LIAR)], network.now, &mut input),
             1..4 => calls::call(&mut network.hosts[input.below(LIAR)], network.now, &mut input),
             _ => lies::tell(&mut network, &mut input),
         }
@@ -94,7 +99,16 @@ impl Member {
     fn new(at: usize, config: TasksConfig) -> Self {
         let mut node = network::node(at, network::config());
         node.set_inbox_room(TASKS, usize::MAX);
-        let mut member = Self { node, tasks: None, config, runs: Vec::new(), permits: Vec::new(), outcome: None };
+        let mut member = Self {
+            node,
+            tasks: None,
+            config,
+            runs: Vec::new(),
+            permits: Vec::new(),
+            pools: Vec::new(),
+            tickets: Vec::new(),
+            outcome: None,
+        };
         if at != LIAR {
             member.start(START);
         }
@@ -109,6 +123,7 @@ impl Member {
         tasks.work(&mut self.node, now, &[skill("s"), skill("t")], 2).expect("the store has room");
         self.runs.clear();
         self.permits.clear();
+        self.pools.clear();
     }
 
     fn check(&self) {
@@ -131,7 +146,7 @@ impl Host for Member {
     }
 
     fn turn(&mut self, now: Instant) {
-        let Self { node, tasks, runs, permits, outcome, .. } = self;
+        let Self { node, tasks, runs, permits, tickets, outcome, .. } = self;
         if node.poll_timeout().is_some_and(|due| due <= now) {
             node.handle_timeout(now);
         }
@@ -145,7 +160,10 @@ impl Host for Member {
         while let Some(news) = tasks.poll_news() {
             match news {
                 News::Run { id, task, .. } if &*task.skill == LAST => tasks.end(node, now, id, Ok(b"result")),
-                News::Run { id, .. } => runs.push(id),
+                News::Run { id, start, task, .. } => {
+                    runs.push(id);
+                    tickets.push(Ticket::new(id, start, &task));
+                }
                 News::MayStart { id, start } => permits.push((id, start)),
                 News::Ended(id) => {
                     let last = tasks.get(id).filter(|record| &*record.task.skill == LAST);
