@@ -10,6 +10,7 @@ import signal
 import sys
 
 from ._supervisor import Succession, log
+from ._system import need_unix
 from .errors import Error, InvalidInput
 from .mesh import Mesh, Opening
 
@@ -97,6 +98,7 @@ def main() -> None:
     arguments = _arguments()
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
     try:
+        need_unix("the command `python -m gossip_mesh`")
         asyncio.run(_main(arguments))
     except Error as error:
         print(f"error: {error}", file=sys.stderr)

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from ._system import need_unix
 from ._values import Json
 from .errors import Error, from_agent
 
@@ -24,6 +25,7 @@ _LEAVE_SECONDS = 25
 
 def find_binary() -> str:
     """Prefers the binary of this package's wheel to one in PATH, which may be of another version."""
+    need_unix("the agent")
     above = Path(__file__).parents
     # pip puts it into PREFIX/bin, or with --target beside the package.
     folders = [str(above[level] / "bin") for level in (4, 1) if level < len(above)]
@@ -36,6 +38,7 @@ def find_binary() -> str:
 
 def socket_folder() -> Path:
     """The folder of the default socket, as the command chooses it. No other user may be able to write there."""
+    need_unix("an agent with a Unix socket")
     runtime = Path(os.environ.get("XDG_RUNTIME_DIR", ""))
     if runtime.is_absolute() and runtime.is_dir():
         folder = runtime

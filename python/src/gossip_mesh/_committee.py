@@ -12,6 +12,7 @@ from typing import Any
 from ._http import Interrupted, log
 from ._messages import tag_list
 from ._session import Session
+from ._system import IS_WINDOWS
 from ._values import Json, Kind, decode_shared, encode, from_field, millis, to_field
 from .errors import Busy, LockLost, NotFound, Unconfirmed
 
@@ -40,6 +41,8 @@ def _decision(it: Json) -> Decision:
 
 def _now() -> float:
     """A lease also runs while the machine is suspended."""
+    if IS_WINDOWS:
+        return time.monotonic()
     return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 

@@ -16,6 +16,7 @@ from urllib.parse import urlencode, urlsplit
 from ._lanes import Lanes
 from ._loops import running_loop, tell
 from ._marks import to_json
+from ._system import IS_WINDOWS, need_unix
 from ._values import Json
 from .errors import AgentUnreachable, Busy, Error, InvalidInput, from_agent
 
@@ -43,7 +44,8 @@ def _detach_fork() -> None:
                 os.dup2(nothing.fileno(), number, inheritable=False)
 
 
-os.register_at_fork(after_in_child=_detach_fork)
+if not IS_WINDOWS:
+    os.register_at_fork(after_in_child=_detach_fork)
 
 
 class _Protocol(asyncio.StreamReaderProtocol, asyncio.BufferedProtocol):
@@ -127,6 +129,8 @@ class Client:
     """Sends requests to a socket's path or an http:// URL. Waits `patience` seconds for an absent or busy agent."""
 
     def __init__(self, address: str, token: str | None = None, loop: asyncio.AbstractEventLoop | None = None) -> None:
+        if not address.startswith("http://"):
+            need_unix(f"the Unix socket {address}")
         self.address = address
         self.patience = 0.0
         self.pid = os.getpid()
@@ -243,7 +247,9 @@ class Client:
         if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
             hint = "close files or streams of this process, or raise its limit by `ulimit -n`"
             return AgentUnreachable(f"cannot open a connection to {self.address}: {error}", hint)
-        if isinstance(error, EOFError | BlockingIOError | BrokenPipeError | ConnectionResetError):
+        if isinstance(
+            error, EOFError | BlockingIOError | BrokenPipeError | ConnectionResetError | ConnectionAbortedError
+        ):
             hint = "it may have too many clients: see `gossip status` and its log"
             return AgentUnreachable(f"the agent at {self.address} turns connections away: {error}", hint)
         hint = "start one with `gossip agent`, or use Mesh.join()"

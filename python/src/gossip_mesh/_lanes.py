@@ -5,10 +5,12 @@ import contextlib
 import os
 from collections.abc import AsyncIterator
 
+from ._system import IS_WINDOWS
+
 
 def within_file_limit(wanted: int) -> int:
     """Cuts a number of connections down to a small share of the files that the process may open."""
-    files = os.sysconf("SC_OPEN_MAX")
+    files = -1 if IS_WINDOWS else os.sysconf("SC_OPEN_MAX")
     return wanted if files < 0 else max(1, min(wanted, files // 16))
 
 

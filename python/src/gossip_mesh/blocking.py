@@ -15,6 +15,7 @@ from . import _feed, _handle, mesh
 from ._calls import Call, Skills, TaskOptions
 from ._loops import BLOCKING, loop_in_thread, tell
 from ._signals import StopSignals
+from ._system import IS_WINDOWS
 from ._tasks import Skill
 from ._values import Kind, decode_result, encode
 from .errors import LockLost
@@ -161,12 +162,13 @@ def _opening(method: Callable[P, mesh.Opening]) -> "staticmethod[P, Mesh]":
 
 
 class _Interrupt:
-    """Raises `LockLost` in the thread that made it, until `disarm`. A signal also wakes the main thread from a wait."""
+    """Raises `LockLost` in the thread that made it, until `disarm`. On Unix a signal wakes a waiting main thread."""
 
     def __init__(self) -> None:
         self._thread: threading.Thread | None = threading.current_thread()
         self._turn = threading.Lock()
-        if self._thread is threading.main_thread() and signal.getsignal(signal.SIGURG) == signal.SIG_DFL:
+        self._uses_signal = self._thread is threading.main_thread() and not IS_WINDOWS
+        if self._uses_signal and signal.getsignal(signal.SIGURG) == signal.SIG_DFL:
             signal.signal(signal.SIGURG, lambda *_: None)
 
     def __call__(self) -> None:
@@ -175,7 +177,7 @@ class _Interrupt:
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(
                     ctypes.c_ulong(self._thread.ident), ctypes.py_object(LockLost)
                 )
-                if self._thread is threading.main_thread():
+                if self._uses_signal:
                     signal.pthread_kill(self._thread.ident, signal.SIGURG)
 
     def disarm(self) -> None:
