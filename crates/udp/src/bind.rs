@@ -1,8 +1,8 @@
 //! Starts a node from its options.
 
+use std::fmt;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::time::Instant;
-use std::{fmt, io};
 
 use gossip_core::{Clock, Instant as Moment, Node};
 use gossip_handle::{Driver, Handle};
@@ -10,6 +10,7 @@ use gossip_handle::{Driver, Handle};
 use crate::address::{Scope, canonical};
 use crate::create::create_node;
 use crate::error::BindError;
+use crate::free_port::{self, First};
 use crate::node::UdpNode;
 use crate::options::Options;
 use crate::resolver::Resolver;
@@ -19,9 +20,6 @@ use crate::shards::Sockets;
 use crate::socket::{Socket, adopt_listener, listen};
 use crate::stream::{self, Streams};
 use crate::task;
-
-/// Maximum number of free UDP ports to try if the same TCP port is taken.
-const PORT_TRIES: usize = 16;
 
 /// Opens a socket at `addr` (port 0: any free port) and starts a node on it. The node waits until it joins another one
 /// or is joined. With a stream lane, the same port is opened for TCP. Adapters call this from their own `bind`.
@@ -174,21 +172,27 @@ fn open<R: Runtime>(
     buffer: usize,
     stream: bool,
 ) -> Result<Opened<R>, BindError> {
-    let mut tries = PORT_TRIES;
-    loop {
-        let refused = |source| BindError::Socket { bind, source };
-        let socket = Socket::open(bind, scope, buffer, false, |socket| runtime.datagrams(socket)).map_err(refused)?;
-        if !stream {
-            return Ok((socket, None));
-        }
-        let listener = listen(socket.local_addr().map_err(refused)?, scope);
-        match listener.and_then(|listener| runtime.listener(listener)) {
-            Ok(listener) => return Ok((socket, Some(listener))),
-            // A free UDP port may be taken for TCP.
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse && bind.port() == 0 && tries > 1 => tries -= 1,
-            Err(source) => return Err(BindError::Listener { bind, source }),
-        }
+    let udp_error = |source| BindError::Socket { bind, source };
+    let tcp_error = |source| BindError::Listener { bind, source };
+    let open_udp = |addr| Socket::open(addr, scope, buffer, false, |it| runtime.datagrams(it)).map_err(udp_error);
+    if !stream {
+        return Ok((open_udp(bind)?, None));
     }
+
+    let open_both = |first| match first {
+        First::Udp => {
+            let socket = open_udp(bind)?;
+            let listener = listen(socket.local_addr().map_err(udp_error)?, scope).map_err(tcp_error)?;
+            Ok((socket, listener))
+        }
+        First::Tcp => {
+            let listener = listen(bind, scope).map_err(tcp_error)?;
+            let socket = open_udp(listener.local_addr().map_err(tcp_error)?)?;
+            Ok((socket, listener))
+        }
+    };
+    let (socket, listener) = if bind.port() == 0 { free_port::find(open_both) } else { open_both(First::Udp) }?;
+    Ok((socket, Some(runtime.listener(listener).map_err(tcp_error)?)))
 }
 
 /// Checks that there is an address to advertise, before any socket is opened.

@@ -96,6 +96,9 @@ fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => "; another process uses this port: choose another one, or 0 for any free port",
         io::ErrorKind::AddrNotAvailable => "; the address is not one of this machine",
+        io::ErrorKind::PermissionDenied if cfg!(windows) => {
+            "; Windows may have reserved this port: choose another one, or 0 for any free port"
+        }
         io::ErrorKind::PermissionDenied => "; ports below 1024 need privileges",
         _ => "",
     }

@@ -119,9 +119,9 @@ mod tests {
     fn a_batch_comes_in_whole_even_if_the_system_joined_it() {
         let socket = Blocking::socket("127.0.0.1:0").unwrap();
         let sender = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-        let segments = quinn_udp::UdpSocketState::new((&sender).into()).unwrap();
+        let segments = crate::platform::prepare(&socket2::SockRef::from(&sender)).unwrap();
         let contents: Vec<u8> = (0..4).flat_map(|number| [number; 100]).take(350).collect();
-        let size = if segments.max_gso_segments() > 1 { 350 } else { 100 };
+        let size = if crate::platform::max_run(&segments) > 1 { 350 } else { 100 };
         for contents in contents.chunks(size) {
             let destination = socket.local_addr().unwrap();
             let transmit =

@@ -35,6 +35,8 @@
 //!
 //! [`rustix`]: https://docs.rs/rustix
 
+#![allow(unexpected_cfgs, reason = "`--cfg gossip_portable` lets tests on Linux run the transport of other systems")]
+
 mod address;
 mod bind;
 #[cfg(test)]
@@ -44,16 +46,17 @@ mod blocking;
 pub mod contact;
 mod create;
 mod error;
+mod free_port;
 mod inbox;
 mod limit;
 mod node;
 mod options;
 mod outbox;
-#[cfg_attr(target_os = "linux", path = "platform_linux.rs")]
-#[cfg_attr(not(target_os = "linux"), path = "platform_other.rs")]
+#[cfg_attr(all(target_os = "linux", not(gossip_portable)), path = "platform_linux.rs")]
+#[cfg_attr(any(not(target_os = "linux"), gossip_portable), path = "platform_other.rs")]
 mod platform;
 #[cfg(all(test, target_os = "linux"))]
-#[allow(dead_code, reason = "it is only compiled, so that a change on Linux does not break it unseen")]
+#[allow(dead_code, reason = "on Linux only its own tests use it")]
 mod platform_other;
 mod reply_sources;
 mod resolver;

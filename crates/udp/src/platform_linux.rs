@@ -14,15 +14,32 @@ use socket2::Socket;
 
 use crate::outbox::BATCH;
 
+pub(crate) type State = UdpSocketState;
+
+/// Sets the options of a new socket.
+pub(crate) fn prepare(socket: &Socket) -> io::Result<State> {
+    UdpSocketState::new(socket.into())
+}
+
+/// Maximum number of datagrams in a run (GSO).
+pub(crate) fn max_run(state: &State) -> usize {
+    state.max_gso_segments()
+}
+
+/// Always false: here an error about a peer comes with a report for [`next_unreachable`].
+pub(crate) fn is_about_unnamed_peer(_: &io::Error) -> bool {
+    false
+}
+
 /// Asks the system to report undelivered datagrams to [`next_unreachable`].
-pub(crate) fn enable_reports(socket: &Socket, state: &UdpSocketState) -> io::Result<()> {
+pub(crate) fn enable_reports(socket: &Socket, state: &State) -> io::Result<()> {
     state.enable_transport_errors(socket.into())
 }
 
 /// Sends as many of `datagrams` as the socket accepts and returns their number. An error concerns the first one.
 pub(crate) fn send<'a>(
     socket: &Socket,
-    _: &UdpSocketState,
+    _: &State,
     datagrams: impl Iterator<Item = (SocketAddr, &'a [u8])>,
 ) -> io::Result<usize> {
     let mut datagrams = datagrams.peekable();

@@ -4,7 +4,7 @@ use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::task::{Context, Poll};
 
-use quinn_udp::{RecvMeta, Transmit, UdpSockRef, UdpSocketState};
+use quinn_udp::{RecvMeta, Transmit, UdpSockRef};
 use socket2::{Domain, Protocol, SockRef, Type};
 
 use crate::address::{Scope, canonical, mapped};
@@ -19,7 +19,7 @@ const RECEIVE_BUFFER: usize = 256 << 10;
 
 pub(crate) struct Socket<D> {
     io: D,
-    state: UdpSocketState,
+    state: platform::State,
     /// Whether the socket is of the IPv6 family, which needs mapped IPv4 addresses.
     ipv6: bool,
     has_all_addresses: bool,
@@ -61,7 +61,7 @@ impl<D: Datagrams> Socket<D> {
             }
         }
         socket.set_nonblocking(true)?;
-        let state = UdpSocketState::new((&socket).into())?;
+        let state = platform::prepare(&socket)?;
         if let Err(error) = platform::enable_reports(&socket, &state) {
             tracing::debug!("cannot enable reports of undelivered datagrams: {error}");
         }
@@ -113,7 +113,7 @@ impl<D: Datagrams> Socket<D> {
 
     /// Maximum number of datagrams in a run. It falls to 1 once the system has refused runs.
     pub(crate) fn max_run(&self) -> usize {
-        if cfg!(target_os = "linux") { self.state.max_gso_segments() } else { 1 }
+        platform::max_run(&self.state)
     }
 
     /// Sends `contents` as datagrams of `len` bytes.

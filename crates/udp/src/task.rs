@@ -12,6 +12,7 @@ use gossip_handle::{Driver, TransportCounters};
 
 use crate::inbox::Inbox;
 use crate::outbox::Outbox;
+use crate::platform::is_about_unnamed_peer;
 use crate::resolver::Resolver;
 use crate::runtime::{Datagrams, Runtime, Timer};
 use crate::shards::Sockets;
@@ -150,7 +151,7 @@ impl Worker {
                 // The error may belong to a report, which is then read here.
                 Err(error) => {
                     tries -= 1;
-                    if !self.read_reports(socket) {
+                    if !self.read_reports(socket) && !is_about_unnamed_peer(&error) {
                         self.counters.receive_errors.count();
                         tracing::debug!("cannot receive: {error}");
                     }
