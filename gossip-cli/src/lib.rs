@@ -3,6 +3,8 @@
 //! This is a library only so that the fuzz targets can reach the parser of configuration files. It is not a public
 //! interface: use the binary, or `gossip-mesh`.
 
+#![cfg(unix)]
+
 #[macro_use]
 mod filled;
 

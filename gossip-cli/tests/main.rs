@@ -1,5 +1,7 @@
 //! The integration tests of this crate. They share one program, which builds faster than one for each file.
 
+#![cfg(unix)]
+
 mod support;
 
 mod access;

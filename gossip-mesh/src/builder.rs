@@ -189,7 +189,7 @@ impl<T: Transport> Builder<T> {
     }
 
     /// Keeps keys, tasks, votes and the ids of received messages in a directory, which is created if it is missing. A
-    /// write is answered once it is on disk. Unix only.
+    /// write is answered once it is on disk. On Windows choose a private directory: the files inherit its access list.
     #[cfg(feature = "data-dir")]
     pub fn data_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.wishes.plan.data_dir = Some(path.into());

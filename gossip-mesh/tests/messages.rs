@@ -207,7 +207,6 @@ fn a_batch_has_one_sender_and_keeps_its_place_among_other_events() {
     });
 }
 
-#[cfg(unix)]
 #[test]
 fn a_reader_of_events_gets_a_message_only_once_its_id_is_on_disk() {
     let folder = tempfile::tempdir().unwrap();

@@ -4,7 +4,7 @@
 //! open, and those of this crate never do. So that question shows that no other protocol has an active substream.
 
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -26,13 +26,13 @@ pub(super) struct Sharing {
     dialler: Dialler,
     pub(super) is_protected: bool,
     pub(super) has_received: bool,
-    keep_alive_calls: AtomicU64,
+    keep_alive_calls: AtomicUsize,
     waker: AtomicWaker,
 }
 
 /// A running check for other users of the connection.
 pub(super) struct Check {
-    calls_before: u64,
+    calls_before: usize,
     timer: Delay,
 }
 
@@ -42,7 +42,7 @@ impl Sharing {
             dialler,
             is_protected,
             has_received: false,
-            keep_alive_calls: AtomicU64::new(0),
+            keep_alive_calls: AtomicUsize::new(0),
             waker: AtomicWaker::new(),
         }
     }

@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read, Seek as _};
-use std::os::fd::AsFd as _;
 use std::path::Path;
 
 use crate::exit::Failure;
@@ -28,7 +27,12 @@ impl Input {
         if path.as_os_str() != "-" {
             return Self::file(path);
         }
-        Self::new(io::stdin().as_fd().try_clone_to_owned().map(File::from), "standard input".into())
+
+        #[cfg(not(windows))]
+        let stdin = std::os::fd::AsFd::as_fd(&io::stdin()).try_clone_to_owned();
+        #[cfg(windows)]
+        let stdin = std::os::windows::io::AsHandle::as_handle(&io::stdin()).try_clone_to_owned();
+        Self::new(stdin.map(File::from), "standard input".into())
     }
 
     fn new(file: io::Result<File>, name: String) -> Result<Self, Failure> {

@@ -50,6 +50,12 @@ mod topics;
 mod transport;
 mod watchers;
 
+// Some 32-bit processors, such as MIPS and PowerPC, have no atomics of 64 bits.
+#[cfg(not(target_has_atomic = "64"))]
+use portable_atomic::AtomicU64;
+#[cfg(target_has_atomic = "64")]
+use std::sync::atomic::AtomicU64;
+
 pub use attached::Attached;
 pub use awaited::Awaited;
 pub use driver::{Driver, Turn, clock};

@@ -1,7 +1,7 @@
 //! The time that the machine was suspended. `std::time::Instant` does not count it, but leases and expiries run on.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 /// Differences of the two clocks below this many milliseconds come from reading them one after the other.
@@ -11,7 +11,7 @@ const NOISE: u64 = 20;
 /// [`Instant::now`] for a clock that runs during a suspend. It stays zero on systems other than Unix.
 pub fn suspended() -> Duration {
     static ORIGIN: OnceLock<(Instant, Duration)> = OnceLock::new();
-    static MILLIS: AtomicU64 = AtomicU64::new(0);
+    static MILLIS: crate::AtomicU64 = crate::AtomicU64::new(0);
     // In this order of readings, a pause between two of them cannot pass for a suspend.
     let (started, booted) = *ORIGIN.get_or_init(|| (Instant::now(), since_boot()));
     let millis = since_boot().saturating_sub(booted).saturating_sub(started.elapsed()).as_millis() as u64;

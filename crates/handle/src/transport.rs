@@ -1,6 +1,6 @@
 //! Counters of an adapter: connections, and data lost on the way to or from a socket.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 
 use gossip_core::CounterInfo;
 
@@ -119,7 +119,7 @@ counters! {
 
 /// A counter that many tasks update.
 #[derive(Debug, Default)]
-pub struct Counter(AtomicU64);
+pub struct Counter(crate::AtomicU64);
 
 impl Counter {
     /// Adds one.

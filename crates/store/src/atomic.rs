@@ -31,7 +31,7 @@ pub fn write_among_others(path: &Path, bytes: &[u8]) -> io::Result<()> {
 fn create_beside(path: &Path) -> io::Result<(PathBuf, File)> {
     for number in 0..u16::MAX {
         let temporary = path.with_file_name(format!(".gossip-{}-{number}.tmp", std::process::id()));
-        match for_owner().create_new(true).open(&temporary) {
+        match for_owner().read(true).create_new(true).open(&temporary) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             opened => return Ok((temporary, opened?)),
         }
@@ -39,11 +39,12 @@ fn create_beside(path: &Path) -> io::Result<(PathBuf, File)> {
     Err(ErrorKind::AlreadyExists.into())
 }
 
-fn for_owner() -> OpenOptions {
+/// Options for writing. On Unix only its owner can read a new file.
+pub(crate) fn for_owner() -> OpenOptions {
     let mut options = OpenOptions::new();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.read(true).write(true);
+    options.write(true);
     options
 }
 
@@ -54,7 +55,7 @@ pub(crate) fn prepare(
     content: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<File> {
     let temporary = temporary(folder, name);
-    let mut file = for_owner().create(true).truncate(true).open(&temporary)?;
+    let mut file = for_owner().read(true).create(true).truncate(true).open(&temporary)?;
     if let Err(error) = content(&mut file).and_then(|()| file.sync_all()) {
         drop(file);
         // On a full disk, half a file must not take up the room that others need.
@@ -78,19 +79,36 @@ fn temporary(folder: &Path, name: &str) -> PathBuf {
 /// Syncs the folder that holds `path`. A new name is on disk only after that.
 pub fn sync_name(path: &Path) -> io::Result<()> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    sync_folder(folder)
+}
+
+/// Never fails, because only some file systems of Windows can sync a folder.
+#[cfg(windows)]
+fn sync_folder(folder: &Path) -> io::Result<()> {
+    use std::os::windows::fs::OpenOptionsExt as _;
+    const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x0200_0000;
+
+    let opened = OpenOptions::new().write(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(folder);
+    if let Err(error) = opened.and_then(|opened| opened.sync_all()) {
+        tracing::debug!("cannot sync {}: {error}", folder.display());
+    }
+    Ok(())
+}
+
+#[cfg(not(windows))]
+fn sync_folder(folder: &Path) -> io::Result<()> {
     match File::open(folder) {
-        // Windows cannot open a folder. On Unix a folder may be open for writing only.
+        // A folder may be open for writing only.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
         folder => folder?.sync_all(),
     }
 }
 
 /// Creates a folder for its owner alone, with the missing folders above it, and syncs their names.
-#[cfg(all(unix, feature = "data-dir"))]
+#[cfg(all(any(unix, windows), feature = "data-dir"))]
 pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
-    use std::os::unix::fs::DirBuilderExt as _;
     let new: Vec<_> = folder.ancestors().take_while(|folder| !folder.exists()).collect();
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    crate::system::create_folders(folder)?;
     new.into_iter().try_for_each(sync_name)
 }
 

@@ -1,14 +1,16 @@
 //! The data directory, by which a member outlives its process: its identity, its generation, its keys and its member
 //! list.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+#[cfg(target_has_atomic = "64")]
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering;
 
 use gossip_core::{Identity, NodeId};
-use rustix::fs::{FlockOperation, flock, statvfs};
+#[cfg(not(target_has_atomic = "64"))]
+use portable_atomic::AtomicU64;
 
 use crate::atomic;
 use crate::error::{Error, ErrorKind};
@@ -16,6 +18,7 @@ use crate::identity::Record;
 use crate::journal::{self, Journal};
 use crate::mark::{self, Mark};
 use crate::presence::Presence;
+use crate::system::{self, Lock};
 
 const LOCK: &str = "lock";
 const IDENTITY: &str = "identity.json";
@@ -149,8 +152,7 @@ impl DataDir {
 
     /// The free bytes of the disk, if the file system reports its size.
     pub fn free_bytes(&self) -> Option<u64> {
-        let disk = statvfs(&self.folder).ok().filter(|disk| disk.f_blocks > 0)?;
-        Some(disk.f_bavail.saturating_mul(disk.f_frsize))
+        system::free_bytes(&self.folder)
     }
 
     /// Checks that the disk has room for writes.
@@ -264,66 +266,27 @@ fn size(folder: &Path) -> u64 {
 /// Closes the folder's files to other users, since keys can hold secrets.
 fn close_to_others(folder: &Path) -> Result<(), Error> {
     for file in [LOCK, IDENTITY, STATE, CLUSTER].iter().chain(&journal::FILES).map(|name| folder.join(name)) {
-        let mode = fs::metadata(&file).map_or(0, |metadata| metadata.mode());
-        if mode & 0o077 != 0
-            && let Err(error) = fs::set_permissions(&file, fs::Permissions::from_mode(0o600))
-        {
-            // A container may get a new user, and reach its volume through the group. Only the owner can change a mode.
-            let is_open_to_all = mode & 0o007 != 0;
-            if is_open_to_all || error.kind() != io::ErrorKind::PermissionDenied {
-                return Err(Error::cannot("restrict access to", &file, &error));
-            }
-        }
+        system::close_to_others(&file).map_err(|error| Error::cannot("restrict access to", &file, &error))?;
     }
     Ok(())
 }
 
-/// The lock of a folder.
-#[derive(Debug)]
-struct Lock {
-    file: File,
-    process: u32,
-}
-
-impl Drop for Lock {
-    /// Closing the file is not enough: a child that another thread is starting has a copy of it until its `exec`.
-    fn drop(&mut self) {
-        // A fork must not free the folder of its parent.
-        if self.process == std::process::id() {
-            _ = flock(&self.file, FlockOperation::Unlock);
-        }
-    }
-}
-
+/// Locks a folder, and writes the id of this process into the lock's file.
 fn lock(folder: &Path) -> Result<Lock, Error> {
     let path = folder.join(LOCK);
-    let mut file = OpenOptions::new()
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .mode(0o600)
-        .open(&path)
-        .map_err(|error| Error::cannot("open", &path, &error))?;
-    if let Err(error) = flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        if error != rustix::io::Errno::WOULDBLOCK {
-            return Err(Error::cannot("lock", &path, &error.into()));
-        }
-        let mut holder = String::new();
-        // The process id of the holder is a courtesy. The message is clear without it.
-        let _ = file.read_to_string(&mut holder);
-        let holder = holder.trim();
-        let process = if holder.is_empty() { String::new() } else { format!(" (process {holder})") };
-        let message = format!("another agent{process} uses the data directory {}", folder.display());
-        return Err(
-            Error::new(ErrorKind::InUse, folder, message).hint("stop it, or give each member its own data directory")
-        );
-    }
-    let process = std::process::id();
-    file.set_len(0)
-        .and_then(|()| file.write_all(process.to_string().as_bytes()))
+    let mut lock = Lock::take(&path, |holder| in_use(folder, holder.trim()))?;
+    lock.file
+        .set_len(0)
+        .and_then(|()| lock.file.write_all(lock.process.to_string().as_bytes()))
         .map_err(|error| Error::cannot("write", &path, &error))?;
-    Ok(Lock { file, process })
+    Ok(lock)
+}
+
+/// The process id of the holder is a courtesy. The message is clear without it.
+fn in_use(folder: &Path, holder: &str) -> Error {
+    let process = if holder.is_empty() { String::new() } else { format!(" (process {holder})") };
+    let message = format!("another agent{process} uses the data directory {}", folder.display());
+    Error::new(ErrorKind::InUse, folder, message).hint("stop it, or give each member its own data directory")
 }
 
 #[cfg(test)]
@@ -336,6 +299,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(unix)]
     fn a_folder_is_free_though_a_child_has_a_copy_of_its_lock() {
         let folder = tempfile::tempdir().unwrap();
         let held = lock(folder.path()).unwrap();
@@ -456,7 +420,21 @@ mod tests {
     }
 
     #[test]
+    fn an_open_folder_is_present_and_its_disk_has_room() {
+        let folder = tempfile::tempdir().unwrap();
+        let (dir, _) = open(folder.path(), None).unwrap();
+        assert_eq!(dir.check_present(), Ok(()));
+        assert_eq!(dir.check_room(), Ok(()));
+
+        fs::remove_file(folder.path().join(IDENTITY)).unwrap();
+        assert_eq!(dir.check_present().unwrap_err().kind, ErrorKind::Damaged);
+    }
+
+    #[test]
+    #[cfg(unix)]
     fn its_files_are_for_their_owner_alone() {
+        use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+
         let folder = tempfile::tempdir().unwrap();
         let data = folder.path().join("data");
         let modes = || {

@@ -10,14 +10,14 @@
 //! Ids are written without waiting for the disk. They survive the process, and a loss of power costs a repetition.
 
 use std::collections::HashSet;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use gossip_core::NodeId;
 use gossip_core::broadcast::MessageId;
 
+use crate::system::FileExt as _;
 use crate::{atomic, checksum};
 
 const FILE: &str = "messages.seen";
@@ -66,7 +66,7 @@ impl Seen {
         if !is_unchanged && !ids.is_empty() {
             atomic::write(folder, FILE, &content)?;
         }
-        let file = OpenOptions::new().write(true).create(true).truncate(ids.is_empty()).mode(0o600).open(path)?;
+        let file = atomic::for_owner().create(true).truncate(ids.is_empty()).open(path)?;
         file.write_all_at(MAGIC, 0)?;
         // A crash may have cut off the last id. The next one overwrites it.
         Ok(Self { folder: folder.to_path_buf(), file, len: ids.len(), max })

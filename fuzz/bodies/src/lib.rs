@@ -6,7 +6,7 @@ mod aggregates;
 mod apart;
 mod choices;
 mod committee;
-#[cfg(feature = "agent")]
+#[cfg(all(unix, feature = "agent"))]
 mod config;
 mod corpus;
 mod crdt;
@@ -41,7 +41,7 @@ mod tasks;
 
 pub use aggregates::aggregates;
 pub use committee::committee;
-#[cfg(feature = "agent")]
+#[cfg(all(unix, feature = "agent"))]
 pub use config::config;
 pub use corpus::corpus;
 pub use crdt::crdt;

@@ -26,7 +26,7 @@ fn committee_stands_its_corpus() {
     replay("committee", gossip_fuzz_bodies::committee);
 }
 
-#[cfg(feature = "agent")]
+#[cfg(all(unix, feature = "agent"))]
 #[test]
 fn config_stands_its_corpus() {
     replay("config", gossip_fuzz_bodies::config);

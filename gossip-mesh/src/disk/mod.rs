@@ -1,7 +1,7 @@
 //! The data directory, and the writers that wait for it.
 
-#[cfg_attr(all(unix, feature = "data-dir"), path = "files.rs")]
-#[cfg_attr(not(all(unix, feature = "data-dir")), path = "no_files.rs")]
+#[cfg_attr(all(any(unix, windows), feature = "data-dir"), path = "files.rs")]
+#[cfg_attr(not(all(any(unix, windows), feature = "data-dir")), path = "no_files.rs")]
 mod files;
 
 use std::collections::BTreeMap;

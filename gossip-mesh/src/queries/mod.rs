@@ -8,7 +8,6 @@ mod workloads;
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 #[doc(hidden)]
 pub use gossip_member::query::{Counts, News, Reply};
@@ -32,12 +31,12 @@ pub(crate) struct Waiting {
     /// The caller of a reachability test, and its round.
     tester: Mutex<Option<(u64, oneshot::Sender<Findings>)>>,
     handlers: Mutex<BTreeMap<String, Handler<Request>>>,
-    refused: AtomicU64,
+    refused: gossip_handle::Counter,
 }
 
 impl Waiting {
     pub(crate) fn refused(&self) -> u64 {
-        self.refused.load(Relaxed)
+        self.refused.now()
     }
 
     pub(crate) fn deliver_findings(&self, round: u64, findings: Findings) {

@@ -1,7 +1,6 @@
 //! Runs the handlers of questions.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -136,7 +135,7 @@ impl<P: Address> Shared<P> {
             if !has_handler {
                 services.queries().decline(node, now, question);
             } else if !services.queries().accept(node, now, question) {
-                self.queries.refused.fetch_add(1, Relaxed);
+                self.queries.refused.count();
             }
         });
     }

@@ -181,7 +181,11 @@ fn stored_key(path: &Path) -> Result<Keypair> {
             file.write_all(&Zeroizing::new(key.to_protobuf_encoding().map_err(io::Error::other)?))?;
             file.sync_all()?;
             std::fs::rename(&new, path)?;
-            std::fs::File::open(path.with_file_name("."))?.sync_all().map(|()| key)
+            // Windows cannot open a folder as a file.
+            if cfg!(unix) {
+                std::fs::File::open(path.with_file_name("."))?.sync_all()?;
+            }
+            Ok(key)
         }
         bytes => Keypair::from_protobuf_encoding(&bytes?).map_err(io::Error::other),
     };

@@ -55,12 +55,25 @@ pub trait Runtime: Debug + Send + Sync + 'static {
         u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// A short text that is equal for all members on this machine. Linux has an id for each boot, which the containers
-    /// of a machine share. Other systems have none.
+    /// A short text that is equal for all members on this machine.
     fn host(&self) -> Option<String> {
-        let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-        boot_id.get(..8).map(String::from)
+        host_id()
     }
+}
+
+/// A hash of the host name.
+#[cfg(any(windows, target_os = "macos"))]
+fn host_id() -> Option<String> {
+    let mut sum = gossip_core::SnapshotSum::default();
+    sum.add(gethostname::gethostname().as_encoded_bytes());
+    Some(format!("{:08x}", u64::from_be_bytes(sum.finish()) >> 32))
+}
+
+/// Linux has an id for each boot, which the containers of a machine share.
+#[cfg(not(any(windows, target_os = "macos")))]
+fn host_id() -> Option<String> {
+    let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    boot_id.get(..8).map(String::from)
 }
 
 impl dyn Runtime {

@@ -16,12 +16,12 @@ mod tests;
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufWriter, Write as _};
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::atomic;
 use crate::error::{Error, ErrorKind};
 use crate::mark::{self, Mark};
+use crate::system::FileExt as _;
 use record::{PlaceInAppend, Position, Reader};
 
 pub(crate) const JOURNAL_FILE: &str = "journal.log";
@@ -225,7 +225,9 @@ impl Journal {
     /// Replaces the file atomically by a copy of its batches from `first_number` on. Verifies their checksums.
     fn rewrite_from(&mut self, first_number: u64) -> io::Result<()> {
         let start = Position { offset: self.layout.offset_of(first_number), number: first_number };
-        let mut reader = Reader::new(self.file.try_clone()?, start, self.layout.end_offset)?;
+        // On Windows a failed replacement has closed the old file, which still has the journal's name.
+        let old_file = if cfg!(windows) { File::open(self.folder.join(JOURNAL_FILE)) } else { self.file.try_clone() };
+        let mut reader = Reader::new(old_file?, start, self.layout.end_offset)?;
         let batches = (first_number..=self.layout.last_number()).map(|_| reader.read_batch());
         let mut new_layout = Layout::new(first_number);
         let new_file =
@@ -233,6 +235,11 @@ impl Journal {
 
         // If the replacement fails, it is unknown which of the two files has the journal's name.
         self.state = FileState::NeedsRewrite;
+        if cfg!(windows) {
+            // Only some file systems of Windows can replace an open file, so close both handles of the old one.
+            drop(reader);
+            self.file = new_file.try_clone()?;
+        }
         atomic::replace(&self.folder, JOURNAL_FILE)?;
 
         self.file = new_file;

@@ -159,6 +159,7 @@ fn a_released_journal_is_migrated_even_after_a_crash_in_between() {
     journal.mark.set(&7_u64.to_be_bytes()).unwrap();
     assert_refused(folder.path(), LEGACY_FILE, &good);
     journal.mark.set(&6_u64.to_be_bytes()).unwrap();
+    drop(journal);
     assert_holds(folder.path(), 4..=6);
     assert!(released::read(fs::read(&old).unwrap()).is_err(), "a released version must refuse the folder");
     assert_eq!(Journal::open(folder.path()).unwrap().0.append(&[batch(7)], 0), Ok(7));
