@@ -61,6 +61,21 @@ systems_oldest_rust() {
     fi
 }
 
+# Runs the conformance suite on the transport of macOS and Windows. The flag would rebuild the usual target folder.
+systems_portable() {
+    RUSTFLAGS="--cfg gossip_portable" cargo test --locked -q --target-dir "$target/portable" \
+        -p gossip-adapter-tokio-udp conformance::
+}
+
+systems_wine() {
+    or_skip .ci/wine rust
+}
+
+systems_wine_python() {
+    build_binary
+    GOSSIP_BIN=$gossip or_skip .ci/wine python
+}
+
 systems_bare_metal() {
     or_skip examples/bare-metal/run
 }
