@@ -64,7 +64,7 @@ systems_oldest_rust() {
 # Runs the conformance suite on the transport of macOS and Windows. The flag would rebuild the usual target folder.
 systems_portable() {
     RUSTFLAGS="--cfg gossip_portable" cargo test --locked -q --target-dir "$target/portable" \
-        -p gossip-adapter-tokio-udp conformance::
+        -p gossip-adapter-tokio-udp -- conformance::
 }
 
 systems_wine() {
