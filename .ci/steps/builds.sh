@@ -80,6 +80,40 @@ systems_bare_metal() {
     or_skip examples/bare-metal/run
 }
 
+# Builds for a target, into $target/emulated. Takes Rust from conda-forge if rustup has no library for the target.
+build_for() {
+    local folder tools=$PATH
+    folder=$(realpath -m "$target")/emulated
+    if [ ! -d "$(rustc --print target-libdir --target "$1")" ] && ! rustup target add "$1" 2> /dev/null; then
+        [ -d "$folder/rust/lib/rustlib/$1" ] ||
+            micromamba create -qy -p "$folder/rust" -c conda-forge --no-deps rust=1.94.0 \
+                rust-std-{{x86_64,aarch64}-unknown-linux-gnu,wasm32-unknown-unknown}=1.94.0 ||
+            skip "Rust for $1 is missing: rustup target add $1"
+        tools=$folder/rust/bin:$PATH
+    fi
+    PATH=$tools cargo build --locked -q --target-dir "$folder" --target "$@"
+}
+
+systems_wasm() {
+    local triple=wasm32-unknown-unknown scenarios
+    need node "Debian has it in nodejs"
+    build_for $triple -p gossip-example-wasm
+    build_binary
+    mapfile -t scenarios < <(in_rotation crates/sim/scenarios/{kv/storm,sealed/changes}.toml)
+    node examples/wasm/compare.mjs "$target/emulated/$triple/debug/gossip_example_wasm.wasm" "$gossip" "$seed" \
+        members "${scenarios[@]}"
+}
+
+systems_aarch64() {
+    local triple=aarch64-unknown-linux-gnu
+    need qemu-aarch64 "Debian has it in qemu-user"
+    need aarch64-linux-gnu-gcc "Debian has it in crossbuild-essential-arm64"
+    export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
+    build_for $triple -p gossip-cli --no-default-features
+    build_binary
+    .ci/emulated "$gossip" qemu-aarch64 -L /usr/aarch64-linux-gnu "$target/emulated/$triple/debug/gossip"
+}
+
 systems_cross() {
     or_skip .ci/systems
 }
