@@ -80,7 +80,7 @@ impl World<'_> {
 
     fn broadcast(&mut self, event: usize, round: usize, spec: &Broadcast) -> Result<(), String> {
         for node in self.actors(event, &spec.from) {
-            let salt = salt(event, round, node);
+            let salt = salt(event, round, node as u64);
             let payload = Ledger::content(spec.bytes, salt);
             let send = |sender: &mut Node<u64>, now| {
                 sender.broadcasts_mut(now).send_with(spec.class, spec.topic.as_bytes(), &payload)
@@ -112,10 +112,10 @@ impl World<'_> {
             }
             for node in self.actors(event, &spec.on) {
                 if let Op::Add | Op::Insert | Op::Remove = spec.op {
-                    self.change(node, index, spec, salt(event, round, mix(index as u64) as usize ^ node))?;
+                    self.change(node, index, spec, salt(event, round, mix(index as u64) ^ node as u64))?;
                     continue;
                 }
-                self.write(node, index, spec, spec.op, salt(event, round, mix(index as u64) as usize ^ node))?;
+                self.write(node, index, spec, spec.op, salt(event, round, mix(index as u64) ^ node as u64))?;
             }
         }
         Ok(())
@@ -126,7 +126,7 @@ impl World<'_> {
         let live = self.live().into_iter().filter(|node| !self.hosts[*node].is_halted()).collect();
         let racers = self.randoms[event].choose(live, 3);
         for node in &racers {
-            self.write(*node, index, spec, Op::Set, salt(event, round, mix(index as u64) as usize ^ node))?;
+            self.write(*node, index, spec, Op::Set, salt(event, round, mix(index as u64) ^ *node as u64))?;
         }
         for (seconds, node, op) in [(1, racers.first(), Op::Delete), (2, racers.get(1), Op::Set)] {
             if let Some(node) = node.copied() {
@@ -150,7 +150,7 @@ impl World<'_> {
         if self.hosts[node].is_halted() || !self.hosts[node].is_live() {
             return Ok(());
         }
-        self.write(node, index, kv, op, salt(event, round, mix(!(index as u64)) as usize ^ node))
+        self.write(node, index, kv, op, salt(event, round, mix(!(index as u64)) ^ node as u64))
     }
 
     fn write(&mut self, node: usize, index: usize, spec: &Kv, op: Op, salt: u64) -> Result<(), String> {
@@ -212,6 +212,6 @@ fn key(spec: &Kv, index: usize) -> Vec<u8> {
 }
 
 /// Makes each content unique within a run.
-fn salt(event: usize, round: usize, which: usize) -> u64 {
-    mix(event as u64) ^ mix(mix(round as u64)) ^ mix(mix(mix(which as u64)))
+fn salt(event: usize, round: usize, which: u64) -> u64 {
+    mix(event as u64) ^ mix(mix(round as u64)) ^ mix(mix(mix(which)))
 }
