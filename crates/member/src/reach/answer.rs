@@ -1,11 +1,11 @@
 //! Takes part in rounds: sends and receives tokens, then reports to the member that asked.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::reserved::{port, topic};
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
+use siphasher::sip::SipHasher13;
 
 use super::message::{self, Link, Question};
 use super::{INTERVAL, MAX_DOWN, MAX_SENDERS, MAX_TARGETS, Reach};
@@ -58,8 +58,8 @@ impl Reach {
         let me = node.identity().id;
         let others = node.members().iter().filter(|member| member.status.is_live() && member.id != me);
         let mut targets: Vec<NodeId> = others.map(|member| member.id).collect();
-        let hasher = BuildHasherDefault::<DefaultHasher>::default();
-        targets.sort_by_cached_key(|id| hasher.hash_one((self.next_round, question.round, *id)));
+        let hasher = SipHasher13::new_with_keys(self.next_round, question.round);
+        targets.sort_by_cached_key(|id| hasher.hash(id.as_bytes()));
         let (is_sampled, token) = (targets.len() > MAX_TARGETS, message::token(question.round));
         let mut links = BTreeMap::new();
         for to in targets.into_iter().take(MAX_TARGETS) {
