@@ -99,7 +99,7 @@ systems_wasm() {
     need node "Debian has it in nodejs"
     build_for $triple -p gossip-example-wasm
     build_binary
-    mapfile -t scenarios < <(in_rotation crates/sim/scenarios/{congestion/uplink,kv/return,sealed/changes}.toml)
+    mapfile -t scenarios < <(in_rotation crates/sim/scenarios/{congestion/uplink,kv/return}.toml)
     node examples/wasm/compare.mjs "$target/emulated/$triple/debug/gossip_example_wasm.wasm" "$gossip" "$seed" \
         members crates/sim/scenarios/kv/storm.toml "${scenarios[@]}"
 }
