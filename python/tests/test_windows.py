@@ -11,6 +11,7 @@ CLIENT = """
 import asyncio, concurrent.futures.thread, ctypes, os, random, signal, sys, tempfile, time
 
 if sys.platform != "win32":
+    asyncio.new_event_loop().close()  # From 3.14 on, asyncio reads the platform at its first loop.
     del os.register_at_fork, os.fork, os.getuid, os.killpg, os.sysconf
     del signal.SIGURG, signal.SIGKILL, signal.pthread_kill, time.clock_gettime
     sys.platform = "win32"
