@@ -12,6 +12,7 @@ use crate::error::PacketError;
 use crate::explain::explain;
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
+use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::{Protocol, Source};
 #[cfg(feature = "sealed")]
@@ -19,6 +20,20 @@ use crate::seal::Proof;
 use crate::time::Instant;
 use crate::wire::relay::Carried;
 use crate::wire::{Packet, Section, Sender, membership, section_sizes, tag};
+
+/// How a packet has arrived, and from whom.
+struct Arrival<'a, P> {
+    from: &'a P,
+    lane: Lane,
+    /// The packet's length in bytes.
+    len: usize,
+    /// `None` if the short name cannot be resolved.
+    sender: Option<Identity>,
+    row: Option<MemberIndex>,
+    is_from_advertised_addr: bool,
+    #[cfg(feature = "sealed")]
+    proof: Proof,
+}
 
 /// How far a packet is trusted. This decides which of its sections are processed.
 #[derive(Clone, Copy)]
@@ -160,8 +175,28 @@ impl<P: Peer> Node<P> {
             }
         }
 
+        let arrival = Arrival {
+            from,
+            lane,
+            len,
+            sender,
+            row,
+            is_from_advertised_addr,
+            #[cfg(feature = "sealed")]
+            proof,
+        };
+        self.dispatch(now, &packet, &arrival)
+    }
+
+    /// Decides how far to trust a packet, and passes its sections to the protocols.
+    #[inline]
+    fn dispatch(&mut self, now: Instant, packet: &Packet<'_>, arrival: &Arrival<'_, P>) -> Result<(), PacketError> {
+        let Arrival { from, lane, len, sender, row, .. } = *arrival;
+        #[cfg(feature = "sealed")]
+        let proof = arrival.proof;
+
         let cx = &mut self.shared.cx(now);
-        let is_from_member = is_from_advertised_addr || cx.table.find_addr(from).is_some();
+        let is_from_member = arrival.is_from_advertised_addr || cx.table.find_addr(from).is_some();
         #[cfg(feature = "sealed")]
         let is_from_member = is_from_member && (proof == Proof::Unsealed || proof.is_fresh() && row.is_some());
         if let Some(row) = row.filter(|_| is_from_member) {
@@ -172,7 +207,7 @@ impl<P: Peer> Node<P> {
         let max_answer = (!is_from_member).then_some(len as u32);
         let source = Source { addr: from, sender: sender.unwrap_or(*cx.me), row, max_answer, lane };
         if source.sender == *cx.me {
-            return self.handle_unresolved_or_own_sender(now, &source, sender, &packet);
+            return self.handle_unresolved_or_own_sender(now, &source, sender, packet);
         }
 
         let is_accepted = self.membership.accepts_sections_from(cx.table, &source);

@@ -308,27 +308,11 @@ impl<P: Peer> Node<P> {
         }
         let row = self.receiver_row(to, &purpose);
 
-        // A receiver that knows this node gets its short name. `WhoAreYou` always has the full identity, or two nodes
-        // that do not know each other would ask each other without end.
-        let cx = &mut self.shared.cx(now);
-        let asks_who = matches!(purpose, Purpose::Membership(membership::Intent::WhoAreYou));
-        let receiver_knows_me = !asks_who && row.is_some_and(|row| cx.table.row(row).knows_me());
-        let short_name = cx.table.local_short_name(*cx.me).filter(|_| receiver_knows_me);
-        let sender = short_name.map_or(Sender::Full(*cx.me), Sender::Short);
-
+        let short_name = self.short_name_for(row, &purpose);
         #[cfg(feature = "sealed")]
-        let seal_plan = self.seal.as_mut().map(|seal| {
-            let seal_cx = SealContext {
-                now: cx.now,
-                table: cx.table,
-                key: cx.hashes,
-                me: *cx.me,
-                peer: &to.addr,
-                #[cfg(feature = "identities")]
-                membership: &self.membership,
-            };
-            seal.plan_packet(&seal_cx, row, purpose.seal_class())
-        });
+        let seal_plan = self.plan_seal(to, row, &purpose);
+        let cx = &mut self.shared.cx(now);
+        let sender = short_name.map_or(Sender::Full(*cx.me), Sender::Short);
 
         #[cfg(feature = "sealed")]
         let packet = match &seal_plan {
@@ -379,6 +363,33 @@ impl<P: Peer> Node<P> {
             return Some(len);
         }
         Some(packet.finish(&self.shared.hashes))
+    }
+
+    /// Returns this node's short name, if the receiver knows it. `WhoAreYou` always has the full identity, or two nodes
+    /// that do not know each other would ask each other without end.
+    #[inline]
+    fn short_name_for(&self, receiver: Option<MemberIndex>, purpose: &Purpose) -> Option<u32> {
+        let Shared { table, me, .. } = &self.shared;
+        let asks_who = matches!(purpose, Purpose::Membership(membership::Intent::WhoAreYou));
+        let receiver_knows_me = !asks_who && receiver.is_some_and(|row| table.row(row).knows_me());
+        table.local_short_name(*me).filter(|_| receiver_knows_me)
+    }
+
+    /// Decides how to encrypt a packet. `None` if this node has no keys.
+    #[cfg(feature = "sealed")]
+    #[inline]
+    fn plan_seal(&mut self, to: &Target<P>, receiver: Option<MemberIndex>, purpose: &Purpose) -> Option<SealPlan> {
+        let seal = self.seal.as_mut()?;
+        let seal_cx = SealContext {
+            now: self.shared.now,
+            table: &self.shared.table,
+            key: &self.shared.hashes,
+            me: self.shared.me,
+            peer: &to.addr,
+            #[cfg(feature = "identities")]
+            membership: &self.membership,
+        };
+        Some(seal.plan_packet(&seal_cx, receiver, purpose.seal_class()))
     }
 
     /// Returns the receiver's row in the member table. `None` if it has no row, or if the packet must be readable by

@@ -2,7 +2,8 @@
 
 use gossip_collections::SmallVec;
 
-use super::{Circumstances, MAX_ASKED};
+use super::MAX_ASKED;
+use super::arrival::Circumstances;
 use crate::broadcast::log::gaps::report_gap;
 use crate::broadcast::overlay::estimate::Path;
 use crate::broadcast::overlay::slots::LinkSlot;

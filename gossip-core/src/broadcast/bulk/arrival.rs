@@ -1,0 +1,92 @@
+//! Decides how to get a payload whose manifest has arrived: streamed, pushed, requested from partners, or later.
+
+use super::Bulk;
+use super::backlog::Deferred;
+use super::body::Body;
+use super::pushed::is_pushed;
+use super::room::{IDLE, MAX_FETCHING};
+use crate::broadcast::message::Message;
+use crate::broadcast::overlay::estimate::Path;
+use crate::broadcast::overlay::slots::LinkSlot;
+use crate::membership::MemberIndex;
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::Instant;
+use crate::wire::broadcast::ShortId;
+use crate::wire::bulk::Manifest;
+
+/// The circumstances in which a manifest came.
+pub(super) struct Circumstances {
+    /// The neighbour that sent it.
+    pub(super) bearer: Option<(LinkSlot, MemberIndex, Path)>,
+    /// Whether the neighbour may lack the payload, because it does not want the topic.
+    pub(super) is_filtered: bool,
+    /// Whether many messages come.
+    pub(super) is_busy: bool,
+    /// When the message was sent.
+    pub(super) born: Instant,
+    /// Whether the application has to get the message, or else a gap.
+    pub(super) awaited: bool,
+}
+
+impl<P: Peer> Bulk<P> {
+    /// Begins to fetch a payload, or puts it into the backlog. If the neighbour that sent the manifest streams or
+    /// pushes the parts, waits for them. Otherwise asks the members in `near`, and others.
+    pub(super) fn begin(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        head: Message,
+        Circumstances { bearer, is_filtered, is_busy, born, awaited }: Circumstances,
+        near: impl Iterator<Item = MemberIndex>,
+    ) {
+        let short = ShortId::of(cx.hashes.short(head.id.origin()), head.id.sequence);
+        if awaited {
+            self.awaited.insert(head.id, (short, cx.now));
+        }
+        // Senders limit their payloads to half of their own limit.
+        let max = cx.config.broadcast.bulk_bytes / 2;
+        if self.bodies.get(short).is_some_and(|other| other.is_confirmed && other.head.id != head.id) {
+            // Two messages may share a short id.
+            self.forget(short);
+        }
+        let is_free = !self.knows(short);
+        let manifest = Manifest::decode(head.payload()).ok();
+        let Some(manifest) = manifest.filter(|manifest| is_free && manifest.len as usize <= max) else {
+            cx.stats.bulk_refused += 1;
+            return self.lose(cx, head.id);
+        };
+        self.note_writes(cx.now, &head, &manifest);
+        self.review_zone(cx, is_filtered);
+        let stale = cx.now >= born + IDLE;
+        let supplier = bearer.filter(|(slot, _, path)| {
+            !stale && self.prefers_stream(cx, (*slot, path.round_trip), is_pushed(&manifest) && !is_busy)
+        });
+        let supplier = supplier.map(|(slot, ..)| slot);
+        let bearer = bearer.filter(|_| is_pushed(&manifest) && !is_filtered && supplier.is_none());
+        let bearer = bearer.map(|(_, row, path)| (row, path));
+        // Pushed parts are on their way already, so they pass the backlog.
+        let is_next = if stale { self.backlog.is_empty() } else { bearer.is_some() || !self.backlog.has_fresh() };
+        let most = if stale { MAX_FETCHING } else { 2 * MAX_FETCHING };
+        let has_turn = is_next && (supplier.is_some() || self.bodies.fetching() < most);
+        if !(has_turn && self.make_room(cx, manifest.len as usize)) {
+            cx.stats.bulk_refused += 1;
+            return self.defer(cx, Deferred { short, head, manifest, progress: cx.now, supplier }, stale);
+        }
+        if let Some(supplier) = supplier {
+            self.order(cx, supplier, short, Body::wanted(cx.now, head, manifest));
+            return self.tick_soon(cx);
+        }
+        self.bodies.insert(short, Body::wanted(cx.now, head, manifest));
+        if let Some(bearer) = bearer {
+            self.expect(cx, short, bearer);
+            self.take_early(cx, short);
+            self.tick_soon(cx);
+            return;
+        }
+        for row in near {
+            self.engage(cx, row);
+        }
+        self.partners.iter_mut().for_each(|(_, partner)| partner.ask_at = cx.now);
+        self.tick(cx);
+    }
+}
