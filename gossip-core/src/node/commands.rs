@@ -328,6 +328,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Write access to the key-value map.
+    ///
+    /// The call first does the upkeep of the store that is due. So the next timeout may move, even if a write is refused.
     #[cfg(feature = "kv")]
     pub fn kv_mut(&mut self, now: Instant) -> KvMut<'_, P> {
         KvMut::new(&mut self.kv, &mut self.membership, self.shared.cx(now))

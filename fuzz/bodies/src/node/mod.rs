@@ -244,7 +244,7 @@ impl Run {
             4 => _ = node.attempt(|node| node.set_hints(now, input.bytes(255))),
             5 => {
                 let (with, within) = (input.id(), Duration::from_millis(input.number() % 5000));
-                _ = node.attempt(|node| node.kv_mut(now).diff(with, within));
+                _ = node.attempt_kv(now, |mut kv| kv.diff(with, within));
             }
             6..8 => {
                 let metadata = input.bytes(255);
@@ -278,12 +278,12 @@ impl Run {
         if input.flag() {
             let key = node.node().kv().prefix(scope, input.bytes(4)).next().map(|entry| entry.key.to_vec());
             let key = key.unwrap_or_default();
-            if node.attempt(|node| node.kv_mut(now).delete(scope, &key)).is_some() {
+            if node.attempt_kv(now, |mut kv| kv.delete(scope, &key)).is_some() {
                 assert_eq!(node.node().kv().get(scope, &key), None);
             }
         } else {
             let (key, value) = (input.bytes(255), input.bytes(255));
-            if node.attempt(|node| node.kv_mut(now).set(scope, key, value)).is_some() {
+            if node.attempt_kv(now, |mut kv| kv.set(scope, key, value)).is_some() {
                 assert_eq!(node.node().kv().get(scope, key).map(|entry| entry.value), Some(value));
             }
         }
@@ -299,7 +299,7 @@ impl Run {
             2 => Quorum::Count(input.below(4)),
             _ => return node.run(|node| node.kv_mut(now).forget_acks(version)),
         };
-        _ = node.attempt(|node| node.kv_mut(now).await_acks(version, quorum));
+        _ = node.attempt_kv(now, |mut kv| kv.await_acks(version, quorum));
     }
 
     /// Takes waiting events and packets, perhaps into a buffer that is too short.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher as _};
 
 use gossip_core::event_queue::Kind;
-use gossip_core::kv::Scope;
+use gossip_core::kv::{KvError, KvMut, Scope};
 use gossip_core::{Config, Event, Identity, Instant, Lane, Node, NodeId, PacketError, Transmit};
 
 use crate::limits::{self, Given};
@@ -90,6 +90,16 @@ impl Subject {
                 None
             }
         }
+    }
+
+    /// The same for a call of the key-value store. Opening the store does the upkeep that is due, whatever call follows.
+    pub(crate) fn attempt_kv<T: Copy>(
+        &mut self,
+        now: Instant,
+        work: impl FnOnce(KvMut<'_, u64>) -> Result<T, KvError>,
+    ) -> Option<T> {
+        self.run(|node| _ = node.kv_mut(now));
+        self.attempt(|node| work(node.kv_mut(now)))
     }
 
     /// Delivers a packet. A refused packet must change nothing.
