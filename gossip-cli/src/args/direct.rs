@@ -22,9 +22,9 @@ Examples:
   gossip inbox --count 1 --json
 
 While nobody reads the inbox, the agent keeps up to 1024 messages. After that, senders get the error that
-the inbox is full, and no waiting message is dropped. A restart without --data-dir loses the unread messages,
-and a kill can lose the last ones. Each message is shown once, to one reader at a time. With --json the first
-line is {\"event\":\"start\"}.";
+the inbox is full, and no waiting message is dropped. A restart without --data-dir loses the unread messages.
+With it, a kill can repeat the last ones. Otherwise each message is shown once, to one reader at a time.
+With --json the first line is {\"event\":\"start\"}.";
 const QUERY_EXAMPLES: &str = "\
 Examples:
   gossip query load

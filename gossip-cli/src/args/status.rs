@@ -13,7 +13,7 @@ Examples:
 
 It shows the members by status, who lacks writes, the traffic, and each problem with the next
 step. The exit code is 1 if this agent cannot do its work: it hears no other member, has never found
-its cluster, cannot store writes, or has another history than the committee.
+its cluster, or cannot store writes. It also fails if the committee needs a restore or has another history.
 Other problems are warnings, which do not change the exit code.";
 const AGGREGATE_EXAMPLES: &str = "\
 Examples:
