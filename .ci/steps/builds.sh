@@ -40,7 +40,7 @@ features_quic() {
 }
 
 features_documentation() {
-    RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --workspace -q
+    RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --workspace -q --document-private-items
 }
 
 systems_no_std() {

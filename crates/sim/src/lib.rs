@@ -19,7 +19,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! [`builtin`] has ready scenarios, [`floors`] the results that they must reach, and [`weather`] random networks.
+//! [`builtin()`] has ready scenarios, [`floors()`] the results that they must reach, and [`weather`] random networks.
 //! With the section `[member]` the nodes of a scenario are whole [`gossip_member::Member`]s, with disks and workloads.
 //! [`lab`] runs protocols above the node, for their own tests. [`turnover`] runs months in which members come and go.
 //!

@@ -5,7 +5,7 @@
 //! - A *replica* is another member that stores a *copy* of its record. It becomes the owner if the owner fails.
 //! - Its *keepers* are the members that should store its record: first the owner, then the replicas.
 //! - A *skill* is a kind of work, such as `ocr`.
-//! - A task's *input* is its payload. An input or result is *large* if it is longer than [`LARGE`](crate::size::LARGE)
+//! - A task's *input* is its payload. An input or result is *large* if it is longer than [`LARGE`]
 //!   bytes.
 //! - A *start* begins one execution of the task, a *run*. Its *start number*, `start` in the code, counts from 1.
 //! - A *report* tells the owner about the progress or the end of a run.

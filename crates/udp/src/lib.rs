@@ -1,7 +1,7 @@
 #![doc = include_str!("../README.md")]
 //!
 //! # Where to begin
-//! Adapters implement [`runtime::Runtime`] and call [`bind`], then export the items of [`exports`].
+//! Adapters implement [`runtime::Runtime`] and call [`bind()`], then export the items of [`exports`].
 //! [`Options`] has the settings, [`UdpNode`] is the running node, and applications use its [`Handle`]. This crate only
 //! moves bytes: retries, limits and deadlines are in the core.
 //!

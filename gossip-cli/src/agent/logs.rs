@@ -52,7 +52,7 @@ impl Control {
     }
 }
 
-/// Terminals show colours, unless the user wants none (https://no-color.org).
+/// Terminals show colours, unless the user wants none (<https://no-color.org>).
 fn has_colour(is_terminal: bool, no_color: Option<OsString>) -> bool {
     is_terminal && no_color.is_none_or(|value| value.is_empty())
 }

@@ -40,7 +40,7 @@ pub(crate) struct AgentArgs {
     #[arg(skip)]
     pub(crate) ignores_invite: bool,
     /// Address at which other members reach this one, as for --bind. Default: the bound address, or if that is
-    /// unspecified (0.0.0.0, [::]) the local address of the route to the first contact
+    /// unspecified (0.0.0.0, `[::]`) the local address of the route to the first contact
     #[arg(long, value_name = "ADDR")]
     pub(crate) advertise: Option<String>,
     /// Seed node to join through, HOST or HOST:PORT. Repeatable, or separated by commas: one that answers is enough

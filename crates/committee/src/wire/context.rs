@@ -274,7 +274,7 @@ impl types::Context for Cx {
     type Extension = ();
     type SigningScheme = Scheme;
 
-    /// The driver does not call it: [`crate::voter::consensus`] names the proposer of each round.
+    /// The driver does not call it: `voter::consensus` names the proposer of each round.
     fn select_proposer<'a>(&self, places: &'a Places, _: Height, round: Round) -> &'a Place {
         &places.0[round.as_u32().unwrap_or(0) as usize % places.0.len()]
     }

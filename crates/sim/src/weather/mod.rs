@@ -1,6 +1,6 @@
 //! Random scenarios (weather): randomly drawn networks, and runs judged by bounds that follow from the network itself.
 //!
-//! [`draw`] creates the conditions for a seed, [`judge`] compares a run with the bounds of its network, and
+//! [`draw()`] creates the conditions for a seed, [`judge()`] compares a run with the bounds of its network, and
 //! [`Examination::shrink`] removes all conditions that a finding does not need. [`draw_members`] draws whole members.
 //! [`draw_lasting`] draws faults that stay, and [`draw_lasting_members`] draws them for whole members.
 

@@ -2,7 +2,7 @@
 
 use gossip_core::{Identity, Instant, NodeId};
 
-/// A set of places in [`OriginLog::other_keepers`](crate::store::OriginLog::told), which has four at most.
+/// A set of places in [`OriginLog::other_keepers`](crate::store::OriginLog::other_keepers), which has four at most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Holders(u8);
 

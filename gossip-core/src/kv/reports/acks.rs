@@ -258,7 +258,7 @@ fn patience_with<P: Peer>(cx: &Cx<'_, P>, member: NodeId) -> Duration {
 
 impl<P: Peer> KvMut<'_, P> {
     /// Asks the other members whether they have a write, and sends it to those that lack it, until `quorum` is reached.
-    /// [`Event::Acknowledged`](crate::Event::Acknowledged) reports that, at once if no acknowledgement is required.
+    /// [`Event::Acknowledged`] reports that, at once if no acknowledgement is required.
     ///
     /// Only members that are alive now are asked. Those that fail meanwhile stay [missing](crate::kv::Acks::missing) until
     /// they are back and acknowledge. [`Kv::acks`](crate::kv::Kv::acks) shows the progress until [`KvMut::forget_acks`] is

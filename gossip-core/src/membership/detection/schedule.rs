@@ -1,6 +1,6 @@
 //! Chooses the member that this node pings in each period (`probe_interval`).
 //!
-//! This node pings its own [observers](super::observers) in turn. Each such ping [promises](super::promises) the time
+//! This node pings its own [observers] in turn. Each such ping [promises](super::promises) the time
 //! until the next ping to that observer. So an observer notices at once when this node falls silent.
 //!
 //! Every fifth ping goes to a random member instead. A *round* is a shuffled list of all live members, and these pings
