@@ -12,6 +12,7 @@ use super::support::{Running, live, swarm, until, until_counted, within};
 
 const DATAGRAM: StreamProtocol = StreamProtocol::new("/gossip-core/1/datagram");
 const STREAM: StreamProtocol = StreamProtocol::new("/gossip-core/1/stream");
+const CLOSE: StreamProtocol = StreamProtocol::new("/gossip-core/1/close");
 
 /// A peer that is connected to a node and can open any substream.
 struct Stranger {
@@ -140,4 +141,26 @@ async fn a_node_that_is_fed_garbage_serves_the_others() {
         stats.dropped_malformed + stats.dropped_checksum == 100
     })
     .await;
+}
+
+#[tokio::test]
+async fn any_frame_ends_a_request_to_close_and_the_connection_stays() {
+    let node = Running::start().await;
+    let mut stranger = Stranger::of(&node).await;
+    let mut packets = stranger.open(DATAGRAM).await;
+
+    // A frame has at most one byte, so these are all valid ones, and each kind of invalid one.
+    let others = [frame(&[]), frame(&[1, 1]), vec![0xff; 20]];
+    for bytes in (0..=u8::MAX).map(|byte| frame(&[byte])).chain(others) {
+        let mut request = stranger.open(CLOSE).await;
+        let mut reply = [0; 2];
+        within("the reply", request.read_exact(&mut reply)).await.unwrap();
+        assert!(matches!(reply, [1, 0 | 1]), "{reply:?}");
+        send(&mut request, &bytes).await;
+        until_closed(&mut request).await;
+    }
+
+    let own = Libp2pPeer::try_from(stranger.peer).unwrap().node_id();
+    send(&mut packets, &frame(&stranger.packet(own))).await;
+    until_counted(&node.handle, "the packet", |cluster| cluster.stats().packets_received == 1).await;
 }

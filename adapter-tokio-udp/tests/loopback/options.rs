@@ -10,8 +10,14 @@ use super::support::{any_port, cluster, id, join, options, start, until, within}
 async fn a_named_node_is_heard_after_a_restart_and_agents_can_read_its_name() {
     let other = start("other").await;
     let mut topic = other.handle().topic(b"t").unwrap();
+    let mut last_identity = None;
     for run in [b"1", b"2"] {
-        let node = bind(any_port(), Options::named("knoten-ä.1", options("other", 1).config)).await.unwrap();
+        // A generation lasts a millisecond.
+        let mut candidates = std::iter::repeat_with(|| Options::named("knoten-ä.1", options("other", 1).config));
+        let named = candidates.find(|named| Some(named.identity) != last_identity).unwrap();
+        last_identity = Some(named.identity);
+
+        let node = bind(any_port(), named).await.unwrap();
         join(&node, &other).await;
         node.handle().publish(b"t", run).unwrap();
         assert_eq!(within("the message", topic.recv()).await.unwrap().unwrap().payload(), run);
@@ -20,8 +26,6 @@ async fn a_named_node_is_heard_after_a_restart_and_agents_can_read_its_name() {
         })
         .await;
         node.abort().await;
-        // A generation lasts a millisecond.
-        tokio::time::sleep(std::time::Duration::from_millis(2)).await;
     }
 }
 
