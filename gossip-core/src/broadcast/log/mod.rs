@@ -208,7 +208,9 @@ impl Log {
         if heard && overrun > 0 && first <= last_overrun {
             origin.add_loss(now, (first, last_overrun, overrun.min(last_overrun - first + 1)));
         }
-        let overdue = origin.look_for_holes(now, sequence, give_up_after);
+        // A request follows an offer, so a member still has those messages. It may be too busy to send them yet.
+        let is_offered = origin.asked.is_some_and(|asked| now < asked + give_up_after);
+        let overdue = origin.look_for_holes(now, sequence, if is_offered { keeping.history } else { give_up_after });
         let given_up = overdue.map_or(0, |(_, _, count)| count);
         let gap = overdue.map(|(first, last, _)| (first, last));
         origin.heard = now;
