@@ -463,7 +463,7 @@ impl<P: Peer> Node<P> {
     /// take the rest.
     fn fill_with_gossip(&mut self, now: Instant, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
         let cx = &mut self.shared.cx(now);
-        if self.membership.may_be_down(cx.table, row) {
+        if self.membership.may_be_down(cx.now, cx.table, row) {
             // The receiver may be down, so gossip would be wasted. It gets at most the report that it is down, which it
             // can then refute.
             return self.membership.write_claim_against(cx.now, cx.table, row, packet);

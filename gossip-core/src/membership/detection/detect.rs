@@ -160,8 +160,10 @@ impl<P: Peer> Membership<P> {
 
     /// Whether the member missed a ping of an open check, or others report it down. Gossip sent to it may then be
     /// wasted.
-    pub(crate) fn may_be_down(&self, table: &Table<P>, index: MemberIndex) -> bool {
-        self.checks.get(table, index).is_some_and(|check| check.claim.is_some() || check.pings_sent > 1)
+    pub(crate) fn may_be_down(&self, now: Instant, table: &Table<P>, index: MemberIndex) -> bool {
+        let Some(check) = self.checks.get(table, index) else { return false };
+        // A slow loop may send several pings in one turn. None of them is missed before the next turn.
+        check.claim.is_some() || check.pings_sent > 1 && check.age(now) >= table.paths.turns.pace() / 2
     }
 
     /// Writes the claim that a member is down or has left into a packet for that member, so that the member can refute
