@@ -7,6 +7,7 @@ use crate::engine::{PARTS, PATIENCE, PAUSE, PROBE, REACHED};
 use crate::random::{Random, Stream};
 use crate::report::{SeedReport, Value};
 use crate::scenario::Spec;
+use crate::scenario::spec::Kind;
 
 /// The second at which the committee is founded. Workloads begin one second later.
 pub(super) const FOUNDING: u64 = 3;
@@ -198,6 +199,16 @@ pub(super) fn list(nodes: &[usize]) -> String {
     format!("{:?}", nodes.iter().map(|node| format!("n{node}")).collect::<Vec<_>>())
 }
 
+/// The time in which one seat's uplink carries the agreed keys to all members without a seat. Each fetches them at its
+/// first call.
+fn state_transfer_seconds(spec: &Spec) -> f64 {
+    let Some(rate) = spec.network.rate else { return 0.0 };
+    let Some(seats) = spec.works().map(|work| work.seats.len()).find(|seats| *seats > 0) else { return 0.0 };
+    let agreed = spec.works().filter(|work| work.kind == Kind::Agreed);
+    let bytes: f64 = agreed.map(|work| work.names as f64 * work.bytes as f64).sum();
+    spec.nodes.saturating_sub(seats) as f64 * bytes * 8.0 / rate as f64
+}
+
 /// Bounds the times of all parts, given the seconds in which the cluster has to be one again.
 pub(super) fn judge(spec: &Spec, report: &SeedReport, heal: f64) -> Vec<Bound> {
     // A lock of a killed member passes on after its lease, and the work in flight has to end.
@@ -208,7 +219,7 @@ pub(super) fn judge(spec: &Spec, report: &SeedReport, heal: f64) -> Vec<Bound> {
         } else if metric == PAUSE {
             2.0
         } else if metric == PROBE {
-            15.0
+            15.0 + state_transfer_seconds(spec)
         } else {
             heal + 10.0 + work
         }

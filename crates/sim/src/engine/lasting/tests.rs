@@ -147,6 +147,9 @@ fn drawn_scenarios_that_were_late_or_noisy_pass() {
         (559, "the only holder of a payload goes deaf"),
         (676, "a parent in the tree is slow to confirm its child"),
         (774, "a sole survivor has a slow loop"),
+        (90323, "a busy sender offers missing messages, but cannot send them for 30 s"),
+        (90427, "one of two members has an outage"),
+        (91059, "two slow loops ping each other twice in each turn, and need a repair"),
     ] {
         let (outcome, _) = replay(&draw_lasting(seed).scenario().unwrap(), seed, &mut |_, _| ());
         let missed: Vec<_> = outcome.unwrap().into_iter().filter(|bound| !bound.holds()).collect();

@@ -63,7 +63,11 @@ impl World<'_> {
     /// Counts the circumstances of a start, and begins the founding command.
     pub(super) fn handle_start(&mut self, node: usize, setup: &Setup) {
         let founds = setup.committee.is_some() && !self.members.is_script(node);
+        // New hosts that meet only each other cannot know of a committee. Their command would found a second one.
+        let is_cut_off =
+            node >= self.spec.nodes && self.members.facts.committee.is_some() && !self.is_committee_known();
         if founds
+            && !is_cut_off
             && !setup.is_declared
             && let Some(Seats::Size(size)) = setup.committee
         {
@@ -80,6 +84,13 @@ impl World<'_> {
         facts.count_if(setup.zones.is_some(), Reached::Zone);
         facts.count_if(!facts.presence[node].has_disk, Reached::Diskless);
         facts.count_if(is_own_contact && self.hosts[node].starts > 1, Reached::OwnContact);
+    }
+
+    /// Whether any live member knows of a committee.
+    fn is_committee_known(&mut self) -> bool {
+        let mut cx = self.cx();
+        let mut live = cx.live().into_iter();
+        live.any(|node| cx.with(node, |services, _, _| services.committee().committee().id()).flatten().is_some())
     }
 
     /// Runs `gossip committee --size` at a member.

@@ -9,6 +9,9 @@ const WORK_BEGINS: u64 = 15;
 const FAULTS_BEGIN: u64 = 25;
 const WORK_ENDS: u64 = 55;
 const RUN_ENDS: u64 = 140;
+/// A sender has to wait for a member that lags but makes progress, or that member would lose messages. A flood has up
+/// to three windows, and each may wait for `broadcast.history`.
+const SLOW_FLOOD_ENDS: u64 = RUN_ENDS + 3 * 150;
 /// A duration beyond the end of every run.
 pub(super) const FOR_GOOD: &str = "\"24h\"";
 
@@ -65,7 +68,8 @@ pub fn draw_lasting(seed: u64) -> Conditions {
         run.unread();
     }
     run.steady_work();
-    run.drawn.seconds = RUN_ENDS * run.pace();
+    let has_lag = run.drawn.events.iter().any(|event| event.what.starts_with("lag"));
+    run.drawn.seconds = if theme == Theme::Flood && has_lag { SLOW_FLOOD_ENDS } else { RUN_ENDS * run.pace() };
     run.drawn
 }
 
@@ -117,6 +121,7 @@ impl Run {
     /// Takes any share of the nodes out of the healthy part, and leaves at least `fewest`.
     fn outages(&mut self, fewest: usize) {
         let most = self.healthy.len() - 1;
+        let fewest = fewest.min(most);
         let survivors = match self.dice.0.below(4) {
             0 => most,
             1 => most.min(fewest + self.dice.0.below(3)),
