@@ -7,11 +7,20 @@ use std::path::{Path, PathBuf};
 use crate::exit::Failure;
 
 const NAME: &str = "gossip.sock";
+/// Maximum length of a socket's path, in bytes: that of `sockaddr_un` without the zero at its end.
+pub(crate) const MAX_PATH: usize = if cfg!(target_os = "linux") { 107 } else { 103 };
 
 /// Returns the path that an agent listens at: `given` (from `--socket` or `GOSSIP_SOCKET`) if there is one. The default
 /// is in the user's runtime directory, or without one in a private one below the temporary directory.
 pub(crate) fn path(given: Option<PathBuf>) -> PathBuf {
     given.unwrap_or_else(|| default_path(runtime_folder()))
+}
+
+/// Returns a path for a socket that no other program has to find. It is beside the default one, if that is short enough.
+#[cfg(feature = "mcp")]
+pub(crate) fn private_path(name: &str) -> PathBuf {
+    let beside = path(None).with_file_name(name);
+    if beside.as_os_str().len() <= MAX_PATH { beside } else { format!("/tmp/gossip-{}/{name}", uid()).into() }
 }
 
 /// Returns the path that a client connects to. MCP clients and cron start programs without `XDG_RUNTIME_DIR`. So without

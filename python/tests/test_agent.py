@@ -4,6 +4,7 @@ import asyncio
 import os
 import signal
 import subprocess
+import tempfile
 import time
 from pathlib import Path
 from unittest import mock
@@ -43,6 +44,14 @@ class AgentTest(Case):
         second = await self.member("b")
         self.assertEqual(await second.api.call("GET /readyz"), {"phase": "ready"})
         self.assertEqual(await second.get("model"), "large")
+
+    async def test_join_works_with_a_temporary_directory_too_long_for_a_socket(self) -> None:
+        with (
+            tempfile.TemporaryDirectory(suffix="ä" * 50) as folder,
+            mock.patch.dict(os.environ, TMPDIR=folder, XDG_RUNTIME_DIR=""),
+        ):
+            mesh = await self.member("a")
+        self.assertEqual(await mesh.api.call("GET /readyz"), {"phase": "ready"})
 
     async def test_a_json_log_is_not_taken_for_the_ready_line(self) -> None:
         with mock.patch.dict(os.environ, GOSSIP_LOG="info", GOSSIP_LOG_FORMAT="json"), self.assertLogs("gossip_mesh"):

@@ -37,6 +37,18 @@ fn has_private_socket(site: &Site) -> bool {
 }
 
 #[test]
+fn a_session_starts_with_a_runtime_directory_too_long_for_a_socket() {
+    let site = Site::new();
+    let (_seed, invite) = inviting(&site, "seed");
+    let folder = site.path(&"x".repeat(100));
+    std::fs::create_dir(&folder).unwrap();
+
+    let mut command = command(&site, &["--name", "model"]);
+    let mut session = Session::start(command.env("GOSSIP_INVITE", invite).env("XDG_RUNTIME_DIR", folder));
+    assert_eq!(my_name(&mut session), "model");
+}
+
+#[test]
 fn each_client_is_a_member_that_leaves_however_the_client_ends() {
     let site = Site::new();
     let (seed, invite) = inviting(&site, "seed");

@@ -21,6 +21,8 @@ log = logging.getLogger("gossip_mesh.agent")
 
 # After its drain time, an agent needs up to 15 s to hand its work over, and then says goodbye.
 _LEAVE_SECONDS = 25
+# The longest path of a Unix socket, in bytes.
+_MAX_SOCKET_PATH = 107 if sys.platform == "linux" else 103
 
 
 def find_binary() -> str:
@@ -41,13 +43,28 @@ def socket_folder() -> Path:
     need_unix("an agent with a Unix socket")
     runtime = Path(os.environ.get("XDG_RUNTIME_DIR", ""))
     if runtime.is_absolute() and runtime.is_dir():
-        folder = runtime
-    else:
-        folder = Path(os.environ.get("TMPDIR") or "/tmp") / f"gossip-{os.getuid()}"
-        folder.mkdir(mode=0o700, exist_ok=True)
+        return _checked(runtime)
+    return _own_folder_in(os.environ.get("TMPDIR") or "/tmp")
+
+
+def _own_folder_in(parent: str) -> Path:
+    folder = Path(parent) / f"gossip-{os.getuid()}"
+    folder.mkdir(mode=0o700, exist_ok=True)
+    return _checked(folder)
+
+
+def _checked(folder: Path) -> Path:
     if {folder.lstat().st_uid, folder.stat().st_uid} != {os.getuid()} or folder.stat().st_mode & 0o022:
         raise Error(f"other users can write to {folder}", "set XDG_RUNTIME_DIR to a private folder")
     return folder
+
+
+def _new_socket() -> str:
+    """A path for the socket of an agent that this program starts."""
+    path = socket_folder() / f"python-{os.urandom(6).hex()}.sock"
+    if len(os.fsencode(path)) > _MAX_SOCKET_PATH:
+        path = _own_folder_in("/tmp") / path.name
+    return str(path)
 
 
 def default_socket() -> str:
@@ -62,7 +79,7 @@ class Agent:
 
     def __init__(self, invite: str, options: dict[str, str], more: Sequence[str]) -> None:
         self.invite, self._options, self._more = invite, options, more
-        self.socket = str(socket_folder() / f"python-{os.urandom(6).hex()}.sock")
+        self.socket = _new_socket()
         self._process: subprocess.Popen[bytes] | None = None
         self._drain_seconds = 5
 

@@ -124,11 +124,11 @@ fn command(args: &McpArgs, name: Option<&Name>, socket: &Path) -> std::io::Resul
     Ok(command)
 }
 
-/// A path beside the default socket that no other session has.
+/// A path that no other session has.
 fn private_socket() -> Result<PathBuf, Failure> {
     let mut suffix = [0; 6];
     getrandom::fill(&mut suffix).map_err(|error| Failure::failed(format!("cannot name a socket: {error}")))?;
-    let path = socket::path(None).with_file_name(format!("mcp-{}.sock", digits::write(&suffix)));
+    let path = socket::private_path(&format!("mcp-{}.sock", digits::write(&suffix)));
     if let Some(folder) = path.parent() {
         let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
         made.map_err(|error| Failure::failed(format!("cannot create {}: {error}", folder.display())))?;

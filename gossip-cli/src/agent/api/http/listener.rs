@@ -14,10 +14,7 @@ use super::server::{Accept, Server};
 use crate::agent::api::state::State;
 use crate::args::SocketMode;
 use crate::exit::Failure;
-use crate::socket;
-
-/// Maximum length of a socket's path, in bytes: that of `sockaddr_un` without the zero at its end.
-const MAX_PATH: usize = if cfg!(target_os = "linux") { 107 } else { 103 };
+use crate::socket::{self, MAX_PATH};
 
 /// A bound socket that does not serve clients yet.
 pub(in crate::agent) struct Listener {
