@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use gossip_api::current::{GetConfig, GetInvite};
+use gossip_api::current::{GetConfig, GetInvite, GetKeyring};
 use gossip_core::Keyring;
 use gossip_mesh::Invite;
 use gossip_mesh::transport::Contact;
@@ -25,6 +25,9 @@ pub(crate) async fn run(args: InviteArgs, socket: Option<PathBuf>, json: bool) -
         let given = client.call(&GetInvite { contact }).await?;
         let mut invite = Invite::parse(&given.invite).map_err(failure)?;
         let added = args.add_key.then(|| new_key(&invite.keyring)).transpose()?;
+        if args.first_key {
+            warn_of_members_behind(&client).await?;
+        }
         let kept = if args.first_key { 1 } else { usize::MAX };
         invite.keyring = keyring(added.as_deref().map(Some).into_iter().chain(invite.keyring.expose().take(kept)))?;
         gossip_api::current::Invite { needs_key_pair: given.needs_key_pair, ..exposed(invite)? }
@@ -37,6 +40,17 @@ pub(crate) async fn run(args: InviteArgs, socket: Option<PathBuf>, json: bool) -
     }
     close_output_to_others()?;
     if json { output::json(&invite) } else { output::line(&invite.invite) }
+}
+
+/// Names the members that an invite with only the first key would cut off.
+async fn warn_of_members_behind(client: &Client) -> Result<(), Failure> {
+    let keyring = client.call(&GetKeyring).await?;
+    let lower_lines = keyring.lines.iter().skip(1);
+    let behind: Vec<&str> = lower_lines.flat_map(|line| &line.members).map(String::as_str).collect();
+    if !behind.is_empty() {
+        output::warn(&format!("this invite drops a key that these members still use: {}", behind.join(", ")));
+    }
+    Ok(())
 }
 
 /// The agent's contacts that other machines can use, too.

@@ -88,7 +88,14 @@ fn after_a_key_change_by_invites_only_the_new_invite_works() {
     let [a, b] = ["a", "b"].map(start);
     b.wait_for_alive(&["a", "b"]);
     for (step, done) in [("--add-key", "remove the lines below"), ("--first-key", "nothing to do")] {
-        keep(&a.run(&["invite", step]).ok().stdout);
+        let invited = a.run(&["invite", step]).ok();
+        assert!(!invited.stderr.contains("warning"), "{}", invited.stderr);
+        keep(&invited.stdout);
+        if step == "--add-key" {
+            a.run(&["reload"]).ok();
+            let early = a.run(&["invite", "--first-key"]).ok().stderr;
+            assert!(early.contains("these members still use: b"), "{early}");
+        }
         for agent in [&a, &b] {
             agent.signal(rustix::process::Signal::HUP);
         }
@@ -96,6 +103,7 @@ fn after_a_key_change_by_invites_only_the_new_invite_works() {
             agent.poll(done, |agent| agent.run(&["keyring"]).stdout.contains(done).then_some(()));
         }
     }
+    assert!(a.run(&["keyring"]).stderr.contains("ask each of them"));
     let c = start("c");
     c.wait_for_alive(&["a", "b", "c"]);
     keep(&leaked);

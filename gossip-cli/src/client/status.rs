@@ -116,7 +116,14 @@ pub(super) async fn keyring(client: &Client, json: bool) -> Result<(), Failure> 
     if answer.lines.iter().any(|line| line.key == "unsealed") {
         return Err(Failure::failed("packets that are not sealed are accepted").hint(&answer.next));
     }
-    if json { Ok(()) } else { output::line(&answer.next) }
+    if json {
+        return Ok(());
+    }
+    output::line(&answer.next)?;
+    if answer.lines.len() == 1 {
+        output::note("other members may still accept an old key: after a key rotation, ask each of them");
+    }
+    Ok(())
 }
 
 #[cfg(test)]
