@@ -76,6 +76,26 @@ fn only_the_read_only_port_may_face_the_network_without_permission() {
 }
 
 #[test]
+fn config_check_warns_of_addresses_and_tokens_that_stop_a_start() {
+    let site = Site::new();
+    let warnings = |text: &str| {
+        let file = site.file("other.toml", format!("[agent]\n{text}"));
+        gossip(&["--socket", &site.arg("none.sock"), "config", "check", &file]).ok().stderr
+    };
+    for (text, key) in [
+        ("bind = '0.0.0.0'", "agent.bind:"),
+        ("advertise = '[::]:1'", "agent.advertise:"),
+        ("http_token_file = './missing'", "agent.http_token_file:"),
+        ("http = '127.0.0.1:1'\nhttp_read_only = '127.0.0.1:1'", "agent.http_read_only:"),
+    ] {
+        assert!(warnings(text).contains(key), "{text}");
+    }
+    for text in ["", "bind = '0.0.0.0'\njoin = ['127.0.0.1']", "http = '127.0.0.1:0'\nhttp_read_only = '127.0.0.1:0'"] {
+        assert_eq!(warnings(text), "", "{text}");
+    }
+}
+
+#[test]
 fn the_full_port_asks_for_its_token_and_a_reload_changes_it() {
     let site = Site::new();
     let agent = site.start("a", &["--http", "127.0.0.1:0", "--http-token-file", &token_file(&site, TOKEN)]);

@@ -33,6 +33,9 @@ pub enum ErrorKind {
     Io,
 }
 
+/// "Too many open files" on Unix. `io::ErrorKind` has no name for it.
+const EMFILE: i32 = 24;
+
 impl Error {
     pub(crate) fn new(kind: ErrorKind, path: &Path, message: String) -> Self {
         Self { kind, path: path.to_path_buf(), message, hint: None }
@@ -53,6 +56,9 @@ impl Error {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge => {
                 Self::new(ErrorKind::Full, path, message).hint("make room on the disk of the data directory")
             }
+            _ if cfg!(unix) && error.raw_os_error() == Some(EMFILE) => {
+                Self::new(ErrorKind::Io, path, message).hint("raise the limit of open files, as by `ulimit -n 8192`")
+            }
             _ => Self::new(ErrorKind::Io, path, message)
                 .hint("the data directory must be one that the agent may write to"),
         }
@@ -66,3 +72,14 @@ impl fmt::Display for Error {
 }
 
 impl std::error::Error for Error {}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lack_of_open_files_is_not_blamed_on_the_directory() {
+        let error = Error::cannot("open", Path::new("data"), &io::Error::from_raw_os_error(EMFILE));
+        assert!(error.hint.unwrap().contains("ulimit"), "{}", error.message);
+    }
+}

@@ -38,8 +38,8 @@ use crate::{mesh_error, output, socket, task};
 use api::{Port, State};
 use reload::Reloader;
 use settings::Settings;
-pub(crate) use settings::check as check_file;
 pub use settings::in_effect as config_in_effect;
+pub(crate) use settings::{check as check_file, obstacles};
 
 /// Time in which an agent whose parent has ended tries to leave the cluster.
 const ORPHANED: Duration = Duration::from_secs(1);

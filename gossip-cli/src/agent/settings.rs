@@ -13,7 +13,7 @@ use super::hooks::{Hooks, Limits, QueryRule, Rule};
 use crate::args::AgentArgs;
 use crate::config::{self, File};
 use crate::exit::Failure;
-use crate::mesh_error::failure;
+use crate::mesh_error::{failure, parse_address};
 use crate::profile::{self, Profile, parse_tags};
 
 /// All settings of an agent, checked.
@@ -101,6 +101,34 @@ impl Settings {
 /// Checks a file that was read as an agent does at its start: handlers, HTTP address, contacts and tags.
 pub(crate) fn check(file: &File) -> Result<(), Failure> {
     Settings::checked(file.clone(), Vec::new())?.check_profile("unnamed")
+}
+
+/// Returns the settings of a valid file at which a start would fail here, each as its key and the reason. They are no
+/// errors, because the file may be for another machine, or for other options. `has_contacts` tells of those beside it.
+pub(crate) fn obstacles(file: &File, has_contacts: bool) -> Vec<(&'static str, String)> {
+    let agent = &file.agent;
+    let mut found = Vec::new();
+
+    let is_unspecified = |text| parse_address(text, "", 0).is_ok_and(|address| address.ip().is_unspecified());
+    if is_unspecified(&agent.advertise) {
+        found.push(("agent.advertise", "other members cannot send to an unspecified address".into()));
+    }
+    if is_unspecified(&agent.bind) && agent.advertise.is_empty() && agent.join.is_empty() && !has_contacts {
+        found.push(("agent.bind", "an unspecified address needs `advertise`, a contact or an invite".into()));
+    }
+
+    if !agent.http_token_file.is_empty()
+        && let Err(failure) = Token::read(agent.http_token_file.as_ref())
+    {
+        found.push(("agent.http_token_file", failure.message));
+    }
+    if let Ok(Settings { http, .. }) = Settings::checked(file.clone(), Vec::new())
+        && http.full == http.read_only
+        && http.full.is_some_and(|address| address.port() != 0)
+    {
+        found.push(("agent.http_read_only", "agent.http has the same address and port".into()));
+    }
+    found
 }
 
 /// Returns the configuration that results from a file with this text, as TOML. Checks the text as an agent does.

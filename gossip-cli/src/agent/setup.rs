@@ -42,7 +42,8 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
         }
         builder = builder.advertise(address.to_string());
     } else if let Some(bind) = bind.filter(|bind| bind.ip().is_unspecified() && file.agent.join.is_empty()) {
-        return Err(Failure::input(format!("--bind {bind}: other members cannot reach an unspecified address"))
+        let flag = if args.bind.is_some() { "--bind" } else { "agent.bind" };
+        return Err(Failure::input(format!("{flag} {bind}: other members cannot reach an unspecified address"))
             .hint("add --advertise IP[:PORT], or --join CONTACT to use the local address of the route to it"));
     }
     if let Some(keyring) = read_keyring(args, settings)? {

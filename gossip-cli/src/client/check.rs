@@ -28,6 +28,14 @@ pub(crate) async fn check(file: PathBuf, socket: Option<PathBuf>, json: bool) ->
         Some(answer) => answer.config.clone(),
         None => to_json(&File::default())?,
     };
+
+    let is_fixed = |key| fixed.iter().any(|other| other == key);
+    for (key, reason) in agent::obstacles(&wanted, is_fixed("agent.join")) {
+        if !is_fixed(key) {
+            output::warn(&format!("{}: {key}: {reason}", file.display()));
+        }
+    }
+
     let changes = config::changes(&base, &to_json(&wanted)?);
     let applies = |change: &Change| match &running {
         None => Applies::Start,
