@@ -161,6 +161,7 @@ mod tests {
         assert_eq!(machine(stat, allowed.as_deref()), Some((30.0, 200.0)));
     }
 
+    #[cfg(unix)]
     #[test]
     fn the_lowest_quota_of_the_nested_groups_counts() {
         let read = |path: &Path| match path.to_str()? {
