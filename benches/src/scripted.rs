@@ -51,7 +51,8 @@ impl Scripted {
     /// If the member does not accept them all.
     pub fn new(size: usize) -> Self {
         let mut config = Config::lan();
-        config.membership.max_members = config.membership.max_members.max(size);
+        // A member warns when its table is nearly full.
+        config.membership.max_members = config.membership.max_members.max(size + size / 2);
         let key = ClusterKey::new(&config.cluster);
         let mut settings = Settings::new(profile(0), identity(0).generation, addr(0), config, 0);
         settings.id = Some(identity(0).id);
