@@ -9,7 +9,9 @@ use tokio::sync::oneshot;
 use super::support::{join, live, start, until, within};
 
 const MB: u64 = 1 << 20;
-const SLACK: u64 = 64_000;
+/// The core may take 64 kB, as its own test checks. A transport allocates up to as much again when it first joins
+/// datagrams for one system call. Whether that happens depends on timing.
+const SLACK: u64 = 2 * 64_000;
 
 fn runtime() -> Runtime {
     Builder::new_current_thread().enable_all().build().unwrap()
