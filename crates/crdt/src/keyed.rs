@@ -37,12 +37,8 @@ impl<W: Writer, T: Ord, E> Default for Keyed<W, T, E> {
 impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T, E> {
     /// A register with a single write that replaced nothing.
     pub fn value(dot: Dot<W>, stamp: Stamp, value: T) -> Self {
-        let mut context = Context::new();
         let mut register = Register::default();
-        context.insert_run(dot.writer, 1, dot.counter - 1);
-        if let Some(mut pen) = Pen::new(dot.writer, &mut context) {
-            register.set(&mut pen, stamp, value);
-        }
+        register.set_at(&dot, stamp, value);
         Self { heads: SmallVec::from_iter([dot]), content: Content::from(register), ..Self::default() }
     }
 

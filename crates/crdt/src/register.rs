@@ -20,7 +20,12 @@ pub struct Register<W: Writer, T> {
 impl<W: Writer, T: Clone> Register<W, T> {
     /// Replaces all values seen here.
     pub fn set(&mut self, pen: &mut Pen<'_, W>, stamp: Stamp, value: T) {
-        self.written.replace(&pen.dot(), (stamp, value));
+        self.set_at(&pen.dot(), stamp, value);
+    }
+
+    /// The same for a write that has its dot already.
+    pub(crate) fn set_at(&mut self, dot: &Dot<W>, stamp: Stamp, value: T) {
+        self.written.replace(dot, (stamp, value));
     }
 
     /// Puts other values in the places of those for which `change` returns one.
