@@ -9,7 +9,7 @@ use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::ports::unused_addr;
+use crate::ports::{await_release, unused_addr};
 
 const MEMBERS: usize = 4;
 /// The first members are the contacts of all.
@@ -19,9 +19,12 @@ const LIMIT: Duration = Duration::from_secs(90);
 /// Starts the members with their contacts last, replaces each of them, and kills all but one. The members run the
 /// `examples` in turn, which `cargo test` has built. `place` writes an address as they read it.
 pub fn run(examples: &[&str], place: impl Fn(SocketAddr) -> String) {
-    let places: Vec<String> = (0..MEMBERS).map(|_| place(unused_addr())).collect();
-    let start =
-        |at: usize, version: usize| Process::start(examples[(at + version) % examples.len()], at, version, &places);
+    let addrs: Vec<SocketAddr> = (0..MEMBERS).map(|_| unused_addr()).collect();
+    let places: Vec<String> = addrs.iter().copied().map(place).collect();
+    let start = |at: usize, version: usize| {
+        await_release(addrs[at]);
+        Process::start(examples[(at + version) % examples.len()], at, version, &places)
+    };
 
     let mut running: BTreeMap<usize, Process> = (0..MEMBERS).rev().map(|at| (at, start(at, 1))).collect();
     await_lists(&mut running, "the start");

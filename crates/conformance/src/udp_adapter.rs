@@ -36,6 +36,9 @@ impl<B: Bind> Adapter for Udp<B> {
         let mut options = Options::new(self.identity(start.name, start.generation), start.config);
         options.advertise = start.advertise;
         options.stream.write_timeout = start.write_timeout.unwrap_or(options.stream.write_timeout);
+        if let Some(addr) = start.at {
+            crate::ports::await_release(addr);
+        }
         self.0.bind(start.at.unwrap_or_else(crate::unused_addr), options).await
     }
 
