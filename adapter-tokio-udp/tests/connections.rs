@@ -99,9 +99,24 @@ fn memory() -> Option<(i64, i64)> {
     Some((pages.next()?, size))
 }
 
+/// Runs a test in a process of its own, and returns true. In that process it returns false.
+/// Otherwise the memory of other tests would count, too.
+fn has_run_alone(test: &str) -> bool {
+    const MARK: &str = "GOSSIP_TEST_IS_ALONE";
+    if std::env::var_os(MARK).is_some() || memory().is_none() {
+        return false;
+    }
+    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = command.args([test, "--nocapture"]).env(MARK, "1").output().unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    println!("{printed}");
+    assert!(printed.contains("ok. 1 passed"), "{}", String::from_utf8_lossy(&output.stderr));
+    true
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_that_make_no_sense_cost_no_memory_and_disturb_no_member() {
-    if lacks(Need::OpenFiles) {
+    if lacks(Need::OpenFiles) || has_run_alone("connections_that_make_no_sense") {
         return;
     }
     let count = std::env::var("GOSSIP_CONNECTIONS").map_or(2000, |count| count.parse().expect("a number"));
