@@ -53,6 +53,13 @@ class AgentTest(Case):
             mesh = await self.member("a")
         self.assertEqual(await mesh.api.call("GET /readyz"), {"phase": "ready"})
 
+    async def test_join_uses_the_socket_that_its_arguments_name(self) -> None:
+        with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+            for name, args in (("a", ["--socket", f"{folder}/a"]), ("b", [f"--socket={folder}/b"])):
+                mesh = await self.member(name, args=args)
+                self.assertEqual(mesh.address, f"{folder}/{name}")
+                await mesh.set("model", "large")
+
     async def test_a_json_log_is_not_taken_for_the_ready_line(self) -> None:
         with mock.patch.dict(os.environ, GOSSIP_LOG="info", GOSSIP_LOG_FORMAT="json"), self.assertLogs("gossip_mesh"):
             # The agent logs the address of this name before it is ready.

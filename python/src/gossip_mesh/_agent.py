@@ -67,6 +67,14 @@ def _new_socket() -> str:
     return str(path)
 
 
+def _named_socket(args: Sequence[str]) -> str | None:
+    """The value of `--socket` among an agent's arguments."""
+    for before, arg in zip(["", *args], args, strict=False):
+        if before == "--socket" or arg.startswith("--socket="):
+            return os.path.abspath(arg.removeprefix("--socket="))
+    return None
+
+
 def default_socket() -> str:
     if given := os.environ.get("GOSSIP_SOCKET"):
         return given
@@ -79,7 +87,8 @@ class Agent:
 
     def __init__(self, invite: str, options: dict[str, str], more: Sequence[str]) -> None:
         self.invite, self._options, self._more = invite, options, more
-        self.socket = _new_socket()
+        self._temporary_socket = _new_socket()
+        self.socket = _named_socket(more) or self._temporary_socket
         self._process: subprocess.Popen[bytes] | None = None
         self._drain_seconds = 5
 
@@ -120,7 +129,8 @@ class Agent:
                 process.kill()
                 assert process.stdin
                 process.stdin.close()
-                Path(self.socket).unlink(missing_ok=True)
+                # A socket from the arguments may belong to another agent.
+                Path(self._temporary_socket).unlink(missing_ok=True)
 
 
 def _outcome(line: str) -> "Json | None":
