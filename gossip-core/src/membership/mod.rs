@@ -85,6 +85,8 @@ pub(crate) const MAX_HINTS: usize = 256;
 pub(crate) struct Membership<P> {
     /// The packets that wait to be sent.
     intents: Intents<P, Intent>,
+    /// Whether the driver has left urgent packets here when it last took one. The transport is then the bottleneck.
+    is_backlogged: bool,
     /// The members whose changed records have yet to be gossiped.
     updates: UpdateQueue,
     /// Changes that are announced by short notices. A receiver requests the records that it lacks.
@@ -140,6 +142,7 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn new(now: Instant, config: &MembershipConfig, rng: &mut Rng) -> Self {
         Self {
             intents: Intents::new(MAX_INTENTS),
+            is_backlogged: false,
             updates: UpdateQueue::new(),
             lazy: Lazy::new(),
             schedule: Schedule::new(now, config, rng),
@@ -176,7 +179,14 @@ impl<P: Peer> Membership<P> {
 
     /// Takes the next intent of the highest urgency, such as a probe or its answer.
     pub(crate) fn poll_urgent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
-        self.intents.pop_urgent(lane)
+        let urgent = self.intents.pop_urgent(lane)?;
+        self.is_backlogged = self.intents.has_urgent();
+        Some(urgent)
+    }
+
+    /// Whether the transport takes fewer packets than failure detection needs at the moment.
+    pub(crate) fn is_backlogged(&self) -> bool {
+        self.is_backlogged
     }
 
     /// Whether an intent of the highest urgency is queued.

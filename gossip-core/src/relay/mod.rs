@@ -108,7 +108,7 @@ pub(crate) struct Relay<P> {
     pub(crate) frames: Queue<P>,
     /// Number of patient datagrams with pieces of this node's own frames.
     own_pieces: usize,
-    /// Whether a patient datagram goes before this node's own packets. They take turns.
+    /// Whether a queued datagram goes before this node's own packets. They take turns.
     pub(crate) has_turn: bool,
     /// Number of the last packet that was sent in pieces.
     pub(crate) pieces: u16,

@@ -124,6 +124,11 @@ impl<P: Peer> Membership<P> {
     /// Handles the timeout of a direct ping: pings again, or asks helpers.
     fn on_ping_timeout(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let Some(check) = self.checks.get(cx.table, index) else { return };
+        // The ping may not have left yet. More pings and helpers would lengthen the queue that has caused the timeout.
+        if self.is_backlogged && check.age(cx.now) < cx.config.membership.suspicion.patience {
+            return self.set_check_timer(cx, index, ack_timeout(cx, index));
+        }
+
         // An unanswered first ping counts as packet loss, unless a roll call expects many members to be down.
         if check.pings_sent == 1 && !check.is_roll_call {
             cx.table.loss.sample(false);

@@ -229,7 +229,8 @@ impl<P: Peer> Membership<P> {
         let number = cx.rng.u32();
         let row = cx.table.row(index);
         let requester = Requester { addr: from.addr.clone(), request_number: request.number };
-        if self.indirect.begin(index, row.member, requester, number, retry_at) {
+        // A node that cannot send its own probes would help too late, and delay its acks further.
+        if !self.is_backlogged && self.indirect.begin(index, row.member, requester, number, retry_at) {
             self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Ping { number, promise: 0 });
         } else {
             cx.stats.dropped_intents += 1;

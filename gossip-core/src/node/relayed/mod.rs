@@ -208,6 +208,9 @@ impl<P: Peer> Node<P> {
         }
         if tag == tag::RELAYED {
             self.relay.delivery = Some((other, hop, carried.lane));
+        } else if self.membership.is_backlogged() && !self.relay.urgent.is_empty() {
+            // The transport is full. The packet would leave too late, and delay this node's acks.
+            cx.stats.relay_queue_full += 1;
         } else if self.relay.admits(cx, hop, self.relay.inner.len()) {
             let (inner, name) = (core::mem::take(&mut self.relay.inner), cx.table.row(hop).short());
             cx.stats.relay_forwarded += 1;

@@ -193,17 +193,21 @@ impl<P: Peer> Node<P> {
     }
 
     /// Takes a queued packet. Long datagrams for others wait for the uplink, and take turns with this node's own
-    /// packets unless it `is_idle`.
+    /// packets unless it `is_idle`. Short ones take turns with its probes, or a busy relay would seem to be down.
     pub(super) fn poll_queued(&mut self, lane: Lane, buf: &mut [u8], is_idle: bool) -> Option<Transmit<P>> {
         while let Some(test) = self.relay.tests.pop_front() {
             self.send_test(test);
         }
         let has_room = self.may_send_non_urgent();
+        let has_own_probes = self.membership.has_urgent();
         let relay = &mut self.relay;
         relay.unpolled[lane as usize] = None;
-        relay.has_turn = is_idle || !relay.has_turn && !self.membership.has_urgent();
+        if lane == Lane::Datagram {
+            relay.has_turn = is_idle || !relay.has_turn && !(has_own_probes && relay.urgent.is_empty());
+        }
         let (to, len) = match lane {
             Lane::Stream => relay.frames.pop(buf)?,
+            Lane::Datagram if has_own_probes && !relay.has_turn => return None,
             Lane::Datagram if relay.urgent.is_empty() && has_room && relay.has_turn => self.wrap_patient(buf)?,
             Lane::Datagram => relay.urgent.pop(buf)?,
         };
