@@ -276,11 +276,15 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Drops these messages from the answers that are queued for a member, because it has requested them again.
+    /// Drops these messages from the answers that are queued for a member, because it has requested them again. Of
+    /// the others, one full response stays. The member would get the rest from elsewhere before they have left.
     fn withdraw_answers(&mut self, member: &P, requested: &[MessagePlace]) {
+        let mut room = MAX_PULLED;
         self.intents.retain(|to, intent| match intent {
             Intent::Messages(places) | Intent::Names(places) if to.addr == *member => {
                 places.retain(|place| !requested.contains(place));
+                places.truncate(room);
+                room -= places.len();
                 !places.is_empty()
             }
             _ => true,

@@ -337,9 +337,10 @@ impl<P: Peer> Bulk<P> {
         self.next_tick = if busy { Some(cx.now + period) } else { (!self.bodies.is_empty()).then_some(self.forget_at) };
     }
 
-    /// Whether no part is likely to move: partners have all news, and nobody has offered the missing payloads for long.
+    /// Whether no part is likely to move: partners have all news, and nobody has sent the missing ones for long.
     fn has_only_waits(&self, cx: &Cx<'_, P>) -> bool {
-        let is_offered = |body: &Body| self.partners.iter().any(|(slot, _)| body.is_held_by(slot));
+        let is_receiving = cx.now < self.received_at + IDLE;
+        let is_offered = |body: &Body| is_receiving && self.partners.iter().any(|(slot, _)| body.is_held_by(slot));
         let is_lost = |body: &Body| !body.is_whole() && cx.now >= body.progress + IDLE && !is_offered(body);
         self.early.is_empty()
             && self.backlog.is_empty()

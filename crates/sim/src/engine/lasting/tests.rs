@@ -150,6 +150,13 @@ fn drawn_scenarios_that_were_late_or_noisy_pass() {
         (90323, "a busy sender offers missing messages, but cannot send them for 30 s"),
         (90427, "one of two members has an outage"),
         (91059, "two slow loops ping each other twice in each turn, and need a repair"),
+        (90616, "partners offer a lost payload, and never send it"),
+        (91346, "full sockets delay the pings, whose timeouts cause more pings"),
+        (92080, "a late member on a short path loses its link again and again"),
+        (92341, "relayed packets fill a socket, and acks wait behind them"),
+        (95106, "a full socket holds old answers to pulls"),
+        (100_300, "questions about links fill a socket"),
+        (102_091, "a member with a full socket is asked to ping and relay for others"),
     ] {
         let (outcome, _) = replay(&draw_lasting(seed).scenario().unwrap(), seed, &mut |_, _| ());
         let missed: Vec<_> = outcome.unwrap().into_iter().filter(|bound| !bound.holds()).collect();
