@@ -50,14 +50,19 @@ pub(super) async fn choose(
 }
 
 /// Chooses the address to bind, too. That is `like`, but `[::]` replaces `0.0.0.0` unless IPv4 is known to be enough.
+/// A system without IPv6 takes `0.0.0.0` for both.
 pub(super) async fn choose_with_bind(
     runtime: &dyn Runtime,
-    like: SocketAddr,
+    mut like: SocketAddr,
     given: Option<&str>,
     contacts: &[Contact],
 ) -> Result<(SocketAddr, Advertised)> {
+    let lacks_ipv6 = || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_err();
+    if like.ip() == Ipv6Addr::UNSPECIFIED && lacks_ipv6() {
+        like.set_ip(Ipv4Addr::UNSPECIFIED.into());
+    }
     let may_need_ipv6 = like.ip() == Ipv4Addr::UNSPECIFIED && !contacts.iter().all(Contact::is_ipv4);
-    if !may_need_ipv6 || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_err() {
+    if !may_need_ipv6 || lacks_ipv6() {
         return Ok((like, choose(runtime, like, given, contacts).await?));
     }
     let dual_stack = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), like.port());
@@ -147,6 +152,14 @@ mod tests {
             let (bind, _) = choose_with_bind(&runtime, addr("0.0.0.0:7"), None, &contacts(list)).await.unwrap();
             assert_eq!(bind, addr(if is_dual_stack { "[::]:7" } else { "0.0.0.0:7" }), "{list:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn the_address_for_an_ipv6_contact_can_be_bound_on_any_system() {
+        let runtime = crate::transport::Tokio::current().unwrap();
+        let contacts = contacts(&["::1", "127.0.0.1"]);
+        let (bind, _) = choose_with_bind(&runtime, addr("[::]:0"), None, &contacts).await.unwrap();
+        assert_eq!(bind.is_ipv6(), UdpSocket::bind("[::]:0").is_ok());
     }
 
     #[tokio::test]
