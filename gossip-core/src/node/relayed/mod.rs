@@ -199,6 +199,7 @@ impl<P: Peer> Node<P> {
 
     /// Passes on a packet for another member, or keeps one for [`Self::deliver`].
     fn receive_carried(&mut self, now: Instant, hop: MemberIndex, tag: u8, carried: Option<Carried<'_>>) {
+        let is_transport_full = self.is_transport_full();
         let cx = &mut self.shared.cx(now);
         let other = carried.and_then(|carried| cx.table.find_live(carried.other));
         let other = other.filter(|other| *other != ME && (tag == tag::RELAYED || *other != hop));
@@ -208,8 +209,7 @@ impl<P: Peer> Node<P> {
         }
         if tag == tag::RELAYED {
             self.relay.delivery = Some((other, hop, carried.lane));
-        } else if self.membership.is_backlogged() && !self.relay.urgent.is_empty() {
-            // The transport is full. The packet would leave too late, and delay this node's acks.
+        } else if is_transport_full {
             cx.stats.relay_queue_full += 1;
         } else if self.relay.admits(cx, hop, self.relay.inner.len()) {
             let (inner, name) = (core::mem::take(&mut self.relay.inner), cx.table.row(hop).short());

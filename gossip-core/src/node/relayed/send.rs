@@ -192,11 +192,22 @@ impl<P: Peer> Node<P> {
         self.relay.inner = buf;
     }
 
+    /// Whether both probes and relayed packets wait for the transport. Further ones would leave too late, and delay the
+    /// acks of this node.
+    pub(super) fn is_transport_full(&self) -> bool {
+        self.membership.is_backlogged() && !self.relay.urgent.is_empty()
+    }
+
     /// Takes a queued packet. Long datagrams for others wait for the uplink, and take turns with this node's own
     /// packets unless it `is_idle`. Short ones take turns with its probes, or a busy relay would seem to be down.
     pub(super) fn poll_queued(&mut self, lane: Lane, buf: &mut [u8], is_idle: bool) -> Option<Transmit<P>> {
+        let is_transport_full = self.is_transport_full();
         while let Some(test) = self.relay.tests.pop_front() {
-            self.send_test(test);
+            if is_transport_full && matches!(test.way, Way::Via(_)) {
+                self.shared.stats.dropped_intents += 1;
+            } else {
+                self.send_test(test);
+            }
         }
         let has_room = self.may_send_non_urgent();
         let has_own_probes = self.membership.has_urgent();
