@@ -8,7 +8,11 @@ use super::{Kind, Problem, names};
 pub(super) fn problems<P: Peer>(node: &Node<P>) -> impl Iterator<Item = Problem> {
     let (slow, left_behind): (Vec<Laggard>, Vec<Laggard>) = node.broadcasts().laggards().partition(|it| it.missed == 0);
     let names = |laggards: &[Laggard]| names(node, &laggards.iter().map(|it| it.id).collect::<Vec<NodeId>>());
-    let next = "run `gossip status` there, and check the programs that subscribe there";
+    let next = if node.config().max_bytes_per_second > 0 && node.stats().pauses > 0 {
+        "raise max_bytes_per_second here, which has held packets back; or run `gossip status` there"
+    } else {
+        "run `gossip status` there, and check the programs that subscribe there"
+    };
 
     let waiting = (!slow.is_empty()).then(|| {
         let message = format!("messages of this agent wait for slow members or readers: {}", names(&slow));

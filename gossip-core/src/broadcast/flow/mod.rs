@@ -41,6 +41,8 @@ const MAX_QUESTIONS: usize = 16;
 /// Minimum time until a question is repeated, and the time that each follower adds to it.
 const MIN_ASK_INTERVAL: Duration = Duration::from_millis(20);
 const ASK_INTERVAL_PER_FOLLOWER: Duration = Duration::from_millis(1);
+/// Under `max_bytes_per_second`, a question is repeated at most once in so many bytes.
+const BYTES_PER_QUESTION: u64 = 512;
 
 impl<P: Peer> Broadcast<P> {
     /// Adds a new message of this node to the window.
@@ -139,7 +141,9 @@ impl<P: Peer> Broadcast<P> {
     /// Queues the questions that are due, and sets the time of the next review.
     fn ask_followers(&mut self, cx: &mut Cx<'_, P>) {
         let Flow { window, followers, review_at, .. } = &mut self.flow;
-        let min_interval = MIN_ASK_INTERVAL + ASK_INTERVAL_PER_FOLLOWER * followers.len() as u32;
+        let paced = (BYTES_PER_QUESTION * 1_000_000).checked_div(cx.config.max_bytes_per_second).unwrap_or(0);
+        let per_follower = ASK_INTERVAL_PER_FOLLOWER.max(Duration::from_micros(paced));
+        let min_interval = MIN_ASK_INTERVAL + per_follower * followers.len() as u32;
         let mut asked = 0;
         *review_at = None;
         for (id, follower) in followers.iter_mut().filter(|(_, follower)| follower.owes_report(window)) {

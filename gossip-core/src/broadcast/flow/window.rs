@@ -9,6 +9,18 @@ use crate::window::MAX_SEQUENCE_GAP;
 /// Number of messages in a full window. With the reserve it stays below the span of numbers that a receiver tracks.
 pub(super) const MAX_MESSAGES: u64 = MAX_SEQUENCE_GAP / 4 * 3;
 
+/// Seconds of `max_bytes_per_second` in a full window. Several copies of it have to leave before the history ends.
+const MAX_SECONDS: u64 = 16;
+
+/// Returns the size of a full window.
+fn max_bytes(config: &Config) -> u64 {
+    let kept = config.broadcast.history_bytes as u64;
+    match config.max_bytes_per_second {
+        0 => kept,
+        rate => kept.min(rate.saturating_mul(MAX_SECONDS)),
+    }
+}
+
 /// A number of messages, and their size.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Amount {
@@ -19,8 +31,7 @@ pub(super) struct Amount {
 impl Amount {
     /// Whether the messages fill this percentage of a window, by their number or by their size.
     pub(super) fn fills(self, config: &Config, percent: u64) -> bool {
-        self.messages * 100 >= MAX_MESSAGES * percent
-            || self.bytes * 100 >= (config.broadcast.history_bytes as u64).saturating_mul(percent)
+        self.messages * 100 >= MAX_MESSAGES * percent || self.bytes * 100 >= max_bytes(config).saturating_mul(percent)
     }
 }
 

@@ -164,6 +164,18 @@ fn drawn_scenarios_that_were_late_or_noisy_pass() {
     }
 }
 
+#[test]
+fn a_sender_with_a_low_rate_limit_loses_none_of_a_batch_that_outlasts_the_history() {
+    let limit = (0, "limits = { nodes = ['n1'], config = { max_bytes_per_second = 4000 } }");
+    let batch = (30, "message = { on = 'n1', times = 700, bytes = 500 }");
+    let text = text(&[limit, batch])
+        .replace("nodes = 4", "nodes = 25")
+        .replace("100s", "900s")
+        .replace("fixed = '1ms'", "per_pair = ['50us', '200us']\nnetwork.stream = true");
+    let scenario = Scenario::parse(&text, "t.toml").unwrap();
+    assert_eq!(missed(&scenario, run_until(&scenario, 1)), [""; 0]);
+}
+
 /// The quiet traffic of this scenario is near its bound, and exceeds it with about half of all seeds.
 #[test]
 fn a_member_that_reads_late_is_asked_for_links_and_reached_through_relays() {
