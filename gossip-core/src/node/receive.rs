@@ -189,7 +189,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Decides how far to trust a packet, and passes its sections to the protocols.
-    #[inline]
+    #[cfg_attr(feature = "fast", inline(always))]
     fn dispatch(&mut self, now: Instant, packet: &Packet<'_>, arrival: &Arrival<'_, P>) -> Result<(), PacketError> {
         let Arrival { from, lane, len, sender, row, .. } = *arrival;
         #[cfg(feature = "sealed")]
