@@ -5,7 +5,9 @@
 use core::time::Duration;
 
 use gossip_core::broadcast::{BroadcastError, Message, MessageId, SendOptions};
-use gossip_core::{Config, Event};
+use gossip_core::wire::broadcast::{Body, Class, Content, Order};
+use gossip_core::wire::{self, ClusterKey, Writer, tag};
+use gossip_core::{Config, Event, Identity, Lane};
 
 use crate::cluster::{Cluster, id, is_lost};
 
@@ -71,9 +73,8 @@ fn what_does_not_come_in_time_is_given_up_and_told_and_not_delivered_late() {
     cluster.cut = |a, b| a == 2 || b == 2;
     send(&mut cluster, 1, SendOptions::new().ordered());
     cluster.run(4);
-    let mut packet = third(&mut cluster);
-    let now = cluster.now;
-    cluster.node(2).handle_packet(now, gossip_core::Lane::Datagram, &1, &mut packet).unwrap();
+    let third = send(&mut cluster, 1, SendOptions::new().ordered());
+    inject(&mut cluster, Identity::new(third.origin, third.generation), 3, ordered(1));
     cluster.run(4);
     assert_eq!((numbers(&cluster, 2), gaps(&cluster, 2)), (vec![1], vec![]));
     cluster.run(2);
@@ -83,20 +84,55 @@ fn what_does_not_come_in_time_is_given_up_and_told_and_not_delivered_late() {
     assert_eq!(numbers(&cluster, 2), [1, 3]);
 }
 
-/// A packet with the third message of node 1, ordered like the two before it.
-fn third(cluster: &mut Cluster) -> Vec<u8> {
-    use gossip_core::wire::broadcast::{Body, Class, Content, Message, Order};
-    use gossip_core::wire::{ClusterKey, Writer, tag};
-    send(cluster, 1, SendOptions::new().ordered());
-    let me = cluster.nodes[&1].identity();
-    let order = Some(Order { previous: 1, after: &[] });
-    let body = Body::Content(Content { order, hops: 1, topic: b"t", payload: b"x", ..Content::default() });
-    let message = Message { origin: me, sequence: 3, class: Class::Normal, age: 0, body };
-    let (mut buf, mut ids) = ([0; 200], Vec::new());
-    let mut writer = Writer::new(&mut buf, &mut ids, &ClusterKey::new(""), me, true).unwrap();
+/// The body of an ordered message, whose predecessor is this many numbers before it. With 0 it has none.
+fn ordered(previous: u64) -> Body<'static> {
+    let order = Some(Order { previous, after: &[] });
+    Body::Content(Content { order, hops: 1, topic: b"t", payload: b"x", ..Content::default() })
+}
+
+/// Gives node 2 a message in a packet from node 1.
+fn inject(cluster: &mut Cluster, origin: Identity, sequence: u64, body: Body<'_>) {
+    let sender = cluster.nodes[&1].identity();
+    let message = wire::broadcast::Message { origin, sequence, class: Class::Normal, age: 0, body };
+    let mut buf = [0; 200];
+    let mut ids = Vec::new();
+    let mut writer = Writer::new(&mut buf, &mut ids, &ClusterKey::new(""), sender, true).unwrap();
     writer.section(tag::MESSAGES, |w| w.item(&message)).unwrap();
     let len = writer.finish(&ClusterKey::new(""));
-    buf[..len].to_vec()
+
+    let now = cluster.now;
+    cluster.node(2).handle_packet(now, Lane::Datagram, &1, &mut buf[..len]).unwrap();
+}
+
+#[test]
+fn a_message_behind_a_withdrawn_one_does_not_overtake_those_that_wait() {
+    let mut cluster = linked(2, &Config::lan());
+    let origin = Identity::new(id(9), 1);
+    inject(&mut cluster, origin, 1, ordered(0));
+    inject(&mut cluster, origin, 3, ordered(1));
+    inject(&mut cluster, origin, 4, Body::Withdrawn { back: 0 });
+    inject(&mut cluster, origin, 5, ordered(1));
+    cluster.run(1);
+    assert_eq!(numbers(&cluster, 2), [1]);
+
+    inject(&mut cluster, origin, 2, ordered(1));
+    cluster.run(1);
+    assert_eq!(numbers(&cluster, 2), [1, 2, 3, 5]);
+}
+
+#[test]
+fn a_message_of_a_restarted_sender_does_not_overtake_those_that_wait() {
+    let mut cluster = linked(2, &Config::lan());
+    let former = Identity::new(id(9), 1);
+    inject(&mut cluster, former, 1, ordered(0));
+    inject(&mut cluster, former, 3, ordered(1));
+    cluster.run(1);
+    inject(&mut cluster, Identity::new(id(9), 2), 1, ordered(0));
+
+    cluster.run(5);
+    let messages = delivered(&cluster, 2);
+    let order: Vec<_> = messages.iter().map(|message| (message.id.generation, message.id.sequence)).collect();
+    assert_eq!(order, [(1, 1), (1, 3), (2, 1)]);
 }
 
 #[test]
@@ -146,10 +182,9 @@ fn a_message_that_waits_and_is_taken_back_is_not_delivered() {
     cluster.run(1);
     cluster.cut = |a, b| a == 2 || b == 2;
     send(&mut cluster, 1, SendOptions::new().ordered());
-    let mut packet = third(&mut cluster);
+    let third = send(&mut cluster, 1, SendOptions::new().ordered());
+    inject(&mut cluster, Identity::new(third.origin, third.generation), 3, ordered(1));
     let now = cluster.now;
-    cluster.node(2).handle_packet(now, gossip_core::Lane::Datagram, &1, &mut packet).unwrap();
-    let third = MessageId { origin: id(1), generation: 1, sequence: 3 };
     cluster.node(1).broadcasts_mut(now).cancel(third).unwrap();
     cluster.run(1);
     cluster.cut = |_, _| false;

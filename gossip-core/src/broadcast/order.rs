@@ -83,10 +83,19 @@ impl Order {
         free
     }
 
-    /// Returns the first waiting message of the same generation of an origin, up to this one.
+    /// Returns the first waiting message of an origin, up to this one. It may be of a former generation.
     fn first_up_to(&self, id: MessageId) -> Option<MessageId> {
-        self.waiting.range(MessageId { sequence: 0, ..id }..=id).next().map(|(first, _)| *first)
+        self.waiting.range(least_of_origin(id)..=id).next().map(|(first, _)| *first)
     }
+
+    /// Returns the last waiting message of an origin before this one. It may be of a former generation.
+    fn last_before(&self, id: MessageId) -> Option<ShortId> {
+        self.waiting.range(least_of_origin(id)..id).next_back().map(|(_, waiting)| waiting.short)
+    }
+}
+
+fn least_of_origin(id: MessageId) -> MessageId {
+    MessageId { origin: id.origin, generation: 0, sequence: 0 }
 }
 
 impl<P: Peer> Broadcast<P> {
@@ -124,7 +133,7 @@ impl<P: Peer> Broadcast<P> {
         if let Some(previous) = previous.filter(is_missing) {
             missing.push(ShortId::of(cx.hashes.short(message.id.origin()), previous.sequence));
         }
-        missing.extend(self.hidden_behind(cx, previous));
+        missing.extend(self.unnamed_predecessors(cx, &message));
         missing.extend(after.filter(|id| !self.was_delivered(*id)));
         if missing.is_empty() {
             return self.deliver_now(cx, message, short);
@@ -140,15 +149,22 @@ impl<P: Peer> Broadcast<P> {
         self.order.peak = self.order.peak.max(self.order.bytes);
     }
 
-    /// A message whose content was left out does not say which one it comes after. If `previous` is such a message,
-    /// returns everything that may come before it: earlier messages that are missing or wait.
-    fn hidden_behind(&self, cx: &Cx<'_, P>, previous: Option<MessageId>) -> SmallVec<[ShortId; 1]> {
-        let Some(of) = previous.filter(|id| self.find_left_out(*id).is_some()) else { return SmallVec::new() };
-        let waiting = self.order.waiting.range(MessageId { sequence: 0, ..of }..of).map(|(id, _)| id.sequence);
-        let awaited = self.awaited_before(of).map(|id| id.sequence);
-        let unknown = self.log.missing_before(of).take(MAX_HIDDEN);
-        let origin = cx.hashes.short(of.origin());
-        waiting.chain(awaited).chain(unknown).map(|sequence| ShortId::of(origin, sequence)).collect()
+    /// Returns the messages that must come first, although this one does not name them.
+    ///
+    /// Each message names only the one before it. That chain ends at a restart, and at a message without content. So a
+    /// message never overtakes a waiting one of its origin. Behind content that was left out, it also awaits missing ones.
+    fn unnamed_predecessors(&self, cx: &Cx<'_, P>, message: &Message) -> SmallVec<[ShortId; 1]> {
+        let mut earlier: SmallVec<[ShortId; 1]> = SmallVec::new();
+        earlier.extend(self.order.last_before(message.id));
+
+        let previous = message.order().and_then(|(previous, _)| previous);
+        if let Some(of) = previous.filter(|id| self.find_left_out(*id).is_some()) {
+            let awaited = self.awaited_before(of).map(|id| id.sequence);
+            let unknown = self.log.missing_before(of).take(MAX_HIDDEN);
+            let origin = cx.hashes.short(of.origin());
+            earlier.extend(awaited.chain(unknown).map(|sequence| ShortId::of(origin, sequence)));
+        }
+        earlier
     }
 
     fn was_delivered(&self, short: ShortId) -> bool {
@@ -175,9 +191,9 @@ impl<P: Peer> Broadcast<P> {
         while let Some(short) = settled.pop() {
             for id in self.order.settle(short) {
                 let Some(waiting) = self.order.release(id) else { continue };
-                let hidden = self.hidden_behind(cx, waiting.message.order().and_then(|(previous, _)| previous));
-                if !hidden.is_empty() {
-                    self.order.hold(Waiting { missing: hidden, ..waiting });
+                let missing = self.unnamed_predecessors(cx, &waiting.message);
+                if !missing.is_empty() {
+                    self.order.hold(Waiting { missing, ..waiting });
                     continue;
                 }
                 self.deliver_freed(cx, waiting.message);
