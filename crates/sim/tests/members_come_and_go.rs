@@ -44,6 +44,23 @@ fn the_first_host_is_found_again_after_its_restart() {
 }
 
 #[test]
+fn the_first_host_is_found_after_all_have_restarted_while_it_was_cut_off() {
+    let text = r#"
+        name = "t"
+        nodes = 3
+        duration = "400s"
+        network = { latency = { fixed = "5ms" } }
+        member = { contacts = "same", diskless = ["n0"] }
+        event = [
+            { at = "8s", partition = { groups = [["n0"]], lasts = "23s" } },
+            { at = "9s", stop = { fraction = 1.0, spread = "50ms", down = "300ms" } },
+        ]
+        "#;
+    let report = run(&Scenario::parse(text, "t").unwrap(), 1, &mut |_| ()).unwrap();
+    assert!(report.metrics["member.cluster_s"].is_some(), "{report:?}");
+}
+
+#[test]
 fn the_same_command_founds_one_committee_although_look_ups_are_slow() {
     let member = r#"contacts = "service", lookup = "3s", committee = 3, founding = "command""#;
     assert_eq!(reached(member, "start = {}", "founding_command"), 4);

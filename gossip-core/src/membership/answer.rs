@@ -197,7 +197,7 @@ impl<P: Peer> Membership<P> {
     /// Handles a contact's cookie: repeats the JOIN with it.
     pub(super) fn handle_cookie(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, cookie: u64) {
         if self.is_running() && self.joining.takes_cookie(cx.now, &cx.config.membership, from.addr) {
-            if from.row.is_some() {
+            if from.row.is_some() || self.former.get(from.sender.id).is_some() {
                 self.joining.has_returned(from.addr);
             }
             // If this node considers the contact down, tell it now. The contact may get no other chance to refute that.

@@ -215,7 +215,7 @@ impl<P: Peer> Joining<P> {
         self.next = Some(now);
     }
 
-    /// Notes that a member of the table has answered at this address.
+    /// Notes that a known member has answered at this address: one of the table, or one from before this node's restart.
     pub(in crate::membership) fn has_returned(&mut self, addr: &P) {
         for contact in self.contacts.iter_mut().filter(|contact| contact.addr == *addr) {
             contact.merges |= contact.awaits_return;
