@@ -11,7 +11,7 @@ const ROUND_TRIPS_TO_REACH_ALL: u32 = 7;
 /// Minimum of [`reach`]. A shorter timer sends more packets, and saves no time that a user notices.
 const MIN_REACH: Duration = Duration::from_millis(100);
 /// Maximum of [`reach`], however long the paths are.
-const MAX_REACH: Duration = Duration::from_secs(10);
+pub(crate) const MAX_REACH: Duration = Duration::from_secs(10);
 
 /// Minimum time for which a message counts as recent. Most clusters send few enough in that time to list their ids.
 const MIN_RECENT: Duration = Duration::from_secs(4);

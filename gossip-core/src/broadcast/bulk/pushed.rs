@@ -11,6 +11,7 @@ use super::bits::Bits;
 use super::body::Body;
 use super::partners::{Asked, MAX_SERVED, PartnerSlot};
 use crate::broadcast::overlay::estimate::Path;
+use crate::broadcast::timing::MAX_REACH;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -44,9 +45,10 @@ pub(super) fn is_pushed(manifest: &Manifest) -> bool {
 
 /// Returns the time without any part after which not only the pushing neighbour is asked: four waits for an answer.
 /// The neighbour sends about four copies of each part, over an uplink that may be as slow as that of this node.
+/// The time has a limit, because a node that has lagged overestimates its round trips for a while.
 pub(super) fn alone<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let copies = cx.uplink.backlog.time_for(4 * cx.config.transport.datagram_mtu as u64);
-    (cx.table.typical_response_timeout() + copies) * 4
+    ((cx.table.typical_response_timeout() + copies) * 4).min(MAX_REACH)
 }
 
 impl<P: Peer> Bulk<P> {

@@ -157,6 +157,7 @@ fn drawn_scenarios_that_were_late_or_noisy_pass() {
         (95106, "a full socket holds old answers to pulls"),
         (100_300, "questions about links fill a socket"),
         (102_091, "a member with a full socket is asked to ping and relay for others"),
+        (205_302, "a member that has lagged overestimates its round trips, and waits too long for pushed parts"),
     ] {
         let (outcome, _) = replay(&draw_lasting(seed).scenario().unwrap(), seed, &mut |_, _| ());
         let missed: Vec<_> = outcome.unwrap().into_iter().filter(|bound| !bound.holds()).collect();
