@@ -18,6 +18,8 @@ use crate::wire::kv::{ContextPage, Section};
 const MAX_RUNS: usize = 8;
 /// Number of round trips for the exchange of differing entries. One that fits no packet is announced, and then fetched.
 const EXCHANGE_ROUNDS: u8 = 3;
+/// Nothing acknowledges that exchange, so a further comparison checks it. Under constant writes each one finds more.
+const MAX_COMPARISONS: u8 = 3;
 
 /// The state of [`Node::catch_up`](crate::Node::catch_up).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +66,7 @@ pub(in crate::kv) struct CatchingUp<P> {
     /// Listed writers, each with the first and the last counter of a run of writes that the source has.
     awaited: Vec<(Identity, (u64, u64))>,
     entries: Entries,
+    comparisons: u8,
 }
 
 impl<P> CatchingUp<P> {
@@ -96,6 +99,7 @@ impl<P: Peer> KvState<P> {
             listed: Listed::Through(None),
             awaited: Vec::new(),
             entries: if self.context.writers() > 0 { Entries::Unchecked } else { Entries::Checked },
+            comparisons: 0,
         });
         state.awaited.retain(|(writer, run)| !missing(&[*run], self.context.seen(*writer).into_iter()).is_empty());
         if state.has_seen_all() && state.entries == Entries::Checked {
@@ -146,10 +150,15 @@ impl<P: Peer> KvState<P> {
             Entries::Unchecked | Entries::Comparing if self.comparison.running.is_some() => {}
             Entries::Unchecked => {
                 state.entries = Entries::Comparing;
+                state.comparisons += 1;
+                self.comparison.has_found_own = false;
                 self.compare(cx, from);
             }
             Entries::Comparing => state.entries = Entries::Exchanging(EXCHANGE_ROUNDS),
             Entries::Exchanging(rounds @ 2..) => state.entries = Entries::Exchanging(rounds - 1),
+            Entries::Exchanging(_) if self.comparison.has_found_own && state.comparisons < MAX_COMPARISONS => {
+                state.entries = Entries::Unchecked;
+            }
             Entries::Exchanging(_) | Entries::Checked => state.entries = Entries::Checked,
         }
     }

@@ -80,6 +80,8 @@ impl Intent {
 #[derive(Debug)]
 pub(in crate::kv) struct Comparison<P> {
     pub(in crate::kv) running: Option<Running<P>>,
+    /// Whether a comparison has found entries that only this node has. They may be outdated. Catching up clears it.
+    pub(in crate::kv) has_found_own: bool,
     /// A comparison that the application has requested. It waits until no other one runs.
     #[cfg(feature = "reports")]
     pub(in crate::kv) asked_for: Option<(P, Box<Report>)>,
@@ -102,6 +104,7 @@ impl<P> Default for Comparison<P> {
     fn default() -> Self {
         Self {
             running: None,
+            has_found_own: false,
             #[cfg(feature = "reports")]
             asked_for: None,
             #[cfg(feature = "reports")]
@@ -207,6 +210,7 @@ impl<P: Peer> KvState<P> {
             ours.extend(index.ours(found).take(cx.budget.cap_small(MAX_STATES).saturating_sub(ours.len())));
             wants.extend(index.wants(found));
         }
+        self.comparison.has_found_own |= !ours.is_empty();
         Self::note_answer(running, &self.store, answer.len(), &found);
         if running.report.is_some() {
             ours.clear();
