@@ -1,6 +1,6 @@
 //! Random runs of whole members break no promise, and a scenario file replays each of them.
 
-use gossip_sim::weather::{draw_lasting_members, draw_members, examine};
+use gossip_sim::weather::{Conditions, draw_lasting_members, draw_members, examine};
 use gossip_sim::{Scenario, run};
 
 /// The seeds to run: a few, or those of `MEMBER_SEEDS`, which is a range such as `1..200`.
@@ -24,6 +24,40 @@ fn tasks_keep_their_promises_under_faults_that_stay() {
         seeds().chain([72, 155, 414, 1640]).map(|seed| examine(draw_lasting_members(seed), &mut |_| ()).outcome);
     let broken = outcomes.filter_map(Result::err).map(|error| error.to_string()).collect::<Vec<_>>();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+/// Runs a drawn scenario, which has to keep all promises.
+#[track_caller]
+fn assert_keeps_promises(drawn: Conditions) {
+    if let Err(error) = examine(drawn, &mut |_| ()).outcome {
+        panic!("{error}");
+    }
+}
+
+#[test]
+fn a_former_replica_that_was_away_gets_the_result_that_all_others_keep() {
+    assert_keeps_promises(draw_members(200_961));
+    assert_keeps_promises(draw_members(202_461));
+}
+
+#[test]
+fn a_former_replica_that_took_a_task_for_lost_gets_its_later_result() {
+    assert_keeps_promises(draw_lasting_members(201_839));
+}
+
+#[test]
+fn a_draining_replica_gets_the_result_for_its_disk() {
+    assert_keeps_promises(draw_lasting_members(204_737));
+}
+
+#[test]
+fn a_worker_declines_a_task_that_it_knows_as_cancelled() {
+    assert_keeps_promises(draw_lasting_members(201_440));
+}
+
+#[test]
+fn a_returning_member_drops_a_deleted_value_before_it_is_ready_although_a_packet_is_lost() {
+    assert_keeps_promises(draw_members(200_367));
 }
 
 #[test]

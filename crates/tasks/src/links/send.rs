@@ -410,12 +410,13 @@ impl Tasks {
         }
     }
 
-    /// Queues lost copies again if the peer `to` is still a keeper, or gives up on those that it cannot store.
+    /// Queues lost copies again if the peer `to` still needs them, or gives up on those that it cannot store.
     fn on_copies_undelivered(&mut self, to: NodeId, ids: Vec<TaskId>, failure: Failure) {
         for id in ids {
             match failure {
                 Failure::Silent | Failure::Refused => {
-                    if self.cluster.replica_set(id.origin.id).iter().any(|keeper| keeper.id == to) {
+                    let is_keeper = self.cluster.replica_set(id.origin.id).iter().any(|keeper| keeper.id == to);
+                    if is_keeper || self.replica.corrections.is_owed(id, to) {
                         self.outbox.queue_copies(to, [id]);
                     }
                 }

@@ -316,6 +316,7 @@ impl Tasks {
         if had_ended {
             self.send_corrected_outcome(id);
         } else {
+            self.send_first_outcome(id);
             self.notify_ended(id);
         }
     }

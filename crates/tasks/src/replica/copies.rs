@@ -89,6 +89,10 @@ impl Tasks {
     pub(crate) fn record_copy_response(&mut self, keeper: NodeId, id: TaskId, response: CopyResponse) {
         let is_stored = response == CopyResponse::Stored;
         let is_keeper = self.cluster.replica_set(id.origin.id).iter().any(|other| other.id == keeper);
+        if self.store.get(id).is_none_or(Record::has_ended) {
+            self.replica.corrections.settle(id, keeper);
+        }
+
         let Some(record) = self.store.get_mut_unindexed(id) else { return };
         if is_stored {
             record.missing_copies.retain(|missing| missing.keeper != keeper || missing.is_refused);

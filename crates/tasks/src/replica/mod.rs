@@ -10,6 +10,7 @@
 //! - The *rank* of an outcome resolves conflicts. If a task has two different outcomes, the higher rank wins.
 
 pub(crate) mod copies;
+mod corrections;
 pub(crate) mod drain;
 mod forgotten;
 pub(crate) mod holders;
@@ -21,6 +22,7 @@ use core::time::Duration;
 
 use gossip_core::{Identity, Instant, NodeId};
 
+use self::corrections::Corrections;
 use self::drain::Drain;
 use self::holders::Holders;
 use crate::links::outbox::Sent;
@@ -45,6 +47,7 @@ pub(crate) struct Replica {
     keeper_count_changed_at: Option<Instant>,
     /// The progress of handing this member's tasks over to others before it leaves the cluster.
     drain: Drain,
+    pub(crate) corrections: Corrections,
 }
 
 impl Replica {
@@ -87,18 +90,6 @@ impl Tasks {
         }
     }
 
-    /// Queues a copy of a task's record for each live keeper, current or former. Called after one outcome of the task
-    /// has replaced another, because those members may still show the old outcome to their users.
-    pub(crate) fn send_corrected_outcome(&mut self, id: TaskId) {
-        let Some(log) = self.store.logs.get(&id.origin) else { return };
-        let current_keepers = log.other_keepers.iter().map(|keeper| keeper.id);
-        for member in log.former_keepers.iter().copied().chain(current_keepers) {
-            if self.cluster.is_live(member) {
-                self.outbox.queue_copies(member, [id]);
-            }
-        }
-    }
-
     /// Stores or merges the records that a peer has sent. Returns the ids of those for which there was no memory.
     pub(crate) fn handle_copies(&mut self, from: NodeId, records: Vec<(TaskId, Record)>) -> Vec<TaskId> {
         self.announce_drain(from);
@@ -131,7 +122,12 @@ impl Tasks {
                 let legacy_members_agree = local.legacy_end_rank() > received.legacy_end_rank();
                 self.correct_outcome(from, id, legacy_members_agree);
             }
+            let has_peer_ended = received.has_ended();
             is_new_state = self.merge_record(id, received);
+            if has_peer_ended && self.store.get(id).is_some_and(|local| !local.has_ended()) {
+                // The peer has guessed that the task is lost, and this member knows better.
+                self.owe_outcome(id, from);
+            }
         } else {
             is_accepted = self.insert_copy(id, received);
         }
@@ -160,7 +156,7 @@ impl Tasks {
     fn correct_outcome(&mut self, peer: NodeId, id: TaskId, legacy_members_agree: bool) {
         // An older member would answer each correction with its own.
         if legacy_members_agree || self.version(peer).is_none() || !self.greetings.is_legacy(peer) {
-            self.outbox.queue_copies(peer, [id]);
+            self.owe_outcome(id, peer);
             self.replicate(id);
         }
     }

@@ -65,6 +65,7 @@ impl Tasks {
                 self.supply_log(origin, is_new_owner);
             }
         }
+        self.repeat_corrections();
         self.hand_over_marks();
         self.report_runs_to_new_owners();
         self.review_restored();

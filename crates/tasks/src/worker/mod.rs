@@ -36,7 +36,7 @@ use crate::links::outbox::Sent;
 use crate::news::News;
 use crate::retry::{self, Retry};
 use crate::size::{LARGE, accounted_bytes};
-use crate::task::{MAX_PROGRESS_LEN, Record, Skill, TaskId};
+use crate::task::{MAX_PROGRESS_LEN, Outcome, Record, Skill, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Given, Message, Report, ReportKind};
 
@@ -162,13 +162,20 @@ impl Tasks {
         }
     }
 
-    /// Hands an assigned task to the application, or declines it if no slot is free.
+    /// Hands an assigned task to the application, or declines it if it has ended or no slot is free.
     fn start_run(&mut self, given: Given, owner: Identity) {
         let Given { id, start, task } = given;
         if let Some(run) = self.worker.slots.running.get_mut(&id) {
             // A new owner has assigned a task that already runs here. The run takes that owner's start number.
             run.start = start;
             run.owner = owner;
+            return;
+        }
+
+        if matches!(self.store.get(id).and_then(Record::outcome), Some(Outcome::Done | Outcome::Cancelled)) {
+            // The owner was beyond a partition when the task ended.
+            self.owe_outcome(id, owner.id);
+            self.report_to_owner(id, start, ReportKind::Declined);
             return;
         }
 
