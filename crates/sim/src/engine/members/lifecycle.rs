@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use gossip_core::Instant;
 use gossip_member::{Owed, Services};
 
 use super::{Harm, Reached, next_output};
 use crate::engine::World;
 use crate::engine::stage::Step;
 use crate::engine::workloads::Check;
-use crate::scenario::spec::{Action, Kind, State};
+use crate::scenario::spec::{Kind, State};
 use crate::trace::Cause;
 
 /// Maximum number of writes after the node has left.
@@ -159,10 +158,11 @@ impl World<'_> {
             Ok(())
         })?;
 
-        let now = self.stage.now;
-        let may_be_unheard = !self.cx().is_quiet(now, false) || self.is_near_kill_of_all();
-        if self.members.facts.presence[node].is_gone && may_be_unheard {
-            self.members.facts.left_in_fault.push(self.members.facts.ids[node]);
+        if self.members.facts.presence[node].is_gone {
+            let cx = self.cx();
+            let hearers = if cx.is_quiet(cx.stage.now, false) { cx.live() } else { Vec::new() };
+            let lives = hearers.into_iter().map(|other| (other, cx.life(other))).collect();
+            cx.facts.goodbyes.insert(cx.facts.ids[node], lives);
         }
 
         let machine = &mut self.members.machines[node];
@@ -177,17 +177,6 @@ impl World<'_> {
         }
         self.stage.schedule(Duration::ZERO, Step::Roll);
         Ok(())
-    }
-
-    /// Whether all members are killed around this time. Then none may hear a goodbye and save it.
-    fn is_near_kill_of_all(&self) -> bool {
-        let now = self.stage.now.since(Instant::ZERO);
-        let margin = self.spec.config.membership.leave_timeout;
-        let nodes = self.spec.nodes;
-        self.spec.events.iter().any(|event| {
-            let kills_all = matches!(&event.action, Action::Restart(restart) if restart.who.pick.count(nodes) >= nodes);
-            kills_all && event.at <= now + margin && now <= event.end() + margin
-        })
     }
 
     /// These writes take no time, because no other member can notice them.

@@ -273,9 +273,12 @@ fn split(cx: &mut Cx<'_>) -> Option<String> {
     })
 }
 
-/// Whether all members that this one holds down have left during a fault.
+/// Whether all members that this one holds down have left, and nobody that heard their goodbyes still runs. Disks keep no
+/// members that have left.
 fn has_missed_goodbyes(cx: &mut Cx<'_>, node: usize) -> bool {
-    let left = cx.facts.left_in_fault.clone();
+    let is_remembered = |hearers: &[(usize, usize)]| hearers.iter().any(|(other, life)| cx.runs(*other, *life));
+    let forgotten = cx.facts.goodbyes.iter().filter(|(_, hearers)| !is_remembered(hearers));
+    let left = forgotten.map(|(id, _)| *id).collect::<Vec<_>>();
     let holds =
         cx.with(node, |_, core, _| core.members().iter().all(|it| it.status != Status::Down || left.contains(&it.id)));
     !left.is_empty() && holds == Some(true)

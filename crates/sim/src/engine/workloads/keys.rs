@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use gossip_core::Event;
 use gossip_core::kv::{KvError, Scope, Version};
+use gossip_core::{Event, Status};
 use gossip_member::Output;
 
 use super::{Check, Cx, Phase, Reached, Workload, serial_of};
@@ -223,7 +223,9 @@ impl Workload for Keys {
             }
         }
         let presence = cx.facts.presence[node];
-        let staying = cx.ready();
+        // A member that has restarted meanwhile is no heir until the two have met.
+        let mut staying = cx.ready();
+        staying.retain(|other| cx.status(node, *other).is_some_and(Status::is_live));
         if presence.forgets() && (presence.reported.keys || staying.is_empty()) {
             self.handed_over.retain(|key, value| staying.iter().any(|other| read(cx, *other, *key) == *value));
         }

@@ -132,8 +132,9 @@ pub(super) struct Facts {
     pub(super) has_plain_stops: bool,
     /// Whether a log was lost in a fault, or a seat has ended with its member as the manual allows.
     pub(super) may_lose_committee: bool,
-    /// The members that have left for good during a fault of the network. Their goodbye may have reached nobody.
-    pub(super) left_in_fault: Vec<NodeId>,
+    /// The members that have left for good, each with the members and lives that must have heard its goodbye. There are
+    /// none during a fault of the network.
+    pub(super) goodbyes: BTreeMap<NodeId, Vec<(usize, usize)>>,
     /// The last time at which the committee lacked its majority for a reason that the manual names.
     without_majority: Option<Instant>,
     /// The longest wait for a decision during a rollout.
@@ -171,7 +172,7 @@ impl Facts {
             is_rolling: false,
             has_plain_stops: false,
             may_lose_committee: false,
-            left_in_fault: Vec::new(),
+            goodbyes: BTreeMap::new(),
             without_majority: None,
             rollout_pause: None,
             longest_call: String::new(),

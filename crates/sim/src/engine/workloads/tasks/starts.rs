@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_core::Instant;
+use gossip_core::{Instant, Status};
 use gossip_tasks::{Outcome, TaskId};
 
 use super::attempts::{Assignment, RunEnd, SPREAD};
@@ -31,7 +31,11 @@ impl Jobs {
 
         let assignment = Assignment { node, worker, start };
         let owner = job.attempts.owner_of(assignment).or_else(|| owner_at(cx, node, id)).unwrap_or(node);
-        let is_stray = cx.facts.troubles.is_cut_off(owner, now) && is_available(cx, job.origin);
+        // An heir that has not met the origin since its goodbye cannot tell that it is back.
+        let origin = cx.facts.ids[job.origin];
+        let origin_status = cx.with(owner, |_, core, _| core.members().get(origin).map(|it| it.status)).flatten();
+        let is_heir = origin_status == Some(Status::Left);
+        let is_stray = !is_heir && cx.facts.troubles.is_cut_off(owner, now) && is_available(cx, job.origin);
         job.attempts.note_run(now, assignment, run, is_stray);
         job.attempts.note_owner(now, owner, Some(assignment), false);
         job.history.note(now, node, &format!("RUNS start {start} for n{owner}"));
