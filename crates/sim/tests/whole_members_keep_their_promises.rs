@@ -61,6 +61,11 @@ fn a_returning_member_drops_a_deleted_value_before_it_is_ready_although_a_packet
 }
 
 #[test]
+fn a_snapshot_that_a_full_disk_refuses_after_a_start_is_repeated() {
+    assert_keeps_promises(draw_members(301_391));
+}
+
+#[test]
 fn every_seed_draws_a_lasting_scenario_and_each_kind_of_task_is_drawn() {
     let all = (0..200).map(draw_lasting_members).inspect(|drawn| _ = drawn.scenario().unwrap());
     let text = all.map(|drawn| drawn.to_string()).collect::<String>();

@@ -259,6 +259,7 @@ impl KeyFiles {
         let Some(snapshot) = self.snapshot_in_flight.take() else { return };
         self.snapshot_refusal = Refusal::after_write(self.snapshot_refusal.take(), now, result.as_ref());
         let Ok(snapshot_bytes) = result else {
+            self.saved_ids = None;
             self.snapshot_retry_at = now + now.since(snapshot.started_at).saturating_mul(SNAPSHOT_RETRY_DELAY_FACTOR);
             return;
         };
