@@ -20,6 +20,7 @@ mod identity;
 mod invite;
 mod keyring;
 mod mesh_error;
+mod open_files;
 mod profile;
 mod reference;
 mod secret;

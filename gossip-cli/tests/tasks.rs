@@ -1,10 +1,11 @@
 //! Tasks between real agents: submitted, run by a command, and done although agents are killed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::support::schema::fits;
-use crate::support::{Agent, Site, gossip, number};
+use crate::support::{Agent, GOSSIP, Site, gossip, number};
 use serde_json::{Value, json};
 
 /// Starts agents that know each other.
@@ -253,4 +254,31 @@ fn a_used_idempotency_key_is_noted_or_refused() {
     let again = submit("pay").ok();
     assert!(again.stdout.trim() == id && again.stderr.contains("no new task"), "{again:?}");
     submit("mail").refused(7, &[id, "nothing was submitted"]);
+}
+
+/// The command of a worker with 40 slots, under these options of `ulimit`. Each task prints its own limit of open files.
+fn worker_with_few_files(site: &Site, ulimit: &str) -> Command {
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!("ulimit {ulimit} && exec \"$@\""), "sh", GOSSIP, "--socket", &site.arg("a.sock")]);
+    command.args(["work", "--can", "limit", "--slots", "40", "--", "sh", "-c", "ulimit -Sn"]);
+    command.stdout(Stdio::null());
+    command
+}
+
+#[test]
+fn a_worker_raises_its_limit_of_open_files_for_its_slots() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    let mut worker = worker_with_few_files(&site, "-Sn 64").spawn().unwrap();
+    let done = agent.run(&["submit", "--can", "limit", "--text", "x", "--wait"]);
+    worker.kill().unwrap();
+    worker.wait().unwrap();
+    assert_eq!(done.ok().stdout.trim(), "232");
+}
+
+#[test]
+fn a_worker_warns_of_a_hard_limit_that_is_too_low_for_its_slots() {
+    let output = worker_with_few_files(&Site::new(), "-n 64").output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.starts_with("warning: 40 slots may need 232 open files"), "{stderr}");
 }

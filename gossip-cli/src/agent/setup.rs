@@ -6,7 +6,6 @@ use gossip_mesh::{Builder, Cause, Error, ErrorKind, Mesh, secrets};
 
 use super::address;
 use super::settings::Settings;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::args::AgentArgs;
 use crate::exit::Failure;
@@ -127,12 +126,8 @@ fn generated_name() -> String {
 /// members and clients.
 pub(super) fn raise_limit_of_open_files() {
     const WANTED: u64 = 8192;
-    let limit = getrlimit(Resource::Nofile);
-    let raised = limit.maximum.map_or(WANTED, |maximum| maximum.min(WANTED));
-    if limit.current.is_some_and(|current| current < raised)
-        && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(raised), ..limit })
-    {
-        tracing::warn!("cannot raise the limit of open files to {raised}: {error}");
+    if let Err(error) = crate::open_files::raise_limit(WANTED) {
+        tracing::warn!("cannot raise the limit of open files to {WANTED}: {error}");
     }
 }
 

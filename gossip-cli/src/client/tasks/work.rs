@@ -20,7 +20,8 @@ use crate::client::http::{Client, is_unknown_field};
 use crate::client::input::text_or_hex;
 use crate::client::reply::Stream;
 use crate::exit::Failure;
-use crate::output::printable;
+use crate::open_files;
+use crate::output::{self, printable};
 use crate::supervisor::{self, Control, End, Ended, STDERR, STDOUT, Signal, Signals};
 
 /// Interval at which a worker looks for an agent that has stopped.
@@ -31,10 +32,14 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const IN_FLIGHT: Duration = Duration::from_millis(50);
 /// Number of tasks after which a worker gives up whose shell has never found its command.
 const NOT_FOUND: usize = 3;
+/// Open files of a running command: three pipes, its process, and a connection to the agent.
+const FILES_PER_SLOT: u64 = 5;
+const OTHER_FILES: u64 = 32;
 
 /// Runs tasks until a signal. If the agent stops, it waits for the next one at the socket.
 pub(in crate::client) async fn work(socket: PathBuf, args: &WorkArgs, json: bool) -> Result<(), Failure> {
     job::check(args)?;
+    reserve_files(args.slots);
     let client = Client::new(socket.clone());
     let (mut signals, mut is_new) = (Signals::for_commands()?, true);
     loop {
@@ -62,6 +67,16 @@ pub(in crate::client) async fn work(socket: PathBuf, args: &WorkArgs, json: bool
             return session.failure.map_or(Ok(()), Err);
         }
         STDERR.line("warning: the agent has stopped, and its tasks with it; waiting for it");
+    }
+}
+
+/// Makes sure that the commands of all slots can run at once, or warns.
+fn reserve_files(slots: u16) {
+    let wanted = OTHER_FILES + FILES_PER_SLOT * u64::from(slots);
+    if open_files::raise_limit(wanted) != Ok(true) {
+        output::warn(&format!(
+            "{slots} slots may need {wanted} open files, and tasks fail without them: lower --slots, or raise `ulimit -Hn`"
+        ));
     }
 }
 
