@@ -90,6 +90,47 @@ impl Tasks {
         }
     }
 
+    /// Sends a task's outcome to a member, as soon as the task has ended and the member is live.
+    pub(crate) fn owe_outcome(&mut self, id: TaskId, member: NodeId) {
+        self.replica.corrections.owe(id, member);
+        self.send_outcome(id, member);
+    }
+
+    /// Sends the first outcome of a task to the members that are owed it. An owner also tells its former replicas that
+    /// drain: they would keep the task as unfinished on their disks.
+    pub(crate) fn send_first_outcome(&mut self, id: TaskId) {
+        let mut receivers: Vec<NodeId> = self.replica.corrections.receivers(id).collect();
+        if let Some(log) = self.store.logs.get(&id.origin).filter(|_| self.store.owns(id.origin)) {
+            receivers.extend(log.former_keepers.iter().filter(|member| !self.cluster.stays(**member)));
+        }
+        for member in receivers {
+            self.send_outcome(id, member);
+        }
+    }
+
+    /// Sends an outcome that has replaced another one to all keepers, current or former.
+    pub(crate) fn send_corrected_outcome(&mut self, id: TaskId) {
+        let Some(log) = self.store.logs.get(&id.origin) else { return };
+        let current_keepers = log.other_keepers.iter().map(|keeper| keeper.id);
+        let receivers: Vec<NodeId> = log.former_keepers.iter().copied().chain(current_keepers).collect();
+        for member in receivers {
+            self.owe_outcome(id, member);
+        }
+    }
+
+    /// Sends the owed outcomes again, after members came or went.
+    fn repeat_corrections(&mut self) {
+        for (id, member) in self.replica.corrections.review(|id| self.store.get(id).is_some()) {
+            self.send_outcome(id, member);
+        }
+    }
+
+    fn send_outcome(&mut self, id: TaskId, member: NodeId) {
+        if self.cluster.is_live(member) && self.store.get(id).is_some_and(Record::has_ended) {
+            self.outbox.queue_copies(member, [id]);
+        }
+    }
+
     /// Stores or merges the records that a peer has sent. Returns the ids of those for which there was no memory.
     pub(crate) fn handle_copies(&mut self, from: NodeId, records: Vec<(TaskId, Record)>) -> Vec<TaskId> {
         self.announce_drain(from);
