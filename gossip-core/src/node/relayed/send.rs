@@ -214,7 +214,8 @@ impl<P: Peer> Node<P> {
         let relay = &mut self.relay;
         relay.unpolled[lane as usize] = None;
         if lane == Lane::Datagram {
-            relay.has_turn = is_idle || !relay.has_turn && !(has_own_probes && relay.urgent.is_empty());
+            let may_go_first = !has_own_probes || !relay.urgent.is_empty();
+            relay.has_turn = is_idle || !relay.has_turn && may_go_first;
         }
         let (to, len) = match lane {
             Lane::Stream => relay.frames.pop(buf)?,
