@@ -10,7 +10,7 @@ use gossip_core::NodeId;
 
 use crate::task::TaskId;
 
-/// Maximum number of owed corrections. Further ones are sent once.
+/// Maximum number of owed corrections. A further one is sent at once if that is possible, and is never repeated.
 const MAX_OWED: usize = 4096;
 
 /// The tasks whose outcome is owed, each with the member that lacks it.
