@@ -16,7 +16,8 @@ from gossip_mesh import worker
 
 @worker
 def work(order: str) -> int:
-    print(os.getpid())
+    # One write, since `print` makes two, and another process may write between them.
+    os.write(1, f"{os.getpid()}{os.linesep}".encode())
     if order == "crash":
         os.kill(os.getpid(), signal.SIGKILL)
     if order == "hold the interpreter":
