@@ -19,7 +19,7 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::wire::broadcast::{Body, Message as WireMessage, ShortId};
 
-/// Time after which this node stops waiting for a missing message, if no other member seems to have it.
+/// Time after which this node stops waiting for a missing message, if it does not repair.
 const MISSING_MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The unit in which the age of a message is sent.
 const AGE_UNIT: Duration = Duration::from_millis(100);
@@ -133,9 +133,6 @@ impl<P: Peer> Broadcast<P> {
         let origin_row = origin.map(|row| cx.table.row(row)).filter(|row| row.member == id.origin());
         let origin_short_name = origin_row.map_or_else(|| cx.hashes.short(id.origin()), |row| row.short());
 
-        // If this node's history has matched those of other members for a while, they lack the missing messages too.
-        // Then it waits only a short time for those, and not for as long as the history keeps messages.
-        let is_in_sync = self.mismatch_since.is_none() && cx.now >= self.digest_sent_at + MISSING_MESSAGE_TIMEOUT;
         let elapsed = AGE_UNIT * u32::from(age);
         let keeping = Keeping::given(cx, settled_after);
         let incoming = Incoming {
@@ -143,7 +140,8 @@ impl<P: Peer> Broadcast<P> {
             origin: origin_short_name,
             age,
             late: elapsed >= settled_after && self.was_member_at(cx.now.saturating_sub(elapsed)),
-            give_up_after: if is_in_sync { MISSING_MESSAGE_TIMEOUT } else { keeping.history },
+            // Only the origin can tell sooner that a message is gone. Others may just be cut off from it, too.
+            give_up_after: if cx.config.broadcast.repair { keeping.history } else { MISSING_MESSAGE_TIMEOUT },
         };
         let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &keeping, &incoming, message)?;
 

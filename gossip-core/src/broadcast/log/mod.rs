@@ -208,11 +208,7 @@ impl Log {
         if heard && overrun > 0 && first <= last_overrun {
             origin.add_loss(now, (first, last_overrun, overrun.min(last_overrun - first + 1)));
         }
-        // A request follows an offer, and an origin that asks for confirmations keeps its messages. In both cases a
-        // member still has them. It may be too busy to send them yet.
-        let offered_at = origin.asked.max(origin.progress.as_ref().map(|progress| progress.asked_at));
-        let is_offered = offered_at.is_some_and(|at| now < at + give_up_after);
-        let overdue = origin.look_for_holes(now, sequence, if is_offered { keeping.history } else { give_up_after });
+        let overdue = origin.look_for_holes(now, sequence, give_up_after);
         let given_up = overdue.map_or(0, |(_, _, count)| count);
         let gap = overdue.map(|(first, last, _)| (first, last));
         origin.heard = now;
