@@ -230,15 +230,14 @@ impl MonitorState {
             self.silent.values_mut().for_each(|silent| silent.not_before = not_before);
         }
 
-        let changed = cx.table.changed_since(self.revision);
-        let all = changed.is_none().then(|| cx.table.rows());
-        let rows = changed.into_iter().flatten().map(|index| cx.table.row(index)).chain(all.into_iter().flatten());
-        for row in rows.filter(|row| is_silent(row.status)) {
-            self.silent.entry(row.member.id).or_insert_with(|| Silent {
-                seen: self.former[0],
-                lacks: None,
-                not_before: cx.now,
-            });
+        let mut note = |id, status| {
+            if is_silent(status) {
+                self.silent.entry(id).or_insert(Silent { seen: self.former[0], lacks: None, not_before: cx.now });
+            }
+        };
+        match cx.table.changed_since(self.revision) {
+            Some(changed) => changed.map(|index| cx.table.row(index)).for_each(|row| note(row.member.id, row.status)),
+            None => cx.table.rows().for_each(|row| note(row.member.id, row.status)),
         }
     }
 

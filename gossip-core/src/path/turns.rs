@@ -47,7 +47,7 @@ impl Turns {
 
     /// The number of periods whose work one turn has to do: between 1 and `most`.
     pub(crate) fn periods_per_turn(&self, period: Duration, most: u32) -> u32 {
-        (2..=most).take_while(|count| period * *count <= self.pace()).last().unwrap_or(1)
+        (1..most).find(|count| period * (count + 1) > self.pace()).unwrap_or(most)
     }
 
     /// Whether the packets that are read now may have waited through a stall.
