@@ -130,7 +130,7 @@ fn each_operation_and_setup_is_drawn() {
 
 #[test]
 fn a_result_that_ends_with_the_members_without_disks_is_reported() {
-    for seed in [2162, 2226] {
+    for seed in [2162, 2486] {
         assert!(metric_of_drawn_run(seed, "reached.owed_last_result") > 0.0);
     }
 }

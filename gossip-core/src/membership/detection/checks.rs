@@ -30,6 +30,8 @@ pub(in crate::membership) const MAX_CHECKS: usize = 1024;
 const MAX_TIMED_PINGS: usize = 8;
 /// Number of checks that are kept after they were closed without an ack, so that late acks still measure the round trip.
 const MAX_UNANSWERED: usize = 32;
+/// Age from which such a check makes room for another one.
+const MAX_LAG: Duration = Duration::from_secs(30);
 /// The check index of a member that has no open check.
 pub(in crate::membership) const NONE: u16 = u16::MAX;
 const _: () = assert!(MAX_CHECKS < NONE as usize);
@@ -198,18 +200,21 @@ impl Checks {
     }
 
     /// Closes a check that got no ack. Answers that still arrive show how slow the path is.
-    pub(super) fn close_unanswered<P: Peer>(&mut self, table: &mut Table<P>, index: MemberIndex) {
+    pub(super) fn close_unanswered<P: Peer>(&mut self, table: &mut Table<P>, now: Instant, index: MemberIndex) {
         if let Some(check) = self.close(table, index) {
-            self.await_late_acks(check);
+            self.await_late_acks(now, check);
         }
     }
 
-    /// Keeps a closed check whose acks may still arrive.
-    pub(super) fn await_late_acks(&mut self, check: Check) {
-        if self.unanswered.len() == MAX_UNANSWERED {
+    /// Keeps a closed check whose acks may still arrive. It displaces no check that still waits. Otherwise none would
+    /// stay long enough when many members lag.
+    pub(super) fn await_late_acks(&mut self, now: Instant, check: Check) {
+        if self.unanswered.front().is_some_and(|oldest| oldest.age(now) >= MAX_LAG) {
             self.unanswered.pop_front();
         }
-        self.unanswered.push_back(check);
+        if self.unanswered.len() < MAX_UNANSWERED {
+            self.unanswered.push_back(check);
+        }
     }
 
     /// Returns the closed check that an ack belongs to, and the round trip of the ack.

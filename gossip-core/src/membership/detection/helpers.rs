@@ -68,9 +68,10 @@ impl<P: Peer> Membership<P> {
         cx.table.signals.raise(Signal::Silent(index));
         for helper in helpers {
             // A helper that is far from this node may be just as far from the silent member. No round waits for a
-            // helper that reads late.
-            if cx.table.lateness(helper, cx.now).is_zero() {
-                longest_timeout = longest_timeout.max(ack_timeout(cx, helper));
+            // helper that reads late, or that is slower than a suspect may be.
+            let timeout = ack_timeout(cx, helper);
+            if cx.table.lateness(helper, cx.now).is_zero() && timeout <= config.suspicion.patience {
+                longest_timeout = longest_timeout.max(timeout);
             }
             let to = Target::member(cx.table, helper);
             self.intents.push(cx.stats, to, Intent::PingRequest(request));
@@ -166,7 +167,7 @@ impl<P: Peer> Membership<P> {
             cx.stats.abstentions += 1;
         }
         if self.is_slow_but_alive(cx, index) {
-            self.checks.close_unanswered(cx.table, index);
+            self.checks.close_unanswered(cx.table, cx.now, index);
             return self.show_as_alive(cx, index);
         }
 

@@ -36,6 +36,8 @@ const MAX_PINGS_PER_TURN: u32 = 3;
 const PATIENCES_PER_WITNESS: u32 = 2;
 /// Number of such members from which the wait grows no more.
 const MAX_WITNESSES: usize = 5;
+/// The same number if another member accuses the suspect, too.
+const MAX_WITNESSES_IF_SECONDED: u32 = 2;
 
 /// How recent the sign is that a member is alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -177,6 +179,9 @@ impl<P: Peer> Membership<P> {
         let witnesses = cx.table.live().len().saturating_sub(2).min(MAX_WITNESSES) as u32;
         let per_witness = cx.config.membership.suspicion.patience * PATIENCES_PER_WITNESS;
         let time_for_helpers = self.excess_ack_timeout(cx, index) * witnesses.min(2);
+        // A second accuser makes a fault of this node less likely. The other observers may be deaf, or lack the row.
+        let is_seconded = check.case.as_ref().is_some_and(|case| case.accusers.len() > 1);
+        let witnesses = if is_seconded { witnesses.min(MAX_WITNESSES_IF_SECONDED) } else { witnesses };
         let mut wait = self.patience(cx, index) + per_witness * witnesses + time_for_helpers;
         // If another silent member has just returned, a cut may be healing.
         if cx.now.since(self.minority.returned_at()) < cx.config.membership.suspicion.patience {
@@ -187,7 +192,7 @@ impl<P: Peer> Membership<P> {
         if check.age(cx.now) < wait || may_be_loss {
             return false;
         }
-        self.checks.close_unanswered(cx.table, index);
+        self.checks.close_unanswered(cx.table, cx.now, index);
         self.declare_down(cx, index, Some(cx.me.id), SmallVec::from_slice(&[cx.me.id]));
         true
     }
@@ -248,8 +253,9 @@ impl<P: Peer> Membership<P> {
 
         let member = check.member;
         let case = check.case.take();
-        if check.helpers.replies > 0 || check.stage == Stage::Suspected {
-            self.checks.await_late_acks(check);
+        // The ack may still come. It is the only measure of a slow member, whose relay tests or helpers answer first.
+        if check.stage != Stage::Direct {
+            self.checks.await_late_acks(cx.now, check);
         }
 
         let Some(case) = case.filter(|_| fresh) else { return };
