@@ -39,6 +39,12 @@ pub(crate) struct Lag {
 }
 
 impl Lag {
+    /// The delay of all recent answers. Zero without a lag, and as soon as it seems to be over.
+    pub(crate) fn delay(&self) -> Duration {
+        let is_still_late = self.early == 0 && self.shortest >= LATE;
+        if is_still_late { self.delay.min(self.shortest) } else { Duration::ZERO }
+    }
+
     pub(crate) fn answered(&mut self, now: Instant, rtt: Duration) -> Answer {
         let sent = now.saturating_sub(rtt);
         // A node that catches up reads a burst of ever younger answers. Only later pings measure the paths.

@@ -24,6 +24,11 @@ const LANES: [Lane; 2] = [Lane::Datagram, Lane::Stream];
 /// Shortest time between two tests of an address that only a packet has suggested.
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// The time by which an echo is late on every path, because the member or this node reads its packets late.
+pub(super) fn echo_delay<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex) -> Duration {
+    cx.table.lateness(row, cx.now).max(cx.table.paths.lag.delay())
+}
+
 impl<P: Peer> Relay<P> {
     pub(super) fn test_relay(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, relay: MemberIndex, flags: u8) {
         if relay != row && relay != ME && cx.table.live_row(relay).is_some() {

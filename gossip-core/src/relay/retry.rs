@@ -5,6 +5,7 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use super::Relay;
+use super::echo::echo_delay;
 use super::search::{WIDE, WIDE_COST};
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
@@ -87,8 +88,11 @@ impl<P: Peer> Relay<P> {
         let holds = self.budget.survey.as_ref().is_some_and(|survey| cut(survey.row) == Some(survey.relay));
         if !holds {
             let first = self.routes.keys().find_map(|row| Some((*row, cut(*row)?)));
-            let (at, pause) = (cx.now + RETRY * 2, RETRY / 2);
-            self.budget.survey = first.map(|(row, relay)| Survey { row, relay, at, pause, misses: 0 });
+            self.budget.survey = first.map(|(row, relay)| {
+                // The direct path gets time for two tests.
+                let at = cx.now + RETRY.max(echo_delay(cx, row)) * 2;
+                Survey { row, relay, at, pause: RETRY / 2, misses: 0 }
+            });
         }
         let Some(survey) = self.budget.survey.as_ref().filter(|survey| survey.at <= cx.now) else { return };
         // If only a connection reaches the relay, this node may get no datagrams at all. Then it needs relays of its own.

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use super::advert::Advert;
+use super::echo::echo_delay;
 use super::frames::StreamTests;
 use super::queue::Bucket;
 use super::retry::Retry;
@@ -239,7 +240,7 @@ impl<P: Peer> Relay<P> {
         let detour = detour.filter(|_| self.deaf_until <= cx.now);
         self.knows_hidden |= told.is_some();
         // If either end reads late, its packets take that long to follow a change of path, and as long again to arrive.
-        let hold = HOLD + cx.table.lateness(row, cx.now) * 3;
+        let hold = HOLD + echo_delay(cx, row) * 3;
         let (now, ways) = (cx.now, self.ways(cx, row));
         if let Some(told) = told {
             if ways.told.replace(told).is_some_and(|before| before != told) {

@@ -5,6 +5,7 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use super::Relay;
+use super::echo::echo_delay;
 use super::retry::Survey;
 use super::route::Way;
 use crate::lane::Lane;
@@ -111,7 +112,7 @@ impl<P: Peer> Relay<P> {
             };
             if at <= cx.now {
                 let now = cx.now;
-                let timeout = cx.table.response_timeout(*row).max(cx.table.lateness(*row, now));
+                let timeout = cx.table.response_timeout(*row).max(echo_delay(cx, *row));
                 let wait = timeout.max(cx.config.membership.probe_timeout / 4);
                 let search = &mut self.ways(cx, *row).search;
                 let Some(waits) = ROUNDS.get(round) else {
