@@ -43,12 +43,15 @@ impl<P: Peer> Broadcast<P> {
         self.drop_the_dead(cx);
         let others = cx.table.live().len().saturating_sub(1);
         let measuring = self.measure(cx, others);
+        let questions_before = self.overlay.questions.len();
         let seeking = self.seek(cx, others);
+        let has_asked = self.overlay.questions.len() > questions_before;
         let wait = match (measuring, seeking) {
             (true, _) => MEASURE_INTERVAL * self.overlay.restraint(),
             (false, true) => {
                 let wait = cx.table.typical_response_timeout() * self.overlay.restraint() * self.overlay.reluctance();
-                wait.min(REMEASURE_INTERVAL)
+                // There may be nobody to ask for many seconds, as while a member that lags is measured.
+                wait.clamp(if has_asked { Duration::ZERO } else { MEASURE_INTERVAL }, REMEASURE_INTERVAL)
             }
             (false, false) => UPKEEP,
         };
