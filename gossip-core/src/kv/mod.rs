@@ -310,10 +310,20 @@ impl<P: Peer> KvState<P> {
             }
         } else if from.is_known() {
             self.stability.has(from.sender, fingerprint);
+            self.give_up_gone_partners(cx);
             if self.try_repair(cx, fingerprint) {
                 self.on_fingerprint_mismatch(cx, from.addr);
             }
         }
+    }
+
+    /// Ends the repairs that wait for a member which is not live any more, since they hold up all others. Their
+    /// timeouts would take minutes if this node has measured its round trips during a lag.
+    fn give_up_gone_partners(&mut self, cx: &Cx<'_, P>) {
+        let is_gone = |addr: &P| cx.table.find_addr(addr).is_none();
+        self.pull.give_up(&is_gone);
+        self.comparison.give_up(cx.now, &is_gone);
+        self.fetching.give_up(&is_gone);
     }
 
     /// Returns whether a request to a member with this fingerprint is worth a try now, and counts that try.

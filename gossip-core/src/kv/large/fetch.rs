@@ -150,6 +150,12 @@ impl<P> Fetching<P> {
         self.open.iter().any(|open| open.is_stalled() && open.wanted.with == *with)
     }
 
+    /// Gives up the keys of members that are gone. Anti-entropy finds them at others.
+    pub(in crate::kv) fn give_up(&mut self, is_gone: &dyn Fn(&P) -> bool) {
+        self.open.retain(|open| !is_gone(&open.wanted.with));
+        self.waiting.retain(|wanted| !is_gone(&wanted.with));
+    }
+
     /// Whether a key is still to be fetched that such a write names.
     #[cfg(feature = "reports")]
     pub(in crate::kv) fn wants(&self, is_it: impl Fn(&Dot<Identity>) -> bool) -> bool {

@@ -114,6 +114,14 @@ impl<P> Default for Comparison<P> {
 }
 
 impl<P: Peer> Comparison<P> {
+    /// Lets a comparison with a member that is gone time out now, unless the application waits for its report.
+    pub(in crate::kv) fn give_up(&mut self, now: Instant, is_gone: &dyn Fn(&P) -> bool) {
+        if let Some(running) = self.running.as_mut().filter(|it| it.report.is_none() && is_gone(&it.with)) {
+            running.retries = RETRIES;
+            running.due = now;
+        }
+    }
+
     pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
         let running = self.running.as_ref()?;
         earliest([

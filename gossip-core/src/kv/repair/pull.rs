@@ -159,6 +159,12 @@ impl<P: Peer> Pull<P> {
         self.idle == MAX_DOUBLINGS
     }
 
+    /// Gives up the requests to members that are gone. The next one may have been put off until the open one ends.
+    pub(in crate::kv) fn give_up(&mut self, is_gone: &dyn Fn(&P) -> bool) {
+        let was_open = self.open.take_if(|open| is_gone(&open.with)).is_some();
+        self.next.take_if(|next| was_open || is_gone(&next.with));
+    }
+
     /// Returns the least time between two requests that differing fingerprints cause.
     fn pace(&self, cx: &Cx<'_, P>) -> Duration {
         if self.is_leaving { Duration::ZERO } else { cx.config.kv.sync_interval }
