@@ -1,5 +1,7 @@
 //! The faults do what they say, and each check can fail. For the latter, a test changes the run without telling the checks.
 
+use std::ops::RangeInclusive;
+
 use super::findings::*;
 use super::*;
 use crate::trace::Cause;
@@ -177,15 +179,72 @@ fn a_sender_with_a_low_rate_limit_loses_none_of_a_batch_that_outlasts_the_histor
     assert_eq!(missed(&scenario, run_until(&scenario, 1)), [""; 0]);
 }
 
-/// The quiet traffic of this scenario is near its bound, and exceeds it with about half of all seeds.
 #[test]
 fn a_member_that_reads_late_is_asked_for_links_and_reached_through_relays() {
-    let scenario = draw_lasting(937).scenario().unwrap();
-    let passes = |seed| {
-        let (outcome, _) = replay(&scenario, seed, &mut |_, _| ());
+    assert_holds(&draw_lasting(937).scenario().unwrap(), 937..=940);
+}
+
+fn assert_holds(scenario: &Scenario, seeds: RangeInclusive<u64>) {
+    for seed in seeds {
+        let (outcome, _) = replay(scenario, seed, &mut |_, _| ());
         let missed: Vec<_> = outcome.unwrap().into_iter().filter(|bound| !bound.holds()).collect();
-        assert!(missed.iter().all(|bound| bound.metric == "quiet.bytes_ratio"), "seed {seed}: {missed:?}");
-        missed.is_empty()
-    };
-    assert!((937..=940).any(passes));
+        assert!(missed.is_empty(), "seed {seed}: {missed:?}");
+    }
+}
+
+/// A scenario of 140 s.
+fn longer_scenario(nodes: usize, events: &[(u32, &str)]) -> Scenario {
+    let text = text(events).replace("nodes = 4", &format!("nodes = {nodes}")).replace("100s", "140s");
+    Scenario::parse(&text, "t.toml").unwrap()
+}
+
+#[test]
+fn a_message_that_only_its_cut_off_sender_has_is_not_given_up() {
+    let events = [
+        (5, "message = { on = 'n0', times = 1 }"),
+        (10, "partition = { groups = [['n0']], lasts = '4s' }"),
+        (10, "link = { nodes = ['n0'], ingress_loss = 1, lasts = '60s' }"),
+        (11, "message = { on = 'n0', times = 1 }"),
+        (15, "message = { on = 'n0', times = 1 }"),
+        (69, "message = { on = 'n0', times = 100, every = '50ms' }"),
+    ];
+    assert_holds(&longer_scenario(4, &events), 1..=2);
+}
+
+#[test]
+fn a_slow_loop_causes_no_endless_searches_for_relays() {
+    let text = text(&[(15, "turns = { nodes = ['n3'], every = '2s' }")])
+        .replace("fixed = '1ms'", "per_pair = ['1ms', '9ms']\nnetwork.stream = true");
+    assert_holds(&Scenario::parse(&text, "t.toml").unwrap(), 1..=4);
+}
+
+#[test]
+fn many_members_that_lag_cause_no_endless_searches_for_relays() {
+    let nodes: Vec<_> = (1..=14).map(|node| format!("n{node}")).collect();
+    let lag = format!("lag = {{ nodes = {nodes:?}, delay = '18s', lasts = '1h' }}");
+    assert_holds(&longer_scenario(30, &[(15, &lag)]), 1..=2);
+}
+
+#[test]
+fn a_node_that_has_nobody_to_ask_for_a_link_sleeps() {
+    assert_holds(&scenario(&[(20, "lag = { nodes = ['n2'], delay = '8s', lasts = '1h' }")]), 1..=12);
+}
+
+#[test]
+fn two_survivors_decide_in_time_beside_a_member_that_cannot_confirm() {
+    let events = [
+        (0, "limits = { nodes = ['n6'], config = { 'membership.max_members' = 3 } }"),
+        (20, "crash = { nodes = ['n0', 'n1', 'n2', 'n3'] }"),
+    ];
+    assert_holds(&longer_scenario(7, &events), 1..=4);
+}
+
+#[test]
+fn crashes_during_a_lag_hold_up_neither_verdicts_nor_the_repair_of_keys() {
+    let events = [
+        (15, "lag = { nodes = ['n0'], delay = '9s', lasts = '65s' }"),
+        (20, "write = { on = 'n1', times = 30, every = '1s', bytes = 1700 }"),
+        (55, "crash = { nodes = ['n3', 'n4', 'n5'] }"),
+    ];
+    assert_holds(&longer_scenario(6, &events), 1..=8);
 }
