@@ -201,10 +201,8 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         if other.heads.is_empty() {
             return other.past().for_each(|dot| self.lose(dot));
         }
-        if other.heads.iter().all(|head| self.is_head(head)) {
-            return self.join_shown(other);
-        }
-        if other.is_stale(seen) {
+        // Even equal heads do not mean equal writes: a replica that has lost a head still holds what that head covered.
+        if !other.heads.iter().all(|head| self.is_head(head)) && other.is_stale(seen) {
             // The newer write that replaced this state has not arrived, so the live parts are unknown. Ignore it and
             // wait.
             return;
@@ -234,22 +232,6 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         self.heads.sort_unstable();
         other.past.iter().for_each(|(writer, counter)| self.outlived(&Dot::new(*writer, *counter)));
         outlived.iter().for_each(|dot| self.outlived(dot));
-        self.prune(|_| false);
-    }
-
-    /// Takes over removals from a replica whose heads are all heads here. With equal heads, both have seen the same
-    /// writes, so only what both still hold is live.
-    fn join_shown(&mut self, other: &Self) {
-        let mut gone = other.context();
-        if other.heads == self.heads {
-            self.dots().iter().for_each(|dot| _ = gone.insert(dot));
-        }
-        let here = other.dots().into_iter().collect();
-        self.content.join(&here, &other.content, &gone);
-        let outlived = self.heads.iter().copied().filter(|head| !other.is_head(head) && gone.contains(head));
-        let outlived: SmallVec<[Dot<W>; 2]> = outlived.collect();
-        self.heads.retain(|head| outlived.binary_search(head).is_err());
-        other.past().chain(outlived).for_each(|dot| self.outlived(&dot));
         self.prune(|_| false);
     }
 
@@ -416,6 +398,35 @@ mod tests {
                 assert_eq!(replica.0, whole.0);
             }
         }
+    }
+
+    /// Returns two states with the same head. The first also holds an element that the second has never seen.
+    fn same_head_after_a_lost_one() -> [(Key, Context<u64>); 2] {
+        let add = |(key, seen): &(Key, Context<u64>), writer, element| {
+            let mut key = key.clone();
+            let mut seen = seen.clone();
+            let (_, counter) = key.write(writer, 0, |content, pen| content.set().add(pen, element)).unwrap();
+            _ = seen.insert(&Dot::new(writer, counter));
+            (key, seen)
+        };
+        let empty = (Key::default(), Context::new());
+        let behind = add(&empty, 1, 10);
+        let mut ahead = joined(&behind, &add(&add(&empty, 2, 20), 3, 30));
+        ahead.0.join(&ahead.1, &Key::gone(&Dot::new(3, 1)));
+        assert_eq!(ahead.0.heads(), behind.0.heads());
+        [ahead, behind]
+    }
+
+    #[test]
+    fn a_replica_that_has_lost_a_head_keeps_the_elements_below_it() {
+        let [ahead, behind] = same_head_after_a_lost_one();
+        assert_eq!(joined(&ahead, &behind).0.dots().as_slice(), [Dot::new(1, 1), Dot::new(2, 1)]);
+    }
+
+    #[test]
+    fn a_replica_that_has_lost_a_head_passes_on_the_elements_below_it() {
+        let [ahead, behind] = same_head_after_a_lost_one();
+        assert_eq!(joined(&behind, &ahead).0.dots().as_slice(), [Dot::new(1, 1), Dot::new(2, 1)]);
     }
 
     fn joined(one: &(Key, Context<u64>), other: &(Key, Context<u64>)) -> (Key, Context<u64>) {
