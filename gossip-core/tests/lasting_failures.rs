@@ -50,6 +50,23 @@ fn a_sole_survivor_soon_suspects_all_and_then_declares_them_down() {
 }
 
 #[test]
+fn a_member_that_receives_and_cannot_send_stays_in_a_minority() {
+    for count in [3, 6, 12] {
+        let mut cluster = settled(count);
+        cluster.cut = |from, _| from == 1;
+        cluster.run(20);
+        for second in 20..120 {
+            assert!(cluster.nodes[&1].is_in_minority(), "one of {count}, after {second} s");
+            cluster.run(1);
+        }
+
+        cluster.cut = |_, _| false;
+        cluster.until(15, "the member is back", lists_only_running);
+        assert!(!cluster.nodes[&1].is_in_minority());
+    }
+}
+
+#[test]
 fn members_that_return_from_a_cut_accuse_nobody() {
     type Cut = fn(u64, u64) -> bool;
     let cuts: [(u64, Cut); 2] = [(1, |a, b| (a <= 1) != (b <= 1)), (2, |a, b| (a <= 2) != (b <= 2))];

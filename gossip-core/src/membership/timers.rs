@@ -96,8 +96,8 @@ impl<P: Peer> Membership<P> {
     fn ping_a_down_member(&mut self, cx: &mut Cx<'_, P>) -> Option<MemberIndex> {
         let index = cx.table.random_down(cx.rng)?;
         let number = self.recheck_number(cx, index);
-        let promise = if self.is_deaf(cx) { Ping::DEAF } else { 0 };
-        self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Ping { number, promise });
+        // The member may receive and not send. It must not take this ping for a sign that it is heard.
+        self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Ping { number, promise: Ping::DEAF });
         Some(index)
     }
 

@@ -10,12 +10,13 @@ pub struct Ping {
     /// The fields that a ping has in common with its answer.
     pub probe: Probe,
     /// The time within which the sender pings the receiver again, in hundredths of a second. 0 promises nothing, and
-    /// [`Ping::DEAF`] says that the sender hears nobody.
+    /// [`Ping::DEAF`] says that the sender does not hear the receiver.
     pub promise: u16,
 }
 
 impl Ping {
-    /// Value of `promise` of a sender that hears nobody. Its ping does not show that it is well.
+    /// Value of `promise` of a sender that hears nobody, or lists the receiver as down. Its ping does not show that the
+    /// two reach each other.
     pub const DEAF: u16 = u16::MAX;
 }
 
