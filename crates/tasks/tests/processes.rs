@@ -51,6 +51,21 @@ fn a_failing_skill_stops_no_other_one() {
 }
 
 #[test]
+fn a_few_tasks_that_fail_everywhere_do_not_stop_all_workers() {
+    let mut cluster = Cluster::new(1, 3, 1);
+    cluster.broken.extend(0..3);
+    let jobs = [0, 1, 2, 0, 1, 2]
+        .map(|origin| cluster.submit_task(origin, MS, Task { retries: 4, ..Task::new(skill(), b"") }));
+    cluster.run(20 * S);
+    assert_eq!(jobs.map(|job| cluster.jobs[job].starts.len()), [5; 6]);
+
+    cluster.broken.clear();
+    let job = cluster.submit(0, MS);
+    cluster.run(2 * S);
+    assert_eq!(cluster.jobs[job].results, 1);
+}
+
+#[test]
 fn a_broken_worker_leaves_the_backlog_to_a_busy_one() {
     let (mut node, mut tasks) = alone(TasksConfig::default());
     let [broken, _] = [8, 2].map(|slots| tasks.work(&mut node, Instant::ZERO, &[skill()], slots).unwrap());

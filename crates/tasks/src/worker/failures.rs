@@ -14,7 +14,8 @@ const MAX_FAILED_RUNS: usize = 16_384;
 /// probably at this member. It then *backs off*: it requests no such tasks for a while.
 #[derive(Debug, Default)]
 struct FailureStreak {
-    /// The number of consecutive failures.
+    /// The number of failed first tries. A task that fails again may be at fault itself, so it does not lengthen the
+    /// backoff. Otherwise a few such tasks would stop all workers for a minute.
     count: u32,
     /// The member that submitted the last failed task.
     last_origin: Option<NodeId>,
@@ -47,7 +48,7 @@ impl Failures {
         self.by_seat.entry(seat).and_modify(|streaks| _ = streaks.remove(skill));
     }
 
-    pub(crate) fn on_failure(&mut self, now: Instant, id: TaskId, skill: Skill, seat: u64) {
+    pub(crate) fn on_failure(&mut self, now: Instant, id: TaskId, start: u32, skill: Skill, seat: u64) {
         if self.runs.insert((id, seat)) {
             self.order.push_back((id, seat));
         }
@@ -64,7 +65,7 @@ impl Failures {
         streak.yields_until = Some(now + failure_backoff(streak.count)).filter(|until| *until > now);
 
         let streak = self.streaks.entry(skill).or_default();
-        streak.count = streak.count.saturating_add(1);
+        streak.count = streak.count.saturating_add(u32::from(start == 1));
         streak.has_several_origins |= streak.last_origin.replace(id.origin.id).is_some_and(|last| last != id.origin.id);
         if streak.has_several_origins {
             streak.backoff_until = now + failure_backoff(streak.count);

@@ -211,7 +211,7 @@ impl Tasks {
             // Neither a declined task nor a failure with a retry instruction points to a fault of this worker.
             ReportKind::Declined => {}
             ReportKind::Failed(_) if run.retry.is_some() => {}
-            _ => self.worker.slots.failures.on_failure(self.now, id, run.skill, run.seat),
+            _ => self.worker.slots.failures.on_failure(self.now, id, run.start, run.skill, run.seat),
         }
 
         self.report_to_owner(id, run.start, kind);
