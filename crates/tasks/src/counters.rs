@@ -28,7 +28,7 @@ pub struct Counters {
     pub second_results: u64,
     /// Copies that this member refused because it was full.
     pub refused: u64,
-    /// Messages that this member did not understand, and reports that reached no owner.
+    /// Messages that this member did not understand, reports that reached no owner, and outcomes that it cannot repeat.
     pub dropped: u64,
     /// The sum of the times of the tasks in [`Self::done`], from submission to result. Their delays do not count.
     pub done_time: Duration,

@@ -92,7 +92,9 @@ impl Tasks {
 
     /// Sends a task's outcome to a member, as soon as the task has ended and the member is live.
     pub(crate) fn owe_outcome(&mut self, id: TaskId, member: NodeId) {
-        self.replica.corrections.owe(id, member);
+        if !self.replica.corrections.owe(id, member) {
+            self.counters.dropped += 1;
+        }
         self.send_outcome(id, member);
     }
 
