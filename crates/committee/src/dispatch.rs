@@ -119,6 +119,7 @@ impl<M: Machine> Committee<M> {
         if has_new_seats {
             self.discovery.announce();
             self.send_seat_change(decision);
+            self.drop_seated_followers();
             if self.has_vote() && self.own_place().is_none() {
                 // This member has just lost its seat. From now on it gets decisions only by polling for them.
                 self.heartbeat.schedule(now);

@@ -66,6 +66,11 @@ fn a_snapshot_that_a_full_disk_refuses_after_a_start_is_repeated() {
 }
 
 #[test]
+fn a_holder_keeps_its_lock_while_it_writes_more_than_a_lossy_link_carries() {
+    assert_keeps_promises(draw_members(201_609));
+}
+
+#[test]
 fn every_seed_draws_a_lasting_scenario_and_each_kind_of_task_is_drawn() {
     let all = (0..200).map(draw_lasting_members).inspect(|drawn| _ = drawn.scenario().unwrap());
     let text = all.map(|drawn| drawn.to_string()).collect::<String>();

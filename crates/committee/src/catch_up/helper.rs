@@ -114,6 +114,13 @@ impl<M: Machine> Committee<M> {
         self.send(followers, &Message::Decided(self.moment().height, decision.clone()));
     }
 
+    /// Stops sending decisions to followers that have got a seat. They have each batch from its proposal.
+    pub(crate) fn drop_seated_followers(&mut self) {
+        for seat in self.seats() {
+            self.helper.drop_follower(seat);
+        }
+    }
+
     /// Forgets the followers and the copy of the state that nobody has asked for lately.
     pub(crate) fn forget_idle_learners(&mut self, now: Instant) {
         self.helper.followers.retain(|_, asked| now.since(*asked) < 4 * BEAT);
