@@ -112,3 +112,21 @@ fn a_node_that_was_off_learns_that_a_former_member_was_removed() {
     cluster.run(12);
     assert_eq!([4, 5].map(|of| cluster.status(of, 2)), [Some(Status::Down), Some(Status::Left)]);
 }
+
+#[test]
+fn a_restarted_member_learns_within_a_second_who_has_left_while_it_was_off() {
+    let mut cluster = five_members();
+    let disk = crash_with_disk(&mut cluster, 1);
+    let now = cluster.now;
+    cluster.node(5).leave(now);
+    cluster.run(4);
+    cluster.crash(5);
+
+    restart(&mut cluster, 1, &disk, 0);
+    let now = cluster.now;
+    cluster.node(1).join(now, 2).unwrap();
+    cluster.run(1);
+    (2..=4).for_each(|at| cluster.crash(at));
+    cluster.run(12);
+    assert_eq!(cluster.status(5, 1), Some(Status::Left));
+}

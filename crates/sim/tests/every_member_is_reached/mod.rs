@@ -241,6 +241,17 @@ fn an_open_network_searches_and_relays_nothing() {
     assert_eq!(cluster.sum(|stats| stats.relay_searches + stats.relay_sent + stats.relay_forwarded), 0);
 }
 
+#[test]
+#[ignore = "long: 200 members"]
+fn members_that_join_at_once_behind_nat_soon_know_all_and_are_hardly_suspected() {
+    let suspicions = [2, 8].map(|seed| {
+        let mut cluster = Cluster::new(seed, 200, Keys::Ring, behind(40..200, STRICT));
+        assert_eq!(cluster.false_verdicts(), 0, "seed {seed}");
+        cluster.sum(|stats| stats.suspicions)
+    });
+    assert!(suspicions.iter().sum::<u64>() <= 4, "{suspicions:?}");
+}
+
 /// Prints the figures with `--nocapture`. The long form has 200 members and ten seeds.
 #[test]
 fn a_cluster_with_four_fifths_behind_strict_nats_keeps_its_goals() {

@@ -3,6 +3,7 @@
 use gossip_collections::SmallVec;
 
 use crate::membership::table::row::MemberIndex;
+use crate::random::Rng;
 use crate::time::Instant;
 
 /// Number of members kept in [`Responders`].
@@ -17,6 +18,10 @@ impl Responders {
         self.0.retain(|(_, other)| *other != index);
         self.0.truncate(MAX_RESPONDERS - 1);
         self.0.insert(0, (now, index));
+    }
+
+    pub(in crate::membership) fn random(&self, rng: &mut Rng) -> Option<MemberIndex> {
+        (!self.0.is_empty()).then(|| self.0[rng.below(self.0.len())].1)
     }
 
     pub(super) fn since(&self, time: Instant) -> impl Iterator<Item = MemberIndex> {

@@ -124,6 +124,10 @@ impl<P: Peer> Repair<P> {
         self.at = Some(now + config.sync_pause() / 4);
     }
 
+    fn is_catching_up(&self) -> bool {
+        self.tries > 0
+    }
+
     /// Whether to send the latest changes to a peer whose fingerprint differs, because it most likely lacks them.
     pub(in crate::membership) fn may_tell_newest(&mut self, now: Instant, interval: Duration) -> bool {
         let may = now.since(self.told) >= self.back_off(interval);
@@ -169,12 +173,25 @@ impl<P: Peer> Membership<P> {
     /// Sends a digest when it is time for one.
     pub(in crate::membership) fn repair(&mut self, cx: &mut Cx<'_, P>) {
         let live = cx.table.live().len();
+        let was_catching_up = self.repair.is_catching_up();
         let Some(with) = self.repair.due(cx.now, &cx.config.membership, live) else { return };
-        let anyone = || cx.table.sample(cx.rng, 1, |_| true).first().map(|index| cx.table.row(*index).addr.clone());
-        if let Some(peer) = with.or_else(anyone) {
+        if was_catching_up && !self.repair.is_catching_up() {
+            // In a rolling restart the others soon forget who has left.
+            self.ask_about_former_members(cx);
+        }
+        let partner = || self.random_partner(cx).map(|index| cx.table.row(index).addr.clone());
+        if let Some(peer) = with.or_else(partner) {
             cx.stats.table_syncs += 1;
             self.intents.push(cx.stats, Target::to(peer), Intent::Digest);
         }
+    }
+
+    /// Picks a member to ask for missing ones. A joiner does not know the relays of members behind NAT yet, so it
+    /// prefers those that have responded to it.
+    fn random_partner(&self, cx: &mut Cx<'_, P>) -> Option<MemberIndex> {
+        let responder = cx.table.paths.connectivity.uses_relays().then(|| self.responders.random(cx.rng)).flatten();
+        let responder = responder.filter(|index| cx.table.live_row(*index).is_some());
+        responder.or_else(|| cx.table.sample(cx.rng, 1, |_| true).first().copied())
     }
 
     /// Writes a digest with about eight members per bucket.
@@ -273,7 +290,7 @@ impl<P: Peer> Membership<P> {
     ) {
         let number = self.repair.number_page();
         let mut better: SmallVec<[MemberIndex; 4]> = SmallVec::new();
-        let catching_up = self.repair.tries > 0;
+        let catching_up = self.repair.is_catching_up();
         for record in page.records.iter() {
             let unknown = cx.table.find(record.member.id).is_none();
             let applied = self.apply(cx, &record, false);

@@ -45,7 +45,7 @@ impl<P: Peer> Membership<P> {
 
     /// Requests the records of the missing members. They may have left while this node was off, and the repair of
     /// tables covers only live members.
-    fn ask_about_former_members(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::membership) fn ask_about_former_members(&mut self, cx: &mut Cx<'_, P>) {
         if self.former.down == 0 || self.former.questions_left == 0 {
             return;
         }
