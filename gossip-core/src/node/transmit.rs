@@ -165,7 +165,7 @@ impl<P: Peer> Node<P> {
             // failure detection, do so only if the uplink seems full: a wrong estimate would then block all other
             // packets.
             let needs_estimate = !is_failure_detection || self.is_uplink_full();
-            if needs_estimate && lane == Lane::Datagram && self.shared.uplink.backlog.is_long(self.shared.now) {
+            if needs_estimate && lane == Lane::Datagram && self.shared.uplink.backlog.needs_measuring(self.shared.now) {
                 self.membership.probe_uplink(&mut self.shared.cx(now), &target);
             }
             return Some(Transmit { to: detour_addr.unwrap_or(target.addr), len });

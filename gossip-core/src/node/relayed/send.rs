@@ -225,7 +225,7 @@ impl<P: Peer> Node<P> {
         };
         self.relay.has_turn &= !is_idle;
         self.count_sent(lane, len);
-        if len > SMALL && lane == Lane::Datagram && self.shared.uplink.backlog.is_long(self.shared.now) {
+        if len > SMALL && lane == Lane::Datagram && self.shared.uplink.backlog.needs_measuring(self.shared.now) {
             self.membership.probe_idle_uplink(&mut self.shared.cx(Instant::ZERO));
         }
         Some(Transmit { to, len })

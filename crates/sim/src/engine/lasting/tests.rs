@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use super::findings::*;
 use super::*;
 use crate::trace::Cause;
-use crate::weather::{draw_lasting, judge, replay};
+use crate::weather::{Bound, draw_lasting, judge, replay};
 use crate::{Scenario, SeedReport};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -160,9 +160,9 @@ fn drawn_scenarios_that_were_late_or_noisy_pass() {
         (100_300, "questions about links fill a socket"),
         (102_091, "a member with a full socket is asked to ping and relay for others"),
         (205_302, "a member that has lagged overestimates its round trips, and waits too long for pushed parts"),
+        (800_804, "pings that measure the uplink take a third of a full socket"),
     ] {
-        let (outcome, _) = replay(&draw_lasting(seed).scenario().unwrap(), seed, &mut |_, _| ());
-        let missed: Vec<_> = outcome.unwrap().into_iter().filter(|bound| !bound.holds()).collect();
+        let missed = missed_bounds(&draw_lasting(seed).scenario().unwrap(), seed);
         assert!(missed.is_empty(), "seed {seed}, {trouble}: {missed:?}");
     }
 }
@@ -184,10 +184,14 @@ fn a_member_that_reads_late_is_asked_for_links_and_reached_through_relays() {
     assert_holds(&draw_lasting(937).scenario().unwrap(), 937..=940);
 }
 
+fn missed_bounds(scenario: &Scenario, seed: u64) -> Vec<Bound> {
+    let (outcome, _) = replay(scenario, seed, &mut |_, _| ());
+    outcome.unwrap().into_iter().filter(|bound| !bound.holds()).collect()
+}
+
 fn assert_holds(scenario: &Scenario, seeds: RangeInclusive<u64>) {
     for seed in seeds {
-        let (outcome, _) = replay(scenario, seed, &mut |_, _| ());
-        let missed: Vec<_> = outcome.unwrap().into_iter().filter(|bound| !bound.holds()).collect();
+        let missed = missed_bounds(scenario, seed);
         assert!(missed.is_empty(), "seed {seed}: {missed:?}");
     }
 }

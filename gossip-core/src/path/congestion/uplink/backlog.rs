@@ -36,6 +36,8 @@ const LOAD_HEADROOM: u64 = 4;
 const MAX_LOAD_TIME: Duration = Duration::from_secs(1);
 /// Shorter times in the queue are not told from none.
 const MIN_QUEUE_TIME: Duration = Duration::from_millis(5);
+/// Number of bytes between two questions, while the queue is short and the estimate is steady.
+const QUESTION_SPACING: u64 = 8000;
 /// Maximum number of questions on their way.
 const MAX_QUESTIONS: usize = 4;
 /// Longest queue that is believed, in time and in bytes. Nothing may be measured for long while much is sent.
@@ -57,6 +59,8 @@ pub(crate) struct Backlog {
     carried: u64,
     /// Until when the speed of the uplink counts as known.
     known_until: Instant,
+    /// Whether the last answer has found a queue, and has hardly raised the estimated speed.
+    is_steady: bool,
     /// Total bytes sent.
     total: u64,
     /// When the last question that was answered had left, and the total until then.
@@ -108,6 +112,7 @@ impl Backlog {
             late: SLOWEST * ASSUMED,
             carried: ASSUMED,
             known_until: now,
+            is_steady: false,
             total: 0,
             left: (now, 0),
             questions: SmallVec::new(),
@@ -189,8 +194,15 @@ impl Backlog {
     }
 
     /// Whether the queue is long enough to measure it.
-    pub(crate) fn is_long(&self, now: Instant) -> bool {
+    fn is_long(&self, now: Instant) -> bool {
         self.bytes(now) >= MIN_SAMPLE_BYTES
+    }
+
+    /// Whether it is time to measure the queue. While that has much room, one question in several packets is enough.
+    /// More would take a large share of a socket that accepts few packets.
+    pub(crate) fn needs_measuring(&self, now: Instant) -> bool {
+        let is_fresh = self.is_steady && self.until <= self.known_until && self.total - self.left.1 < QUESTION_SPACING;
+        self.is_long(now) && !(is_fresh && self.until.since(now) < ROOM / 4)
     }
 
     /// Whether a question has not been answered yet.
@@ -280,6 +292,7 @@ impl Backlog {
         if cfg!(feature = "broadcast") && is_long_path && most <= MIN_QUEUE_TIME + self.jitter * 2 {
             self.carried_without_queue(now, question.total.saturating_sub(carried), left.since(last), former_estimate);
         }
+        self.is_steady = !was_empty && self.time_for(MEMORY) >= former_estimate * 7 / 8;
         self.left = (left, question.total);
         self.until =
             (left + self.time_for((self.total - question.total).min(MAX_QUEUE_BYTES))).min(now + MAX_QUEUE_TIME);
@@ -378,7 +391,7 @@ mod tests {
                 backlog.sent(now, 1000);
                 sent += 1000;
                 free = micros.max(free) + 1_000_000_000 / bytes_per_second;
-                if backlog.is_long(now) {
+                if backlog.needs_measuring(now) {
                     let number = backlog.ask(now, Duration::from_millis(30), &mut rng);
                     answers.extend(number.map(|number| (free + 20_000, number)));
                 }
