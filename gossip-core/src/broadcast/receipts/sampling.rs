@@ -21,7 +21,8 @@ const SAMPLE_LIFETIME: Duration = Duration::from_secs(300);
 /// The last answers.
 #[derive(Debug, Default)]
 pub(crate) struct Samples {
-    token: u16,
+    /// The token of the question that has no answer yet.
+    open: Option<u16>,
     asked: Option<Instant>,
     /// When a member answered, and whether it had the message.
     answers: VecDeque<(Instant, bool)>,
@@ -35,9 +36,7 @@ impl Samples {
     }
 
     pub(crate) fn handle(&mut self, now: Instant, token: u16, has: bool) {
-        if token == self.token && self.asked.is_some() {
-            // Each question has one answer.
-            self.token = self.token.wrapping_add(1);
+        if self.open.take_if(|open| *open == token).is_some() {
             if self.answers.len() == MAX_SAMPLES {
                 self.answers.pop_front();
             }
@@ -60,7 +59,10 @@ impl<P: Peer> Broadcast<P> {
         }
         if let Some(row) = cx.table.sample(cx.rng, 1, |_| true).first() {
             self.samples.asked = Some(cx.now);
-            let question = Intent::Question(self.samples.token, SmallVec::from_slice(&[flight.short]));
+            // Questions about orphans have tokens near their counter. Neither kind may take the answers of the other.
+            let token = self.receipts.token ^ 0x8000;
+            self.samples.open = Some(token);
+            let question = Intent::Question(token, SmallVec::from_slice(&[flight.short]));
             self.intents.push(cx.stats, to_row(cx, *row), question);
         }
     }
@@ -77,11 +79,12 @@ mod tests {
         samples.handle(start, 0, true);
         assert_eq!(samples.coverage(start, 9), None, "nobody was asked");
         for number in 0..MAX_SAMPLES as u16 + 8 {
-            samples.asked = Some(start);
-            samples.handle(start, samples.token.wrapping_sub(1), false);
+            samples.open = Some(number);
+            samples.handle(start, number + 1, false);
             // The first eight lack the message.
-            samples.handle(start, samples.token, number >= 8);
-            samples.handle(start, samples.token.wrapping_sub(1), false);
+            samples.handle(start, number, number >= 8);
+            samples.handle(start, number, false);
+            samples.handle(start, number + 1, false);
             if number == 15 {
                 assert_eq!(samples.coverage(start, 9), Some(Coverage { have: 8, asked: 16, members: 9 }));
             }
