@@ -31,6 +31,13 @@ struct Occupants {
     evictions: HashMap<u64, Arc<Notify>>,
 }
 
+impl Occupants {
+    /// The number of connections for `status`. Short requests have a reserve beyond the limit that it shows.
+    fn shown_count(&self) -> usize {
+        self.evictions.len().min(self.admission.max_waits())
+    }
+}
+
 impl Room {
     pub(crate) fn new(mesh: &Mesh) -> Self {
         let files = getrlimit(Resource::Nofile).current.and_then(|files| u32::try_from(files).ok());
@@ -68,7 +75,7 @@ impl Room {
         let mut occupants = self.lock();
         let id = occupants.admission.open(Instant::now(), listener)?;
         let eviction = Arc::clone(occupants.evictions.entry(id).or_default());
-        self.gauge.set(occupants.evictions.len());
+        self.gauge.set(occupants.shown_count());
         Some(Place { room: Arc::clone(self), id, eviction })
     }
 
@@ -110,7 +117,7 @@ impl Drop for Place {
         let mut occupants = self.room.lock();
         occupants.admission.close(Instant::now(), self.id);
         occupants.evictions.remove(&self.id);
-        self.room.gauge.set(occupants.evictions.len());
+        self.room.gauge.set(occupants.shown_count());
         self.room.vacated.notify_waiters();
     }
 }
