@@ -15,16 +15,18 @@ struct Limits {
     is_volatile: bool,
     /// Whether no contact and no seat is bound to the name of a member.
     has_free_names: bool,
+    /// The number of first members that have not stopped for good.
+    remaining: usize,
 }
 
 impl Dice {
     pub(super) fn lifecycle(&mut self, drawn: &mut Conditions) {
         drawn.nodes = drawn.nodes.min(MAX_NODES);
-        let limits = self.setup(drawn);
+        let mut limits = self.setup(drawn);
         let mut at = FOUNDING + 3 + self.slow_start(drawn) + self.below(4);
         let mut end = at;
         for _ in 0..self.one_of(&[1, 2, 2, 3]) {
-            let lasts = self.operation(drawn, at, &limits);
+            let lasts = self.operation(drawn, at, &mut limits);
             end = end.max(at + lasts);
             if !limits.is_volatile && self.chance(0.15) {
                 let begin = at - 2 + self.below(lasts);
@@ -73,6 +75,7 @@ impl Dice {
             has_committee,
             is_volatile: has_committee && diskless > 0,
             has_free_names: has_service && !has_named_seats,
+            remaining: nodes,
         }
     }
 
@@ -86,7 +89,7 @@ impl Dice {
     }
 
     /// Draws an operation, and returns the seconds that it usually lasts.
-    fn operation(&mut self, drawn: &mut Conditions, at: u64, limits: &Limits) -> u64 {
+    fn operation(&mut self, drawn: &mut Conditions, at: u64, limits: &mut Limits) -> u64 {
         let nodes = drawn.nodes;
         let calls = self.one_of(&[1, 3, 10]);
         let (what, lasts) = match self.below(10) {
@@ -97,12 +100,15 @@ impl Dice {
                 (format!("script = {{ count = {count}, calls = {calls}, lasts = \"{lasts}\" }}"), 4)
             }
             3 if limits.has_free_names && nodes > 3 && !drawn.events.iter().any(|it| it.what.starts_with("stop")) => {
-                (format!("stop = {{ count = {}, calls = {calls} }}", 1 + self.0.below(nodes - 3)), 4)
+                let count = 1 + self.0.below(nodes - 3);
+                limits.remaining -= count;
+                (format!("stop = {{ count = {count}, calls = {calls} }}"), 4)
             }
             3..=6 => {
+                let most = if limits.is_volatile { limits.remaining - 1 } else { nodes };
                 let who = match self.below(4) {
                     0 if !limits.is_volatile => "fraction = 1.0".to_owned(),
-                    1 => format!("count = {}", 2 + self.0.below(nodes - 2)),
+                    1 => format!("count = {}", most.min(2 + self.0.below(nodes - 2))),
                     2 if !limits.has_free_names => format!("nodes = {}", list(&[0])),
                     _ => "count = 1".to_owned(),
                 };
