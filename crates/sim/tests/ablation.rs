@@ -73,9 +73,10 @@ fn holds(row: (&str, &[(&str, &str)]), without: &'static [Safeguard]) {
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
-fn breaks(row: (&str, &[(&str, &str)]), without: &'static [Safeguard]) {
-    let breaks = SEEDS.iter().any(|seed| !broken(row, without, &[*seed]).is_empty());
-    assert!(breaks, "{} holds without {without:?}, seeds {SEEDS:?}", row.0);
+/// Returns the first seed with which the row breaks. Some safeguards matter only in a part of the runs.
+fn breaks(row: (&str, &[(&str, &str)]), without: &'static [Safeguard]) -> u64 {
+    let seed = (1..=10).find(|seed| !broken(row, without, &[*seed]).is_empty());
+    seed.unwrap_or_else(|| panic!("{} holds without {without:?} in ten seeds", row.0))
 }
 
 #[test]
@@ -87,8 +88,7 @@ fn with_all_safeguards_the_rows_hold() {
 
 #[test]
 fn at_heavy_loss_live_nodes_are_killed_without_vetoes_and_confirmations() {
-    let breaks = |seed: &u64| !broken(HALF_LOST, &[Veto, Confirmations], &[*seed]).is_empty();
-    let seed = (1..=10).find(breaks).expect("one of ten seeds needs the safeguards");
+    let seed = breaks(HALF_LOST, &[Veto, Confirmations]);
     assert_eq!(broken(HALF_LOST, &[], &[seed, seed + 1]), [""; 0]);
 }
 
@@ -107,15 +107,16 @@ fn late_readers_kill_others_without_confirmations_and_abstention() {
 }
 
 #[test]
-#[ignore = "long: up to six runs of 64 nodes"]
+#[ignore = "long: several runs of 64 nodes"]
 fn late_readers_are_killed_again_and_again_without_vetoes() {
     breaks(LATE, &[Veto, Abstention]);
     breaks(LATE, &[Veto, Asking]);
-    breaks(LATE, &[Veto]);
+    let seed = breaks(LATE, &[Veto]);
+    assert_eq!(broken(LATE, &[], &[seed]), [""; 0]);
 }
 
 #[test]
-#[ignore = "long: up to eight runs"]
+#[ignore = "long: several runs with a forger"]
 fn forged_verdicts_kill_unless_their_subject_is_asked() {
     breaks(FORGE, &[Asking, Abstention]);
     breaks(FORGE, &[Asking, Confirmations]);
