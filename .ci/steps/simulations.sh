@@ -33,7 +33,8 @@ long_tests_share() {
     mapfile -t names < <(sed -n 's/: test$//p' <<< "$listed" | one_line_in 8)
     # Its 500 seeds take six minutes.
     $long || test+=(--skip every_member_is_reached::random::every_member_is_reached_again_after_restarts_moves_and_outages)
-    GOSSIP_LONG=1 "${test[@]}" --exact "${names[@]}"
+    # Each seed of the 200 members behind NAT takes 100 s.
+    GOSSIP_SEEDS=$(size 1 10) GOSSIP_LONG=1 "${test[@]}" --exact "${names[@]}"
 }
 
 # 1 000 members take 30 s and 1 GiB at most, and the same seed gives the same bytes.
