@@ -22,6 +22,8 @@ pub struct Job {
     pub takes: Duration,
     /// The worker fails shortly after the start.
     pub is_poison: bool,
+    /// Each run fails, at any worker.
+    pub always_fails: bool,
     pub kept: Option<Instant>,
     /// Each start: the member, and the time.
     pub starts: Vec<(usize, Instant)>,
@@ -177,7 +179,16 @@ impl Cluster {
 
     pub fn submit_with(&mut self, member: usize, takes: Duration, task: Task, extras: Extras) -> usize {
         let at = self.world.now();
-        let job = Job { at, takes, is_poison: false, kept: None, starts: vec![], results: 0, ended: None };
+        let job = Job {
+            at,
+            takes,
+            is_poison: false,
+            always_fails: false,
+            kept: None,
+            starts: vec![],
+            results: 0,
+            ended: None,
+        };
         self.jobs.push(job);
         let id =
             self.with(member, |tasks, node, now| tasks.submit_with(node, now, task, extras)).expect("there is room");
@@ -222,7 +233,7 @@ impl Cluster {
         if !self.runs.get_mut(&member).is_some_and(|runs| runs.remove(&id)) {
             return;
         }
-        let is_broken = self.broken.contains(&member);
+        let is_broken = self.broken.contains(&member) || self.jobs[self.ids[&id]].always_fails;
         self.jobs[self.ids[&id]].results += usize::from(!is_broken);
         let result: Result<&[u8], &[u8]> = if is_broken { Err(b"broken") } else { Ok(&[7; 50]) };
         self.with(member, |tasks, node, now| tasks.end(node, now, id, result));

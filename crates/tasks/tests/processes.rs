@@ -65,6 +65,63 @@ fn a_few_tasks_that_fail_everywhere_do_not_stop_all_workers() {
     assert_eq!(cluster.jobs[job].results, 1);
 }
 
+/// Member 0 submits, and the others work.
+fn with_two_workers() -> Cluster {
+    let mut cluster = Cluster::new(1, 3, 0);
+    for member in [1, 2] {
+        cluster.with(member, |tasks, node, now| tasks.work(node, now, &[skill()], 2)).unwrap();
+    }
+    cluster.run(2 * S);
+    cluster
+}
+
+fn submit_failing(cluster: &mut Cluster) {
+    let job = cluster.submit(0, 100 * MS);
+    cluster.jobs[job].always_fails = true;
+}
+
+#[test]
+fn retries_do_not_wait_for_a_worker_that_rests() {
+    let mut cluster = with_two_workers();
+    cluster.broken.insert(2);
+    for _ in 0..20 {
+        cluster.submit(0, 100 * MS);
+        (0..2).for_each(|_| submit_failing(&mut cluster));
+    }
+    cluster.run(25 * S);
+    assert_eq!(cluster.jobs.iter().filter(|job| job.ended.is_none()).count(), 0);
+    assert_eq!(cluster.jobs.iter().map(|job| job.results).sum::<usize>(), 20);
+}
+
+#[test]
+fn retries_that_wait_for_a_busy_worker_hold_up_no_other_task() {
+    let mut cluster = Cluster::new(1, 3, 0);
+    cluster.with(2, |tasks, node, now| tasks.work(node, now, &[skill()], 1)).unwrap();
+    cluster.submit(0, 1000 * S);
+    cluster.run(2 * S);
+    cluster.with(1, |tasks, node, now| tasks.work(node, now, &[skill()], 2)).unwrap();
+    (0..40).for_each(|_| submit_failing(&mut cluster));
+    cluster.run(10 * S);
+
+    let job = cluster.submit(0, MS);
+    cluster.run(2 * S);
+    assert_eq!(cluster.jobs[job].results, 1);
+}
+
+#[test]
+fn a_worker_does_not_rest_for_tasks_that_have_failed_at_another_one() {
+    let mut cluster = with_two_workers();
+    (0..8).for_each(|_| _ = cluster.submit(0, S));
+    cluster.run(5 * S);
+    for _ in 0..2 {
+        let job = cluster.submit_task(0, MS, Task { retries: 6, ..Task::new(skill(), b"") });
+        cluster.jobs[job].always_fails = true;
+    }
+    cluster.run(50 * S);
+    let rests = cluster.with(0, |tasks, _, _| tasks.workers().map(|(.., it)| it.rests_until()).collect::<Vec<_>>());
+    assert_eq!(rests, [Instant::ZERO; 2]);
+}
+
 #[test]
 fn a_broken_worker_leaves_the_backlog_to_a_busy_one() {
     let (mut node, mut tasks) = alone(TasksConfig::default());

@@ -107,7 +107,9 @@ impl Rests {
         self.0.get(skill).and_then(|streaks| streaks.get(&worker)).map_or(Instant::ZERO, |streak| streak.rests_until)
     }
 
-    pub(crate) fn learn(&mut self, now: Instant, worker: NodeId, skill: &Skill, outcome: RunOutcome) {
+    /// Takes the outcome of a task's start with this number. A failed retry may be the task's fault, so it does not
+    /// lengthen a streak.
+    pub(crate) fn learn(&mut self, now: Instant, worker: NodeId, skill: &Skill, outcome: RunOutcome, start: u32) {
         if outcome == RunOutcome::Lost {
             return;
         }
@@ -121,8 +123,12 @@ impl Rests {
         let is_to_blame = outcome == RunOutcome::Failed && streaks.iter().any(does_better);
 
         let streak = streaks.entry(worker).or_default();
-        streak.failures = if outcome == RunOutcome::Failed { streak.failures.saturating_add(1) } else { 0 };
-        streak.has_succeeded |= streak.failures == 0;
+        if outcome == RunOutcome::Failed {
+            streak.failures = streak.failures.saturating_add(u32::from(start == 1));
+        } else {
+            streak.failures = 0;
+            streak.has_succeeded = true;
+        }
         if is_to_blame && streak.failures >= STREAK {
             streak.rests_until = now + failure_backoff(streak.failures);
         }
@@ -172,17 +178,17 @@ mod tests {
         let [good, bad] = ["good", "bad"].map(NodeId::from_name);
         let skill: Skill = "mail".parse().unwrap();
         let mut rests = Rests::default();
-        rests.learn(Instant::ZERO, good, &skill, RunOutcome::Done(REST));
+        rests.learn(Instant::ZERO, good, &skill, RunOutcome::Done(REST), 1);
         let seconds = [0; 10].map(|_| {
-            rests.learn(Instant::ZERO, bad, &skill, RunOutcome::Failed);
+            rests.learn(Instant::ZERO, bad, &skill, RunOutcome::Failed, 1);
             rests.until(bad, &skill).as_micros() / 1_000_000
         });
         assert_eq!(seconds, [0, 0, 1, 2, 4, 8, 16, 32, 64, 64]);
         assert_eq!(rests.until(bad, "other"), Instant::ZERO);
 
         let later = Instant::ZERO + HALF_LIFE;
-        rests.learn(later, bad, &skill, RunOutcome::Done(REST));
-        rests.learn(later, bad, &skill, RunOutcome::Failed);
+        rests.learn(later, bad, &skill, RunOutcome::Done(REST), 1);
+        rests.learn(later, bad, &skill, RunOutcome::Failed, 1);
         assert!(rests.until(bad, &skill) < later);
     }
 }

@@ -23,16 +23,20 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(400);
 const MAX_OFFERS: usize = 64;
 /// A worker that has not requested a task this long after an offer may get a new offer.
 const OFFER_LIFETIME: Duration = Duration::from_secs(30);
-/// How many tasks at the front of the queue are searched for one that a worker may take.
+/// How many tasks at the front of each line are searched for one that a worker may take.
 const MAX_SEARCH_DEPTH: usize = 16;
 
 /// The sort key of a queued task: the higher priority comes first, then the earlier submission.
 pub(crate) type Place = (Reverse<u8>, Instant, TaskId);
 
+/// The tasks of one audience, by the worker at which they have failed last. That worker leaves them to others, so they
+/// must not hide further tasks from its search.
+type Lines = BTreeMap<Option<NodeId>, BTreeSet<Place>>;
+
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     /// The waiting tasks, grouped by their audience. `None` stands for all workers that have the skill.
-    waiting: BTreeMap<Option<Audience>, BTreeSet<Place>>,
+    waiting: BTreeMap<Option<Audience>, Lines>,
     /// The workers that have an offer, and since when.
     offered: BTreeMap<NodeId, Instant>,
     /// The number of offers that the next flush should send.
@@ -49,7 +53,8 @@ pub(crate) fn place(id: TaskId, record: &Record) -> Place {
 
 impl Queue {
     pub(crate) fn push(&mut self, id: TaskId, record: &Record, audience: Option<Audience>) {
-        self.waiting.entry(audience).or_default().insert(place(id, record));
+        let lines = self.waiting.entry(audience).or_default();
+        lines.entry(record.last_failed_worker).or_default().insert(place(id, record));
         if matches!(record.permit, Permit::Granted(_)) {
             // Workers that got nothing while the task waited for its permit need a new offer.
             self.offered.clear();
@@ -59,11 +64,13 @@ impl Queue {
     }
 
     pub(crate) fn remove(&mut self, place: Place, audience: Option<Audience>) {
-        if let Entry::Occupied(mut places) = self.waiting.entry(audience) {
-            places.get_mut().remove(&place);
-            if places.get().is_empty() {
-                places.remove();
-            }
+        let Entry::Occupied(mut lines) = self.waiting.entry(audience) else { return };
+        lines.get_mut().retain(|_, places| {
+            places.remove(&place);
+            !places.is_empty()
+        });
+        if lines.get().is_empty() {
+            lines.remove();
         }
     }
 
@@ -73,7 +80,7 @@ impl Queue {
 
     /// Returns the number of tasks that have no requirement but the skill.
     pub(crate) fn count_without_audience(&self) -> usize {
-        self.waiting.get(&None).map_or(0, BTreeSet::len)
+        self.waiting.get(&None).map_or(0, |lines| lines.values().map(BTreeSet::len).sum())
     }
 
     pub(crate) fn audiences(&self) -> impl Iterator<Item = &Audience> {
@@ -89,10 +96,11 @@ impl Queue {
     ) -> Option<TaskId> {
         let includes_worker = |audience: &Audience| audience.workers.binary_search(&worker).is_ok();
         let groups = self.waiting.iter().filter(|(audience, _)| audience.as_ref().is_none_or(includes_worker));
-        let first_of_each_group = groups.filter_map(|(audience, places)| {
+        let lines = groups.flat_map(|(audience, lines)| lines.values().map(move |places| (audience, places)));
+        let first_of_each_line = lines.filter_map(|(audience, places)| {
             places.iter().take(MAX_SEARCH_DEPTH).find(|(_, _, id)| is_eligible(*id, audience.as_ref()))
         });
-        first_of_each_group.min().map(|(_, _, id)| *id)
+        first_of_each_line.min().map(|(_, _, id)| *id)
     }
 
     /// Returns the number of offers to send now, and schedules the next round.

@@ -148,10 +148,11 @@ impl Tasks {
         }
 
         let has_waiting_tasks = self.next_eligible_task(worker.id, &skill, |_| true).is_some();
+        let is_backed_off = self.is_backed_off(worker.id, &skill);
         if let Some(queue) = self.owner.queues.get_mut(&skill) {
-            // A worker that got nothing because of a backoff or a missing permit also counts as having an offer. So
-            // it does not get a new one at once.
-            if has_waiting_tasks {
+            // A worker that got nothing because of a missing permit also counts as having an offer. So it does not get
+            // a new one at once. A worker that is backed off needs one when that ends.
+            if has_waiting_tasks && !is_backed_off {
                 queue.mark_offered(worker.id, self.now);
             } else {
                 queue.forget(worker.id);
@@ -245,8 +246,9 @@ impl Tasks {
         self.trust.add_run(self.now, worker, matches!(outcome, RunOutcome::Done(_)));
         let evidence = self.owner.evidence.entry(worker).or_default();
         evidence.learn(self.now, outcome);
-        if let Some(Task { skill, .. }) = self.store.get(id).map(|record| &record.task) {
-            self.owner.rests.learn(self.now, worker, skill, outcome);
+        if let Some(record) = self.store.get(id) {
+            let skill = &record.task.skill;
+            self.owner.rests.learn(self.now, worker, skill, outcome, record.starts);
             evidence.note_rest(self.owner.rests.until(worker, skill));
         }
     }

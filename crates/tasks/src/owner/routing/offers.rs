@@ -87,9 +87,10 @@ impl Tasks {
             return false;
         }
 
-        // The worker at which the task last failed gets it again only if all other usable workers are hot.
+        // The worker at which the task last failed gets it again only if all other usable workers are hot or
+        // backed off.
         let failed_at_this_worker = record.last_failed_worker == Some(worker);
-        !failed_at_this_worker || other_usable_workers.all(|other| self.cluster.is_hot(other, skill))
+        !failed_at_this_worker || other_usable_workers.all(|other| !self.is_available(other, skill))
     }
 
     /// Whether the task's payload has to be sent in fragments, and `worker` runs a protocol version without fragments.
@@ -188,8 +189,13 @@ impl Tasks {
     /// Whether `worker` is remote, has no offer for `skill` yet, and could take one of the waiting tasks now.
     fn needs_offer(&self, worker: NodeId, skill: &Skill) -> bool {
         let has_offer = self.owner.queues.get(skill).is_some_and(|queue| queue.is_offered(worker));
-        let is_available = !self.is_backed_off(worker, skill) && !self.cluster.is_hot(worker, skill);
-        worker != self.me.id && !has_offer && is_available && self.next_eligible_task(worker, skill, |_| true).is_some()
+        let may_get_offer = worker != self.me.id && !has_offer && self.is_available(worker, skill);
+        may_get_offer && self.next_eligible_task(worker, skill, |_| true).is_some()
+    }
+
+    /// Whether `worker` is neither backed off nor hot. Its slots may be busy.
+    fn is_available(&self, worker: NodeId, skill: &Skill) -> bool {
+        !self.is_backed_off(worker, skill) && !self.cluster.is_hot(worker, skill)
     }
 
     /// Sends or withdraws offers for each queue that has changed or is due for another round of offers.
