@@ -25,7 +25,8 @@ pub(super) struct Links {
 
 #[derive(Debug)]
 struct Open {
-    by_peer: HashMap<SocketAddr, Arc<Link>>,
+    /// The connections of each peer, oldest first. Frames take the oldest one, and the others only receive.
+    by_peer: HashMap<SocketAddr, Vec<Arc<Link>>>,
     hosts: HashMap<IpAddr, Host>,
     all: Bucket,
     accepted: usize,
@@ -93,7 +94,7 @@ impl Links {
         frame: Vec<u8>,
     ) -> Result<Option<Reservation>, LimitReached> {
         let mut open = self.lock();
-        let known = open.by_peer.get(&peer).cloned();
+        let known = open.by_peer.get(&peer).and_then(|links| links.first()).cloned();
         let (link, reservation) = match known {
             Some(link) => (link, None),
             None => {
@@ -147,8 +148,7 @@ impl Links {
         *count += 1;
         host.connections += 1;
         let link = Arc::new(Link::new(Arc::clone(&self.queued)));
-        // Frames to a peer use its first connection. One that the other end opened at the same time only receives.
-        open.by_peer.entry(peer).or_insert_with(|| Arc::clone(&link));
+        open.by_peer.entry(peer).or_default().push(Arc::clone(&link));
         Some(Reservation { links: Arc::clone(self), peer, link, origin })
     }
 
@@ -158,8 +158,11 @@ impl Links {
             Origin::Accepted => open.accepted -= 1,
             Origin::Dialed => open.dialed -= 1,
         }
-        if open.by_peer.get(&reservation.peer).is_some_and(|link| Arc::ptr_eq(link, &reservation.link)) {
-            open.by_peer.remove(&reservation.peer);
+        if let Some(links) = open.by_peer.get_mut(&reservation.peer) {
+            links.retain(|link| !Arc::ptr_eq(link, &reservation.link));
+            if links.is_empty() {
+                open.by_peer.remove(&reservation.peer);
+            }
         }
         if let Some(host) = open.hosts.get_mut(&reservation.peer.ip()) {
             host.connections -= 1;
@@ -219,5 +222,24 @@ impl Pending {
 impl Drop for Pending {
     fn drop(&mut self) {
         self.links.lock().pending.retain(|(other, _)| *other != self.number);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_take_the_connection_of_a_peer_that_has_refused_ours() {
+        let links = Arc::new(Links::new(StreamOptions::default(), Arc::default()));
+        let peer = SocketAddr::from(([127, 0, 0, 1], 1));
+        let dialed = links.send(peer, vec![1]).unwrap().expect("there is no connection yet");
+        let accepted = links.accept(peer).unwrap();
+        drop(dialed);
+
+        assert!(links.send(peer, vec![2]).unwrap().is_none(), "it dials again");
+        assert_eq!(accepted.link.close(), 1);
+        drop(accepted);
+        assert!(links.lock().by_peer.is_empty());
     }
 }
