@@ -8,7 +8,7 @@ use gossip_core::Config;
 use gossip_core::kv::{Scope, WriteOptions};
 
 use crate::bursts::{all_arrive, burst, linked};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, id};
 
 /// The member with low limits.
 const SMALL: u64 = 3;
@@ -166,4 +166,30 @@ fn payloads_that_nobody_has_any_more_leave_room_for_new_ones() {
     let accepted = burst(&mut cluster, 1, 100_000, 1);
     assert_eq!(accepted.len(), 1);
     all_arrive(&mut cluster, &accepted, 10);
+}
+
+#[test]
+fn requests_for_metadata_that_nobody_supplies_get_rare_and_go_on() {
+    const DEAF: u64 = 3;
+    let [idle, asking] = [false, true].map(|has_metadata| {
+        let mut config = Config::lan();
+        config.membership.suspicion.patience = Duration::from_secs(60);
+        let mut cluster = Cluster::joined(3, &config);
+        cluster.cut = |_, to| to == DEAF;
+        if has_metadata {
+            let now = cluster.now;
+            cluster.node(DEAF).set_metadata(now, b"new").unwrap();
+        }
+        cluster.run(5);
+        let before = cluster.datagrams();
+        cluster.run(20);
+        let datagrams = cluster.datagrams() - before;
+
+        cluster.cut = |_, _| false;
+        cluster.until(5, "the metadata", |cluster| {
+            cluster.nodes[&1].members().get(id(DEAF)).is_some_and(|member| member.metadata.is_empty() != has_metadata)
+        });
+        datagrams
+    });
+    assert!(asking < idle + 20 * 20, "{asking} datagrams, and {idle} without the requests");
 }

@@ -169,7 +169,9 @@ impl<P: Peer> Membership<P> {
         }
         // The packets are not written yet, so only the next call can see whether updates are left.
         if updates || profiles {
-            self.gossip_at = Some(cx.now + cx.config.membership.gossip_interval);
+            let config = &cx.config.membership;
+            let is_urgent = updates || !self.profiles.is_stalled();
+            self.gossip_at = Some(cx.now + if is_urgent { config.gossip_interval } else { config.probe_timeout });
         }
     }
 }

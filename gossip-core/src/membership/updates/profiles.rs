@@ -26,6 +26,8 @@ const MISSING_PER_REQUEST: usize = 64;
 const MAX_REQUESTS: usize = 16;
 /// Number of rounds without a new profile after which the contact is asked.
 const SILENT_ROUNDS: u8 = 5;
+/// Number of such rounds after which the requests slow down. The only member with a profile may lag, or be down.
+const FAST_ROUNDS: u8 = 50;
 
 /// Bytes of a packet with one profile: the header, the section's tag and length, the member's id, and the lengths of
 /// metadata and zone.
@@ -44,6 +46,8 @@ pub(in crate::membership) struct Profiles {
     /// Number of rounds until the contact is asked, and whether its answer is awaited.
     patience: Option<u8>,
     awaits_contact: bool,
+    /// Number of rounds since a profile has last arrived, or become stale.
+    fruitless_rounds: u8,
 }
 
 impl Profiles {
@@ -79,6 +83,12 @@ impl Profiles {
 
     pub(super) fn want(&mut self, index: MemberIndex) {
         self.wanted.insert(index);
+        self.fruitless_rounds = 0;
+    }
+
+    /// Whether the requests have long been in vain.
+    pub(in crate::membership) fn is_stalled(&self) -> bool {
+        self.fruitless_rounds >= FAST_ROUNDS
     }
 
     pub(super) fn unwanted(&mut self, index: MemberIndex) {
@@ -96,6 +106,7 @@ impl Profiles {
         if self.wanted.is_empty() {
             return None;
         }
+        self.fruitless_rounds = self.fruitless_rounds.saturating_add(1);
         self.patience = left.checked_sub(1);
         self.awaits_contact |= left == 0;
         self.contact.filter(|contact| left == 0 && table.live_row(*contact).is_some())
@@ -103,6 +114,7 @@ impl Profiles {
 
     /// Notes a new profile. The contact is asked again once it has answered, so it sets the pace.
     fn came(&mut self, from: Option<MemberIndex>) {
+        self.fruitless_rounds = 0;
         if from == self.contact && core::mem::take(&mut self.awaits_contact) {
             self.patience = Some(0);
         } else if self.patience != Some(0) {

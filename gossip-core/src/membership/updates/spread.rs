@@ -50,7 +50,7 @@ impl<P: Peer> Membership<P> {
 
     pub(super) fn gossip_soon(&mut self, cx: &Cx<'_, P>) {
         let interval = cx.config.membership.gossip_interval;
-        self.gossip_at.get_or_insert_with(|| cx.now.max(self.last_gossip_at + interval));
+        self.gossip_at = Some(cx.now.max(self.last_gossip_at + interval));
     }
 
     /// Number of full transmissions of an update: about 4 log10 N if a member failed, left or came back
