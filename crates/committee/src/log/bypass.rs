@@ -12,7 +12,7 @@ use crate::committee::{Committee, HeldOutput, News};
 use crate::machine::Machine;
 use crate::wire::message::Message;
 
-/// Time after which a write is overdue. A renewal may take 3.4 s before the holders of locks are told to stop.
+/// Time after which a write is overdue. A renewal may take 4.3 s before the holders of locks are told to stop.
 const OVERDUE_AFTER: Duration = Duration::from_secs(1);
 /// Time between two requests for decisions. Seats send decisions unasked only to members without a seat.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -33,11 +33,13 @@ impl<M: Machine> Committee<M> {
 
     /// Whether a message is sent without waiting for the log.
     pub(crate) fn bypasses_log(&self, message: &Message) -> bool {
-        self.log.stall.is_active()
-            && matches!(
-                message,
-                Message::Ask(_) | Message::Need(_) | Message::NeedPart { .. } | Message::Sum { asks: true, .. }
-            )
+        // A command that waits may miss the leader's next batch.
+        let would_wait = self.journal.is_waiting_for_sync() && self.leader() != Some(self.me);
+        match message {
+            Message::Ask(_) => would_wait || self.log.stall.is_active(),
+            Message::Need(_) | Message::NeedPart { .. } | Message::Sum { asks: true, .. } => self.log.stall.is_active(),
+            _ => false,
+        }
     }
 
     pub(crate) fn stall_timeout(&self) -> Option<Instant> {

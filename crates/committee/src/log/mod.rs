@@ -178,9 +178,13 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Sets the flush timer if records are buffered that no message waits for, and clears it otherwise.
+    ///
+    /// A vote would have to wait for the flush, and then for its own write. So the flush waits for a pause between
+    /// heights. The next vote takes the records along anyway.
     pub(crate) fn schedule_flush(&mut self, now: Instant) {
-        self.log.flush_at =
-            self.journal.has_lazy_records().then(|| self.log.flush_at.unwrap_or(now + LAZY_FLUSH_DELAY));
+        let needs_flush = self.journal.has_lazy_records() && !self.voter.is_deciding();
+        let delay = LAZY_FLUSH_DELAY + self.voter.timeout_margin();
+        self.log.flush_at = needs_flush.then(|| self.log.flush_at.unwrap_or(now + delay));
     }
 
     /// Begins to measure the time of a write, if one is due.

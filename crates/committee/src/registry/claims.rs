@@ -30,10 +30,10 @@ const LEASE_DURATION: Duration = Duration::from_millis(LEASE_MS);
 const USABLE_LEASE_DURATION: Duration = Duration::from_millis(LEASE_MS - LEASE_MS / 50);
 /// A lock is handed to the application only if more than this is left of the lease.
 const MIN_LEASE_TO_GRANT: Duration = Duration::from_millis(LEASE_MS / 2);
-/// Time between two renewals of the lease.
-const RENEWAL_INTERVAL: Duration = Duration::from_millis(LEASE_MS / 3);
+/// Time between two renewals of the lease. The rest must allow for a failed round and two decisions on slow disks.
+const RENEWAL_INTERVAL: Duration = Duration::from_millis(LEASE_MS / 4);
 /// Maximum time by which a renewal is sent early when the committee is slow.
-const MAX_RENEWAL_ADVANCE: Duration = Duration::from_millis(LEASE_MS / 4);
+const MAX_RENEWAL_ADVANCE: Duration = Duration::from_millis(LEASE_MS / 6);
 /// Size of the range of registry numbers that each generation uses for its claims.
 const CLAIM_NUMBERS_PER_GENERATION: u64 = 1 << 32;
 /// New claims stay unsubmitted while this many claims have been released with their [`Command::Claim`] still in flight.

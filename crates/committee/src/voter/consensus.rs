@@ -83,6 +83,8 @@ pub(crate) struct Consensus {
     pub(crate) round_started_at: Instant,
     /// Extra time for the timeouts, which the caller derives from the measured delays of disks and links.
     pub(crate) timeout_margin: Duration,
+    /// Extra time that a proposal may take, which the caller derives from earlier proposals and syncs.
+    pub(crate) proposal_margin: Duration,
     timers: Vec<Timer>,
     /// The proposals that this seat has made, kept for retransmission.
     own_proposals: BTreeMap<Round, Message>,
@@ -93,6 +95,8 @@ pub(crate) struct Consensus {
     // Output, which the caller drains after each call.
     /// Pairs of conflicting votes by one seat. In Byzantine mode each pair proves that the seat is faulty.
     pub(crate) equivocations: Vec<(SignedVote, SignedVote)>,
+    /// The time from the start of the height to the arrival of the first round's proposal.
+    pub(crate) proposal_delay: Option<Duration>,
     /// The driver's inputs, to be appended to the write-ahead log.
     pub(crate) records: Vec<Record>,
     /// Whether an input in `records` made this seat propose or vote. If so, the records must be on disk before
@@ -124,9 +128,11 @@ impl Consensus {
             started_at: None,
             round_started_at: Instant::ZERO,
             timeout_margin: Duration::ZERO,
+            proposal_margin: Duration::ZERO,
             timers: Vec::new(),
             own_proposals: BTreeMap::new(),
             retransmit_at: Instant::FAR_FUTURE,
+            proposal_delay: None,
             records: Vec::new(),
             has_proposed_or_voted: false,
             messages: Vec::new(),
@@ -167,7 +173,7 @@ impl Consensus {
         self.timers = running_timeouts
             .into_iter()
             .filter(|timeout| timeout.round == round)
-            .map(|timeout| Timer { expires_at: now + timeout_duration(timeout, Duration::ZERO), timeout })
+            .map(|timeout| Timer { expires_at: now + base_duration(timeout), timeout })
             .collect();
         if self.driver.step() == Step::Unstarted {
             return self.run_driver(now, Input::NewRound(self.height, round, self.proposer(round)), build_value);
@@ -248,6 +254,10 @@ impl Consensus {
         }
         if let Some(decision) = self.start(now, build_value) {
             return Some(decision);
+        }
+        // A second proposal is a lie, and tells nothing about the leader's speed.
+        if proposal.round == Round::ZERO && self.driver.proposals_and_validities_for_round(Round::ZERO).is_empty() {
+            self.proposal_delay = self.started_at.map(|at| now.since(at));
         }
 
         // This seat may have missed the prevotes in `polka_votes`, so the driver gets them before the proposal.
@@ -368,8 +378,21 @@ impl Consensus {
     /// Starts a timer for the driver. The wait for a proposal ends at once if the proposer is down.
     fn start_timer(&mut self, now: Instant, timeout: Timeout) {
         let is_proposer_down = timeout.kind == TimeoutKind::Propose && self.is_down(self.proposer(timeout.round));
-        let duration = if is_proposer_down { Duration::ZERO } else { timeout_duration(timeout, self.timeout_margin) };
+        let duration = if is_proposer_down { Duration::ZERO } else { base_duration(timeout) + self.margin(timeout) };
         self.timers.push(Timer { expires_at: now + duration, timeout });
+    }
+
+    /// The extra time of a timeout, for slow disks and links.
+    ///
+    /// A wait for votes is part of the measured round. With the whole margin, each round would lengthen the next one.
+    /// But the wait for prevotes can begin before the proposal has left the proposer's disk, if a seat has voted nil.
+    fn margin(&self, timeout: Timeout) -> Duration {
+        let vote_margin = self.timeout_margin / 8;
+        match timeout.kind {
+            TimeoutKind::Propose => self.timeout_margin.max(self.proposal_margin),
+            TimeoutKind::Prevote => vote_margin.max(self.proposal_margin),
+            _ => vote_margin,
+        }
     }
 
     /// Signs this seat's proposal and queues it for the other seats. Returns it, because the driver needs it as an
@@ -499,15 +522,9 @@ fn seat_index(Place(index): Place) -> usize {
     usize::from(index)
 }
 
-/// The duration of a timeout. It grows with each round, so that some round is long enough for slow links.
-///
-/// The wait for a proposal gets the whole `margin`, because the proposer may still be busy with the previous height.
-/// The wait for votes gets an eighth of it.
-fn timeout_duration(timeout: Timeout, margin: Duration) -> Duration {
-    let is_propose = timeout.kind == TimeoutKind::Propose;
-    let base_ms = if is_propose { PROPOSE_TIMEOUT_MS } else { VOTE_TIMEOUT_MS };
-    let margin = if is_propose { margin } else { margin / 8 };
-
+/// The duration of a timeout without a margin. It grows with each round, so that some round is long enough for slow links.
+fn base_duration(timeout: Timeout) -> Duration {
+    let base_ms = if timeout.kind == TimeoutKind::Propose { PROPOSE_TIMEOUT_MS } else { VOTE_TIMEOUT_MS };
     let round = u64::from(timeout.round.as_u32().unwrap_or(0));
-    Duration::from_millis((base_ms + TIMEOUT_INCREMENT_MS * round).min(MAX_TIMEOUT_MS)) + margin
+    Duration::from_millis((base_ms + TIMEOUT_INCREMENT_MS * round).min(MAX_TIMEOUT_MS))
 }

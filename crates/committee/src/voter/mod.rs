@@ -324,7 +324,11 @@ impl<M: Machine> Committee<M> {
             Batch { extends: may_extend && state.needs_extension(batch.len()), ..batch }.encode()
         };
         consensus.timeout_margin = self.voter.pace.timeout_margin();
+        consensus.proposal_margin = self.voter.pace.proposal_margin();
         let decision = step(consensus, &build_value);
+        if let Some(delay) = consensus.proposal_delay.take() {
+            self.voter.pace.on_proposal(delay);
+        }
         if decision.is_some() {
             self.voter.pace.on_round_decided(now.since(consensus.round_started_at));
         }

@@ -12,6 +12,8 @@ const DELAY_COVERED_BY_TIMEOUTS: Duration = Duration::from_millis(100);
 const MAX_ROUND_SAMPLE: Duration = Duration::from_secs(2);
 /// Upper limit of a measured disk sync.
 const MAX_SYNC_SAMPLE: Duration = Duration::from_secs(5);
+/// Upper limit of the measured wait for a proposal. It is low, because a faulty leader can be late on purpose.
+const MAX_PROPOSAL_SAMPLE: Duration = Duration::from_millis(500);
 
 /// The last two measurements. The shorter one counts, so a single stall changes nothing, and a recovery counts at once.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,6 +33,8 @@ impl Samples {
 pub(super) struct Pace {
     rounds: Samples,
     syncs: Samples,
+    /// How long the leader's proposals take, which stands for its syncs. It rises at once, and halves with each proposal that is faster.
+    proposal_delay: Duration,
 }
 
 impl Pace {
@@ -43,7 +47,20 @@ impl Pace {
         self.syncs.add(time.min(MAX_SYNC_SAMPLE));
     }
 
-    /// The time that is added to each timeout of a round.
+    /// Records the time from the start of a height to the leader's proposal, which may have come too late.
+    pub(super) fn on_proposal(&mut self, delay: Duration) {
+        self.proposal_delay = delay.min(MAX_PROPOSAL_SAMPLE).max(self.proposal_delay / 2);
+    }
+
+    /// How much longer than usual a proposal may take.
+    ///
+    /// A seat with a fast disk learns of a slow leader only by its late proposals. Without them it would vote nil in
+    /// each first round, and measure only the fast rounds that follow.
+    pub(super) fn proposal_margin(&self) -> Duration {
+        (SYNCS_PER_PROPOSAL * self.proposal_delay.max(self.syncs.estimate())).saturating_sub(DELAY_COVERED_BY_TIMEOUTS)
+    }
+
+    /// The time by which rounds take longer than the usual timeouts allow for.
     pub(super) fn timeout_margin(&self) -> Duration {
         self.rounds.estimate().max(SYNCS_PER_PROPOSAL * self.syncs.estimate()).saturating_sub(DELAY_COVERED_BY_TIMEOUTS)
     }
@@ -61,5 +78,16 @@ mod tests {
             pace.timeout_margin().as_millis()
         });
         assert_eq!(allowances, [0, 0, 0, 0, 1400, 0]);
+    }
+
+    #[test]
+    fn a_late_proposal_lengthens_the_wait_for_the_next_ones() {
+        let mut pace = Pace::default();
+        let margins = [5, 60_000, 5, 5, 5, 5].map(|millis| {
+            pace.on_proposal(Duration::from_millis(millis));
+            pace.proposal_margin().as_millis()
+        });
+        assert_eq!(margins, [0, 1400, 650, 275, 87, 0]);
+        assert_eq!(pace.timeout_margin(), Duration::ZERO);
     }
 }
