@@ -113,6 +113,10 @@ impl<'a, P: Peer> Plan<'a, P> {
         }
         // Seats without a log need a majority to vote again, and there would never be one.
         list.retain(|id| self.standing(*id) == Standing::Sound || self.has_disk(*id) != Some(false));
+        // Waiting for stopped seats keeps the state on disks only if the disks are a majority.
+        if list.iter().filter(|id| self.has_disk(**id) != Some(false)).count() < faults.quorum(list.len()) {
+            list.retain(|id| self.standing(*id) != Standing::Replaceable);
+        }
         Some(list)
     }
 
