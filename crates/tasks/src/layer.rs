@@ -219,6 +219,9 @@ impl Tasks {
                 changed.push((member.id, has_drained));
             }
         }
+        if !came_up.is_empty() {
+            self.set_disputed(false);
+        }
         if !self.cluster.has_changed {
             return false;
         }
@@ -308,10 +311,11 @@ impl Tasks {
             is_in_minority: node.is_in_minority(),
             has_majority: node.has_majority(),
             hears_all: node.hears_all(),
+            is_alone: node.members().live() <= 1,
             has_suspects: node.members().suspects() > 0,
             forget_after: config.forget_after,
         };
-        self.owner.authority.observe(now, view);
+        self.observe_view(view);
     }
 
     /// Reads the live members and their adverts from the node.

@@ -116,3 +116,35 @@ fn a_member_that_has_forgotten_its_cluster_starts_no_task_without_retries() {
     assert_eq!(cluster.with(2, |_, node, _| node.members().len()), 1);
     assert_eq!(cluster.jobs[job].starts, []);
 }
+
+#[test]
+fn a_restart_does_not_end_the_hold_of_a_member_that_forgets_its_cluster() {
+    let start = |cluster: &mut Cluster, contact: Option<usize>| {
+        let mut settings = cluster.world.settings(2);
+        settings.config.membership.forget_after = 120 * S;
+        cluster.world.start(2, settings, contact);
+    };
+    // The member restarts after it has forgotten the others, or shortly before.
+    for restart_after in [300 * S, 50 * S] {
+        let mut cluster = Cluster::with_disks(1, 3);
+        start(&mut cluster, Some(0));
+        let job = cluster.submit_task(0, S, without_retries());
+        cluster.run(10 * S);
+        cluster.world.split_off([2]);
+        for _ in 0..3 {
+            cluster.run(restart_after);
+            start(&mut cluster, None);
+        }
+        work(&mut cluster, 2);
+        cluster.run(700 * S);
+        assert_eq!(cluster.with(2, |_, node, _| node.members().len()), 1);
+        assert_eq!(cluster.jobs[job].starts, [], "{restart_after:?}");
+
+        // The others are gone for good, and a new member takes their place.
+        (0..2).for_each(|member| cluster.crash(member));
+        heal(&mut cluster);
+        cluster.world.start(3, cluster.world.settings(3), Some(2));
+        cluster.run(30 * S);
+        assert_eq!(outcome_at(&mut cluster, 2, job), Some(Outcome::Done), "{restart_after:?}");
+    }
+}

@@ -7,7 +7,7 @@ use gossip_core::{Identity, Instant, NodeId};
 
 use crate::owner::{Handover, Hold};
 use crate::retry::Retry;
-use crate::rules::authority::Title;
+use crate::rules::authority::{Title, View};
 use crate::task::{Outcome, Permit, Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::trouble::Trouble;
@@ -66,8 +66,22 @@ impl Tasks {
             return;
         }
         self.owner.authority.on_member_removed();
+        self.set_disputed(false);
         for (_, log) in self.store.logs.range_mut(Identity::new(member, 0)..=Identity::new(member, u64::MAX)) {
             log.records.values_mut().for_each(|record| record.is_unconfirmed = false);
+        }
+    }
+
+    /// Marks all unfinished tasks as [disputed](crate::rules::authority), or ends that.
+    pub(crate) fn set_disputed(&mut self, is_disputed: bool) {
+        let differing =
+            self.store.iter().filter(|(_, record)| !record.has_ended() && record.is_disputed != is_disputed);
+        let ids: Vec<TaskId> = differing.map(|(id, _)| id).collect();
+        if !is_disputed && !ids.is_empty() {
+            self.owner.authority.on_dispute_ended();
+        }
+        for id in ids {
+            self.store.set_disputed(id, is_disputed);
         }
     }
 
@@ -115,9 +129,8 @@ impl Tasks {
         if self.owner.review_at.take_if(|at| *at <= self.now).is_none() {
             return;
         }
-        if !self.owner.authority.is_in_doubt() {
-            self.owner.failures_in_doubt.clear();
-        }
+        let is_doubted = |id: TaskId| self.store.get(id).is_some_and(|record| self.owner.authority.doubts(record));
+        self.owner.failures_in_doubt.retain(|id, _| is_doubted(*id));
         self.owner.held.retain(|id, _| self.store.owns(id.origin));
         let is_allowed = |id, step| match step {
             Hold::Start => self.may_start(id),
@@ -127,9 +140,25 @@ impl Tasks {
         for id in allowed.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.take_over(id, Handover::Abrupt);
         }
-        if !self.owner.held.is_empty() || !self.owner.failures_in_doubt.is_empty() {
+        let has_doubts = !self.owner.held.is_empty() || !self.owner.failures_in_doubt.is_empty();
+        if has_doubts || self.may_forget_owners() {
             self.owner.review_at = Some(self.now + REVIEW_INTERVAL);
         }
+    }
+
+    /// Gives the rules this member's view, and marks the tasks that it makes disputed.
+    pub(crate) fn observe_view(&mut self, view: View) {
+        if self.owner.authority.observe(self.now, view) {
+            self.set_disputed(true);
+        }
+        if self.may_forget_owners() {
+            self.owner.review_at.get_or_insert(self.now + REVIEW_INTERVAL);
+        }
+    }
+
+    /// No event tells that members are forgotten. So a member with tasks checks its view until that has happened.
+    fn may_forget_owners(&self) -> bool {
+        self.owner.authority.may_forget() && !self.store.logs.is_empty()
     }
 
     /// Prepares the held tasks for this member's orderly stop.

@@ -1,7 +1,10 @@
 //! Decides whether an owner may start a task, or end it by a guess.
 //!
 //! An owner is *in doubt* while it is joining or in a minority. It may be the one that is cut off, and another member may
-//! own the same tasks. A *guess* is an end that follows only from its own view: lost or expired.
+//! own the same tasks. A task is *disputed* if the owner has it in a minority, and may be about to forget the others.
+//! That doubt is saved with the task, so a restart does not end it.
+//!
+//! A *guess* is an end that follows only from its own view: lost or expired.
 
 use core::time::Duration;
 
@@ -33,6 +36,7 @@ pub(crate) struct View {
     /// With exactly half of the members, it has no majority and is in no minority.
     pub(crate) has_majority: bool,
     pub(crate) hears_all: bool,
+    pub(crate) is_alone: bool,
     /// More suspects may be about to follow, and leave it in a minority.
     pub(crate) has_suspects: bool,
     /// The time after which the node forgets members that are down.
@@ -54,24 +58,47 @@ pub(crate) struct Authority {
     catches_up_until: Instant,
     /// Since when it has been in a minority, without a member coming or leaving.
     isolated_since: Option<Instant>,
+    /// Whether it has forgotten the others in a minority, or is about to. That ends when a member comes or is removed.
+    has_forgotten: bool,
+    /// Whether another member has been live since the start.
+    has_had_company: bool,
     /// Whether a member was removed since the start. The join may wait for just that member.
     has_seen_removal: bool,
 }
 
 impl Authority {
-    pub(crate) fn observe(&mut self, now: Instant, view: View) {
-        // A minority also ends when the others are forgotten. They may be running all the same.
-        let has_forgotten = self.isolated_since.is_some_and(|since| now >= since + view.forget_after / 2);
-        if self.view.is_in_minority || has_forgotten {
+    /// Takes the present view. Returns true if the unfinished tasks are disputed from now on.
+    pub(crate) fn observe(&mut self, now: Instant, view: View) -> bool {
+        self.has_had_company |= !view.is_alone;
+        let begins_dispute = !self.has_forgotten && self.forgets_others(now, view);
+        self.has_forgotten |= begins_dispute;
+        if self.view.is_in_minority || self.has_forgotten {
             self.settles_at = now + SETTLE_TIME;
         }
-        self.isolated_since = (view.is_in_minority || has_forgotten).then(|| self.isolated_since.unwrap_or(now));
+        self.isolated_since = view.is_in_minority.then(|| self.isolated_since.unwrap_or(now));
         self.view = view;
         self.now = now;
         self.started_at.get_or_insert(now);
         if view.hears_all && (!view.is_joining || self.has_seen_removal) {
             self.met_all_at.get_or_insert(now);
         }
+        begins_dispute
+    }
+
+    /// A minority also ends when the others are forgotten. They may be running all the same.
+    fn forgets_others(&self, now: Instant, view: View) -> bool {
+        // The time of their absence runs on through restarts, so it can end at any moment after one.
+        let patience = if self.has_had_company { view.forget_after / 2 } else { SETTLE_TIME };
+        self.isolated_since.is_some_and(|since| now >= since + patience)
+    }
+
+    pub(crate) fn may_forget(&self) -> bool {
+        self.view.is_in_minority && !self.has_forgotten
+    }
+
+    /// Notes that tasks are no longer disputed. Their other owners may be among the members that are about to follow.
+    pub(crate) fn on_dispute_ended(&mut self) {
+        self.settles_at = self.now + SETTLE_TIME;
     }
 
     pub(crate) fn on_resume(&mut self, at: Instant) {
@@ -82,16 +109,22 @@ impl Authority {
     pub(crate) fn on_member_up(&mut self) {
         self.met_at = self.now;
         self.isolated_since = None;
+        self.has_forgotten = false;
     }
 
     /// Notes that a member which was down has left.
     pub(crate) fn on_member_removed(&mut self) {
         self.has_seen_removal = true;
         self.isolated_since = None;
+        self.has_forgotten = false;
     }
 
     pub(crate) fn is_in_doubt(&self) -> bool {
         self.view.is_joining && !self.has_seen_removal || self.view.is_in_minority || self.now < self.settles_at
+    }
+
+    pub(crate) fn doubts(&self, record: &Record) -> bool {
+        self.is_in_doubt() || record.is_disputed
     }
 
     pub(crate) fn may_start(&self, title: Title, record: &Record) -> bool {
@@ -102,7 +135,7 @@ impl Authority {
             return false;
         }
         // In an even split, the origin's side goes on.
-        if !self.is_in_doubt() && (self.view.has_majority || title == Title::Origin) {
+        if !self.doubts(record) && (self.view.has_majority || title == Title::Origin) {
             return true;
         }
         match title {
@@ -113,7 +146,7 @@ impl Authority {
             }
             Title::StandIn if self.awaits_confirmation(record) || self.now < self.met_at + REUNION_TIME => false,
             // The committee settles an even split.
-            Title::StandIn if record.task.needs_permit => !self.is_in_doubt(),
+            Title::StandIn if record.task.needs_permit => !self.doubts(record),
             Title::StandIn => record.task.is_repeatable(),
         }
     }
@@ -125,12 +158,12 @@ impl Authority {
         // The worker may be among the members that are just returning.
         let is_reuniting = self.is_in_doubt() && self.now < self.met_at + SETTLE_TIME;
         let knows_best = title == Title::Origin && !self.awaits_confirmation(record) && !is_reuniting;
-        knows_best || !self.is_in_doubt() && !self.view.has_suspects
+        knows_best || !self.doubts(record) && !self.view.has_suspects
     }
 
     /// Whether a failed run uses up a try at all members. A run that no other member can have repeated always does.
     pub(crate) fn counts_failure(&self, title: Title, record: &Record) -> bool {
-        title == Title::Origin || !self.is_in_doubt() || !record.task.is_repeatable()
+        title == Title::Origin || !self.doubts(record) || !record.task.is_repeatable()
     }
 
     fn awaits_confirmation(&self, record: &Record) -> bool {

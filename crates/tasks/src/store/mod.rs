@@ -282,6 +282,15 @@ impl Store {
         Some(result)
     }
 
+    /// Sets [`Record::is_disputed`], and marks the record as unsaved. Its copies stay current.
+    pub(crate) fn set_disputed(&mut self, id: TaskId, is_disputed: bool) {
+        let Some(record) = self.get_mut_unindexed(id) else { return };
+        record.is_disputed = is_disputed;
+        if let Some(unsaved) = &mut self.unsaved_ids {
+            unsaved.insert(id);
+        }
+    }
+
     /// Returns a record for changing fields that no index depends on. The change does not cause a save.
     pub(crate) fn get_mut_unindexed(&mut self, id: TaskId) -> Option<&mut Record> {
         self.logs.get_mut(&id.origin)?.records.get_mut(&id.number)

@@ -13,8 +13,10 @@ const CLAIMS: u8 = 6;
 const RETURNED_STARTS: u8 = 8;
 const UNCONFIRMED: u8 = 10;
 const ADOPTION: u8 = 12;
+/// This note is written only to disk.
+const DISPUTED: u8 = 14;
 /// Maximum length of extras with notes.
-pub(super) const MAX_LEN: usize = MAX_EXTRAS_LEN + MAX_CLAIMS_LEN + 15;
+pub(super) const MAX_LEN: usize = MAX_EXTRAS_LEN + MAX_CLAIMS_LEN + 17;
 
 impl Record {
     pub(crate) fn has_notes(&self) -> bool {
@@ -46,6 +48,14 @@ impl Record {
         extras
     }
 
+    pub(super) fn extras_for_disk(&self) -> Extras {
+        let mut extras = self.extras_with_notes();
+        if self.is_disputed && !self.has_ended() {
+            extras.set(DISPUTED, &[]);
+        }
+        extras
+    }
+
     /// Moves the notes from the extras to their fields. `None` if they are invalid.
     pub(super) fn read_notes(&mut self) -> Option<()> {
         if let Some(bytes) = self.extras.get(CLAIMS) {
@@ -55,6 +65,7 @@ impl Record {
             self.returned_starts = varint::decode(bytes).ok()?.0.try_into().ok()?;
         }
         self.is_unconfirmed = self.extras.get(UNCONFIRMED).is_some();
+        self.is_disputed = self.extras.get(DISPUTED).is_some();
         self.adoption = match self.extras.get(ADOPTION) {
             None => Adoption::Impossible,
             Some([0]) => Adoption::Possible,
@@ -62,7 +73,7 @@ impl Record {
             Some(_) => return None,
         };
 
-        for tag in [CLAIMS, RETURNED_STARTS, UNCONFIRMED, ADOPTION] {
+        for tag in [CLAIMS, RETURNED_STARTS, UNCONFIRMED, ADOPTION, DISPUTED] {
             if self.extras.get(tag).is_some() {
                 self.extras = self.extras.without(tag);
             }

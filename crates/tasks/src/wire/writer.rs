@@ -10,6 +10,7 @@ use gossip_core::{Identity, Instant};
 use super::{
     BEGIN, Begin, CHOOSE_BEST, CLAIMS, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Report, ReportKind, SAVED_WITHOUT_INPUT,
 };
+use crate::extras::Extras;
 use crate::rules::claims::Claims;
 use crate::size::LARGE;
 use crate::store::ends::Mark;
@@ -111,6 +112,10 @@ impl Writer {
     }
 
     pub(crate) fn record(&mut self, id: TaskId, record: &Record) {
+        self.record_with(id, record, &record.extras_with_notes());
+    }
+
+    fn record_with(&mut self, id: TaskId, record: &Record, extras: &Extras) {
         self.id(id);
         self.varint(record.starts.into());
         self.optional_duration(Some(self.now.since(record.submitted).saturating_add(record.submitted_before)));
@@ -119,7 +124,7 @@ impl Writer {
         ));
         // The receiver has another clock, so it gets the time that is left.
         let expires = record.expiry.map(|at| at.since(self.now));
-        self.task(&Task { expires, ..record.task.clone() }, record.extras_with_notes().as_bytes());
+        self.task(&Task { expires, ..record.task.clone() }, extras.as_bytes());
         match &record.state {
             State::Waiting => self.bytes.push(0),
             State::Running(worker) => {
@@ -145,7 +150,7 @@ impl Writer {
     pub(crate) fn saved(&mut self, id: TaskId, record: Option<&Record>) {
         self.bytes.push(u8::from(record.is_some()));
         match record {
-            Some(record) => self.record(id, record),
+            Some(record) => self.record_with(id, record, &record.extras_for_disk()),
             None => self.id(id),
         }
     }
@@ -157,7 +162,8 @@ impl Writer {
     /// Writes an entry for the disk with a record but not its input, which an earlier entry has.
     pub(crate) fn saved_without_input(&mut self, id: TaskId, record: &Record) {
         self.bytes.push(SAVED_WITHOUT_INPUT);
-        self.record(id, &Record { task: Task { payload: Arc::default(), ..record.task.clone() }, ..record.clone() });
+        let task = Task { payload: Arc::default(), ..record.task.clone() };
+        self.record_with(id, &Record { task, ..record.clone() }, &record.extras_for_disk());
     }
 
     pub(crate) fn report(&mut self, report: &Report) {
