@@ -287,3 +287,42 @@ fn locks_are_kept_while_all_members_fill_narrow_links_with_writes() {
         run(&Scenario::parse(text, "t").unwrap(), seed, &mut |_| ()).unwrap();
     }
 }
+
+#[test]
+fn locks_are_kept_while_some_or_all_seats_of_a_busy_committee_sync_slowly() {
+    for slow_disks in [3, 4, 6] {
+        let text = format!(
+            r#"
+            name = "t"
+            nodes = 6
+            duration = "60s"
+            network = {{ latency = {{ uniform = ["64us", "516us"] }}, loss = 0.003 }}
+            member = {{ disk = "20ms" }}
+            event = [
+                {{ at = "3s", committee = {{ on = "n0", seats = ["n0", "n1", "n2", "n3", "n4"] }} }},
+                {{ at = "5s", agreed = {{ times = 100, every = "420ms", names = 2 }} }},
+                {{ at = "5s", lock = {{ times = 40, every = "1034ms", names = 4, lasts = "20s" }} }},
+                {{ at = "9s", slow_disk = {{ count = {slow_disks}, takes = "500ms", lasts = "45s" }} }},
+            ]
+            "#
+        );
+        for seed in seeds() {
+            run(&Scenario::parse(&text, "t").unwrap(), seed, &mut |_| ()).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_committee_does_not_wait_for_its_only_disk_when_most_other_seats_stop() {
+    assert_keeps_promises(draw_members(841_122));
+}
+
+#[test]
+fn the_tasks_of_a_cluster_of_one_may_vanish_with_its_disk() {
+    assert_keeps_promises(draw_members(850_930));
+}
+
+#[test]
+fn members_that_restart_together_behind_a_partition_may_be_ready_without_the_keys() {
+    assert_keeps_promises(draw_members(831_126));
+}

@@ -43,6 +43,21 @@ impl Join {
             self.values.retain(|key, allowed| allowed.contains(&read(cx, other, *key)));
         }
     }
+
+    /// Whether a member could have copied from a witness.
+    ///
+    /// With a service name each member is a contact. So members that start together behind a partition meet a contact,
+    /// and cannot tell their group from a new cluster.
+    fn has_witness(&self, cx: &mut Cx<'_>, node: usize) -> bool {
+        let mut witnesses = self.witnesses.clone();
+        witnesses.retain(|(other, life)| cx.runs(*other, *life) && cx.hosts[*other].is_live());
+        let mut known = cx.live();
+        known.retain(|other| *other != node && cx.status(node, *other).is_some());
+        if cx.has_service() && !known.is_empty() && !cx.is_quiet(cx.stage.now, false) {
+            witnesses.retain(|(other, _)| known.contains(other));
+        }
+        !witnesses.is_empty()
+    }
 }
 
 #[derive(Debug)]
@@ -192,9 +207,7 @@ impl Workload for Keys {
         for other in cx.live().into_iter().filter(|other| self.joins.contains_key(other)) {
             join.allow_for_return(cx, other);
         }
-        let has_witness =
-            join.witnesses.iter().any(|(other, life)| cx.runs(*other, *life) && cx.hosts[*other].is_live());
-        if has_witness && !cx.is_own_contact(node) {
+        if join.has_witness(cx, node) && !cx.is_own_contact(node) {
             let ready = cx.ready();
             let is_quiet = cx.is_quiet(cx.stage.now, false);
             for (key, allowed) in join.values {

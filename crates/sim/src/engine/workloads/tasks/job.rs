@@ -160,7 +160,9 @@ impl Job {
             *node != self.origin && (was_killed || state(cx, *node, id).is_some())
         };
         let real = (0..self.lives.len()).filter(may_have).count();
-        if real < copies.held || (!copies.is_short() && real < self.peers.min(COPIES)) {
+        // A member that is down may have been forgotten since the submission.
+        let remembered = cx.with(self.origin, |_, core, _| core.members().len() - 1).unwrap_or(self.peers);
+        if real < copies.held || (!copies.is_short() && real < self.peers.min(remembered).min(COPIES)) {
             return Err(format!("has {real} copies among {} other members, and reports {copies:?}", self.peers));
         }
         Ok(())

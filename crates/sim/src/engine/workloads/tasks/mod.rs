@@ -223,12 +223,15 @@ impl Workload for Jobs {
         self.note_for_open_tasks(cx, node, "has stopped");
         let presence = cx.facts.presence[node];
         let saves = !presence.forgets() && !presence.reported.disk;
+        // A cluster of one leaves its tasks on its disk. It cannot know that the operator will discard that.
+        let was_alone = cx.with(node, |_, core, _| core.members().since_start().len() == 1) == Some(true);
+        let relies_on_disk = was_alone && presence.has_disk;
         for (id, job) in &mut self.jobs {
             let Some((state, _)) = state(cx, node, *id) else { continue };
             let has_ended = matches!(state, State::Ended { .. });
             if presence.forgets() {
                 job.dropped += 1;
-                job.may_vanish |= presence.reported.tasks || has_ended;
+                job.may_vanish |= presence.reported.tasks || has_ended || relies_on_disk && job.kept == Some(0);
             }
             job.is_result_saved |= has_ended && saves;
             job.is_result_owed |= has_ended && presence.reported.tasks;
