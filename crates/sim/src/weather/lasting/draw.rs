@@ -10,7 +10,8 @@ const FAULTS_BEGIN: u64 = 25;
 const WORK_ENDS: u64 = 55;
 const RUN_ENDS: u64 = 140;
 /// A sender has to wait for a member that lags but makes progress, or that member would lose messages. A flood has up
-/// to three windows, and each may wait for `broadcast.history`.
+/// to three windows, and each may wait for `broadcast.history`. A full socket is also shared with each start of a
+/// crash loop, which fetches the messages again.
 const SLOW_FLOOD_ENDS: u64 = RUN_ENDS + 3 * 150;
 /// A duration beyond the end of every run.
 pub(super) const FOR_GOOD: &str = "\"24h\"";
@@ -68,8 +69,13 @@ pub fn draw_lasting(seed: u64) -> Conditions {
         run.unread();
     }
     run.steady_work();
-    let has_lag = run.drawn.events.iter().any(|event| event.what.starts_with("lag"));
-    run.drawn.seconds = if theme == Theme::Flood && has_lag { SLOW_FLOOD_ENDS } else { RUN_ENDS * run.pace() };
+    let has = |fault| run.drawn.events.iter().any(|event| event.what.starts_with(fault));
+    let is_slow_flood = match theme {
+        Theme::Flood => has("lag"),
+        Theme::FullSocket => has("lag") || has("restart"),
+        _ => false,
+    };
+    run.drawn.seconds = (RUN_ENDS * run.pace()).max(if is_slow_flood { SLOW_FLOOD_ENDS } else { 0 });
     run.drawn
 }
 

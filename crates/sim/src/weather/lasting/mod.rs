@@ -26,6 +26,8 @@ const SOLE_DETECTION: Duration = Duration::from_secs(60);
 /// Turns of the slowest driver, and round trips, by which detection may take longer.
 const EXTRA_TURNS: f64 = 5.0;
 const EXTRA_ROUND_TRIPS: f64 = 10.0;
+/// Round trips between two lagging members by which detection may take longer, if those are the majority.
+const EXTRA_LAGGED_ROUND_TRIPS: f64 = 3.0;
 /// Factor by which bytes and wake-ups may exceed those of the idle cluster.
 const QUIET_RATIO: f64 = 5.0;
 
@@ -36,6 +38,7 @@ pub(super) fn judge(spec: &Spec, report: &SeedReport, physics: &Physics) -> Vec<
     });
     let turn = turns.max().unwrap_or_default().as_secs_f64();
     let extra = EXTRA_TURNS * turn + EXTRA_ROUND_TRIPS * (physics.round_trip + physics.jitter);
+    let extra = extra + EXTRA_LAGGED_ROUND_TRIPS * 2.0 * lag_of_majority(spec).as_secs_f64();
     let seconds = |time| (spec.scaled(time).as_secs_f64() + extra) * (1.0 + 4.0 * physics.loss);
 
     let mut limits = vec![(FALSE_VERDICTS, 0.0), (APART, 0.0)];
@@ -50,6 +53,22 @@ pub(super) fn judge(spec: &Spec, report: &SeedReport, physics: &Physics) -> Vec<
         Some(Bound { metric, measured: report.metrics.get(metric)?.map(Value::as_f64), limit })
     };
     limits.into_iter().filter_map(bound).collect()
+}
+
+/// The lag of the members that lag for good, if they outnumber the healthy ones. Otherwise zero.
+///
+/// A member's failure is noticed by its few observers, so that the load of probes stays constant. They may all lag then.
+/// And a member whose peers answer late cannot tell that from a slow network, on which it has to wait as long.
+fn lag_of_majority(spec: &Spec) -> Duration {
+    let mut lagging = 0;
+    let mut longest = Duration::ZERO;
+    for fault in spec.faults() {
+        if let (Effect::Lagging { delay }, None) = (fault.effect, fault.until) {
+            lagging += fault.nodes.len();
+            longest = longest.max(delay);
+        }
+    }
+    if lagging > spec.healthy().len() { longest } else { Duration::ZERO }
 }
 
 /// Describes the size of the healthy part, and all faults.
