@@ -57,11 +57,14 @@ thresholds_basic() {
 
 # Runs a command for scenario groups. A missed threshold does not keep the later ones from being measured.
 each_scenario_group() {
-    local prefix code=0 groups=("${scenario_groups[@]}") options=()
+    local prefix first_seeds code=0 groups=("${scenario_groups[@]}") options=()
     # Thresholds are set for the first seeds of a scenario, and some have only one. So the groups take turns instead.
-    if $long; then groups+=("${huge_scenario_groups[@]}"); else options=(--seeds 1 --max-nodes "$max_members"); fi
+    ! $long || groups+=("${huge_scenario_groups[@]}")
     build_binary
     for prefix in $(printf '%s\n' "${groups[@]}" | one_line_in 16); do
+        # The median of `membership/crash` lies close to its limit, so one seed cannot stand for it.
+        if [ "$prefix" = membership/crash ]; then first_seeds=1..3; else first_seeds=1; fi
+        $long || options=(--seeds "$first_seeds" --max-nodes "$max_members")
         "$@" --only "$prefix" "${options[@]}" || code=1
     done
     return $code
