@@ -401,6 +401,7 @@ mod tests {
     }
 
     /// Returns two states with the same head. The first also holds an element that the second has never seen.
+    #[cfg(feature = "values")]
     fn same_head_after_a_lost_one() -> [(Key, Context<u64>); 2] {
         let add = |(key, seen): &(Key, Context<u64>), writer, element| {
             let mut key = key.clone();
@@ -417,12 +418,14 @@ mod tests {
         [ahead, behind]
     }
 
+    #[cfg(feature = "values")]
     #[test]
     fn a_replica_that_has_lost_a_head_keeps_the_elements_below_it() {
         let [ahead, behind] = same_head_after_a_lost_one();
         assert_eq!(joined(&ahead, &behind).0.dots().as_slice(), [Dot::new(1, 1), Dot::new(2, 1)]);
     }
 
+    #[cfg(feature = "values")]
     #[test]
     fn a_replica_that_has_lost_a_head_passes_on_the_elements_below_it() {
         let [ahead, behind] = same_head_after_a_lost_one();
