@@ -140,6 +140,10 @@ fn a_restart_does_not_end_the_hold_of_a_member_that_forgets_its_cluster() {
         assert_eq!(cluster.with(2, |_, node, _| node.members().len()), 1);
         assert_eq!(cluster.jobs[job].starts, [], "{restart_after:?}");
 
+        let problems = cluster.world.with_member(2, |services, node, now| services.problems(node, now));
+        let held = problems.iter().find(|problem| problem.kind.name() == "tasks_held").expect("the hold is reported");
+        assert!(held.next.contains("let a new one join"), "{held:?}");
+
         // The others are gone for good, and a new member takes their place.
         (0..2).for_each(|member| cluster.crash(member));
         heal(&mut cluster);

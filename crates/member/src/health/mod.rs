@@ -216,7 +216,12 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
         let next = "`gossip tasks` says what they need: start such a worker, or cancel them";
         return Problem::warning(Kind::NoWorker, since, message, next).with_extent(*tasks);
     }
-    let next = "start the missing members; for one that will not come back, run `gossip force-leave NAME`";
+    // A member that is forgotten cannot be removed any more.
+    let next = if node.hears_all() {
+        "start the missing members or let a new one join; or cancel the tasks, which `gossip tasks` lists"
+    } else {
+        "start the missing members; for one that will not come back, run `gossip force-leave NAME`"
+    };
     if let gossip_tasks::Trouble::Held { tasks, .. } = trouble {
         let message = "tasks are held, because a missing member may have started or ended them";
         return Problem::warning(Kind::TasksHeld, since, message, next).with_extent(*tasks);
