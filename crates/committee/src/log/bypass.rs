@@ -1,4 +1,4 @@
-//! Lets a member go on as a client while a write to its log is overdue.
+//! Lets a member go on as a client while a write to its log is overdue. Unless it leads, its commands overtake any write.
 //!
 //! Requests promise nothing, so they may overtake the write. Results may not: this member may have counted a vote of its
 //! own that a crash would erase. But a seat reports a height only after its own sync. That decision is therefore final,

@@ -30,7 +30,7 @@ use crate::wire::decision::Decision;
 
 /// Minimum number of decisions between two checkpoints.
 const MIN_DECISIONS_PER_CHECKPOINT: u64 = 128;
-/// Time after which buffered records are written even if no message waits for them.
+/// Least time after which buffered records are written between heights, even if no message waits for them.
 const LAZY_FLUSH_DELAY: Duration = Duration::from_millis(100);
 
 /// The position of the last checkpoint, and the timers of the log.

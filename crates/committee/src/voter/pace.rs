@@ -33,7 +33,8 @@ impl Samples {
 pub(super) struct Pace {
     rounds: Samples,
     syncs: Samples,
-    /// How long the leader's proposals take, which stands for its syncs. It rises at once, and halves with each proposal that is faster.
+    /// How long the leader's proposals take, which stands for its syncs. It rises at once, and halves with each faster
+    /// proposal.
     proposal_delay: Duration,
 }
 
