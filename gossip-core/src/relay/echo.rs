@@ -126,7 +126,7 @@ impl<P: Peer> Relay<P> {
             }
             let echo = Path { flags: 0, token: 0, echo: path.token, addr: path.addr.clone() };
             self.send_test(cx, Test { row, way, path: echo, max_len: None });
-            // Elsewhere the way back is the way that the test has come.
+            // Elsewhere the way back is the way that the next packet comes.
             if path.has(flag::SEARCH) && (is_hidden || self.nat.has(relay)) {
                 self.search(cx, row, false);
             }

@@ -42,8 +42,8 @@ pub(crate) struct Arrival<'a, P> {
     pub(crate) from: &'a P,
     pub(crate) lane: Lane,
     pub(crate) relay: Option<MemberIndex>,
-    /// Whether the sender would use that relay, and does not only try it.
-    pub(crate) is_meant: bool,
+    /// Whether it only tests its way. The sender may find a better one, so the way back stays as it is.
+    pub(crate) is_test: bool,
     /// The relay that the sender names, if it is behind NAT.
     pub(crate) told: Option<u32>,
     /// Its length, if it is not sealed. An answer to its source must not be longer.
@@ -235,7 +235,7 @@ impl<P: Peer> Relay<P> {
             return;
         }
         // Everybody reaches a member behind NAT through its relays. That says nothing about the way back.
-        let detour = relay.filter(|relay| arrival.is_meant && *relay != row && !self.nat.has(*relay));
+        let detour = relay.filter(|relay| !arrival.is_test && *relay != row && !self.nat.has(*relay));
         let detour = detour.filter(|_| told.is_none() && !self.is_hidden(cx.table, row));
         let detour = detour.filter(|_| self.deaf_until <= cx.now);
         self.knows_hidden |= told.is_some();

@@ -14,7 +14,7 @@ use crate::membership::{ME, MemberIndex};
 use crate::peer::Peer;
 use crate::relay::{Arrival, Route, SMALL};
 use crate::time::Instant;
-use crate::wire::relay::{Carried, Path, flag};
+use crate::wire::relay::{Carried, Path};
 use crate::wire::{Packet, tag};
 
 /// How far a packet is known to be from the member that it names.
@@ -155,8 +155,7 @@ impl<P: Peer> Node<P> {
         let unsealed = (origin == Origin::Claimed).then_some(len as u32);
         let first = packet.find_any(&[tag::RELAY, tag::RELAYED, tag::PATH]);
         let path = first.filter(|(tag, _)| *tag == tag::PATH).and_then(|(_, body)| Path::read(body));
-        let is_meant = path.as_ref().is_none_or(|path| path.has(flag::SEARCH));
-        let arrival = Arrival { row, from, lane, relay, is_meant, told, unsealed };
+        let arrival = Arrival { row, from, lane, relay, is_test: path.is_some(), told, unsealed };
         if is_known || first.is_some() {
             self.relay.arrived(cx, &arrival);
         }
