@@ -38,7 +38,7 @@ use gossip_collections::{SmallVec, VecDeque};
 
 use self::detection::checks::Checks;
 use self::detection::indirect::IndirectProbes;
-use self::detection::lenience::Wariness;
+use self::detection::lenience::{Lateness, Wariness};
 use self::detection::minority::state::Minority;
 use self::detection::partition::Partition;
 use self::detection::promises::Promises;
@@ -105,6 +105,8 @@ pub(crate) struct Membership<P> {
     minority: Minority,
     /// Counts recent reports of failures that proved false.
     wariness: Wariness,
+    /// The delay that a member which reads late has shown last.
+    lateness: Lateness,
     /// When a section last arrived from the address of a known member.
     last_heard_at: Instant,
     /// The times at which live members were marked down, within the last minute.
@@ -154,6 +156,7 @@ impl<P: Peer> Membership<P> {
             roll_call: RollCall::default(),
             minority: Minority::default(),
             wariness: Wariness::default(),
+            lateness: Lateness::default(),
             last_heard_at: now,
             recent_failures: VecDeque::new(),
             partition: Partition::default(),

@@ -76,6 +76,9 @@ impl<P: Peer> Membership<P> {
     fn begin_period(&mut self, cx: &mut Cx<'_, P>) {
         while self.schedule.poll_timeout() <= cx.now {
             if let Some(ping) = self.schedule.poll_ping(cx.now, &cx.config.membership, cx.table, cx.rng) {
+                if ping.promise.is_none() {
+                    self.expect_lateness(cx, ping.target);
+                }
                 self.probe(cx, ping.target, ping.promise);
             }
         }

@@ -67,6 +67,15 @@ impl<P: Peer> Membership<P> {
         self.queue_ping(cx, index, promise);
     }
 
+    /// Prepares a ping to a random member. Those are too rare to measure each member's lag, so any member's lag counts.
+    /// That delays no verdict: the observers of a member decide about it, and have its promise.
+    pub(in crate::membership) fn expect_lateness(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+        let is_longer = self.lateness.timeout(cx.now) > cx.table.lateness(index, cx.now);
+        if is_longer && !self.promises.contains(index) && self.checks.get(cx.table, index).is_none() {
+            cx.table.notes_mut(index).trouble_mut().lateness = self.lateness;
+        }
+    }
+
     /// Queues the next ping of the member's open check. Does nothing without a check.
     pub(in crate::membership) fn queue_ping(
         &mut self,
@@ -277,7 +286,9 @@ impl<P: Peer> Membership<P> {
         // An ack over a stream may include the time to connect, so only datagrams measure the round trip.
         let trouble = cx.table.notes_mut(index).trouble_mut_if();
         let is_still_late = trouble.is_some_and(|trouble| trouble.lateness.renew(cx.now, rtt));
-        if from.lane == Lane::Datagram && !is_still_late {
+        if is_still_late {
+            self.lateness = Lateness::new(cx.now, rtt);
+        } else if from.lane == Lane::Datagram {
             self.on_rtt_sample(cx, index, rtt);
             if is_fresh {
                 self.coordinates.mark_rtt_measured(index);
@@ -301,6 +312,9 @@ impl<P: Peer> Membership<P> {
             let is_late = rtt > cx.config.membership.probe_timeout.max(cx.table.response_timeout(index));
             let lateness = if is_late { Lateness::new(cx.now, rtt) } else { Lateness::default() };
             cx.table.notes_mut(index).trouble_mut().lateness = lateness;
+            if is_late {
+                self.lateness = lateness;
+            }
         }
         true
     }

@@ -261,11 +261,9 @@ impl<P: Peer> Membership<P> {
         let Some(case) = case.filter(|_| fresh) else { return };
         let notified =
             if case.pings > 0 { case.observers_to_notify(&cx.config.membership.suspicion, cx.table) } else { &[] };
-        let mut veto_receivers: SmallVec<[MemberIndex; 16]> = notified.iter().copied().collect();
-        veto_receivers.extend(case.accusers.iter().filter_map(|accuser| cx.table.find(accuser.by)));
-        veto_receivers.sort_unstable();
-        veto_receivers.dedup();
-        for at in veto_receivers.into_iter().filter(|at| *at != ME) {
+        let accusers = case.accusers.iter().filter_map(|accuser| cx.table.find(accuser.by));
+        let veto_receivers = notified.iter().copied().chain(accusers.filter(|at| !notified.contains(at)));
+        for at in veto_receivers.filter(|at| *at != ME) {
             if let Some(row) = cx.table.get(at) {
                 self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Veto(member));
             }

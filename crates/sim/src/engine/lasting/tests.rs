@@ -161,6 +161,8 @@ fn drawn_scenarios_that_were_late_or_noisy_pass() {
         (102_091, "a member with a full socket is asked to ping and relay for others"),
         (205_302, "a member that has lagged overestimates its round trips, and waits too long for pushed parts"),
         (800_804, "pings that measure the uplink take a third of a full socket"),
+        (901_455, "members that lag adopt the relays that others only test"),
+        (910_957, "each random ping to a member that lags calls helpers, and searches for a relay"),
     ] {
         // A full socket gets no extra time for a lag or a crash loop here, because these seeds need none.
         let text = draw_lasting(seed).to_string();
