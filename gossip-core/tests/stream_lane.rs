@@ -150,6 +150,58 @@ fn a_long_direct_message_leaves_at_once_after_a_failed_dial() {
     assert_eq!(cluster.nodes[&2].stats().direct_received, 1);
 }
 
+/// Node 1 sends 20 long messages, 10 ms apart. Their frames wait in a stream that delivers one in each `pause`, except
+/// for those that are `lost`. Returns the number of frames that it takes until all have arrived.
+#[cfg(feature = "direct")]
+fn frames_in_slow_stream(pause: core::time::Duration, lost: &[usize]) -> usize {
+    let step = core::time::Duration::from_millis(10);
+    let mut cluster = Cluster::joined(2, &with_stream());
+    cluster.run(2);
+    let mut stream = std::collections::VecDeque::new();
+    let mut buf = vec![0; FRAME];
+    let mut frames = 0;
+    let mut delivers_at = cluster.now + pause;
+    for turn in 0..1000 {
+        cluster.now = cluster.now + step;
+        let now = cluster.now;
+        if turn < 20 {
+            cluster.node(1).send_to(now, id(2), 0, &[7; 3000]).unwrap();
+        }
+        cluster.nodes.values_mut().for_each(|node| node.handle_timeout(now));
+        while let Some(sent) = cluster.node(1).poll_transmit(now, Lane::Stream, &mut buf) {
+            if !lost.contains(&frames) {
+                stream.push_back(buf[..sent.len].to_vec());
+            }
+            frames += usize::from(sent.len > 3000);
+        }
+        if now >= delivers_at {
+            delivers_at = now + pause;
+            if let Some(mut frame) = stream.pop_front() {
+                cluster.node(2).handle_packet(now, Lane::Stream, &1, &mut frame).unwrap();
+            }
+        }
+        deliver(&mut cluster, 1, Lane::Datagram);
+        deliver(&mut cluster, 2, Lane::Datagram);
+        deliver(&mut cluster, 2, Lane::Stream);
+    }
+    assert_eq!(cluster.nodes[&1].stats().direct_delivered, 20);
+    frames
+}
+
+#[test]
+#[cfg(feature = "direct")]
+fn frames_that_wait_in_a_slow_stream_are_not_repeated() {
+    assert_eq!(frames_in_slow_stream(core::time::Duration::from_millis(200), &[]), 20);
+}
+
+#[test]
+#[cfg(feature = "direct")]
+fn each_frame_that_a_stream_loses_is_repeated_once() {
+    for lost in [&[0][..], &[3, 4, 9], &[15, 16, 17, 18, 19]] {
+        assert_eq!(frames_in_slow_stream(core::time::Duration::from_millis(20), lost), 20 + lost.len(), "{lost:?}");
+    }
+}
+
 #[test]
 fn a_member_that_restarts_after_a_failed_dial_catches_up_by_frames() {
     let mut cluster = Cluster::joined(2, &with_stream());

@@ -1,4 +1,7 @@
 //! Messages in flight. Each is repeated at growing intervals until it is answered or overdue, or its receiver is gone.
+//!
+//! A stream keeps its frames in order, and a repeated one only lengthens its queue. So a frame is repeated once a later
+//! one is acknowledged (as in RACK, RFC 8985). While none is, only the oldest frame is repeated.
 
 use core::time::Duration;
 
@@ -50,6 +53,8 @@ struct Receiver {
     messages: VecDeque<Option<Pending>>,
     used: Instant,
     last_round: Round,
+    /// The latest time at which a frame was sent that has been acknowledged.
+    arrived_until: Instant,
 }
 
 #[derive(Debug)]
@@ -62,7 +67,8 @@ struct Pending {
     patience: Duration,
     /// Whether the intent of the message is queued.
     queued: bool,
-    sent: bool,
+    /// When it was last sent.
+    sent_at: Option<Instant>,
     /// The reason that the receiver has given since the last transmission for not acknowledging the message.
     obstacle: Option<Undelivered>,
 }
@@ -148,7 +154,8 @@ impl<P: Peer> Outbox<P> {
         let Some(slot) = receiver.slot(answer.sequence) else { return };
         if answer.taken {
             self.bytes -= slot.as_ref().map_or(0, Pending::bytes);
-            if slot.take().is_some_and(|message| message.needs_frame(cx.config)) {
+            if let Some(frame) = slot.take().filter(|message| message.needs_frame(cx.config)) {
+                receiver.arrived_until = receiver.arrived_until.max(frame.sent_at.unwrap_or(Instant::ZERO));
                 receiver.report_frame(cx, Ok(()));
             }
             receiver.used = cx.now;
@@ -185,12 +192,12 @@ impl<P: Peer> Outbox<P> {
         let wire = Message { to: short, port: message.port, sequence, payload: &message.data };
         // Under a new generation of this node it would be another message. The next timeout gives it up.
         if known && packet.section(tag::DIRECT, |w| wire.write(w)).is_ok() {
-            if message.sent && message.data.len() > SHORT {
+            let is_repeated = message.sent_at.replace(cx.now).is_some();
+            if is_repeated && message.data.len() > SHORT {
                 cx.table.find(to).into_iter().for_each(|row| cx.table.request_mtu_probe(row));
             }
-            let counter = if message.sent { &mut cx.stats.direct_repeated } else { &mut cx.stats.direct_sent };
+            let counter = if is_repeated { &mut cx.stats.direct_repeated } else { &mut cx.stats.direct_sent };
             *counter += 1;
-            message.sent = true;
         }
     }
 
@@ -203,6 +210,10 @@ impl<P: Peer> Outbox<P> {
         let Self { receivers, queue, len, bytes, timer, .. } = self;
         receivers.retain(|to, receiver| {
             let (fate, mut is_silent, mut has_lost_frame) = (receiver.fate(cx), false, false);
+            // While other frames are answered, a frame only waits in a queue.
+            let lane = cx.table.find(*to).and_then(|row| cx.table.stream(row));
+            let answers_frames = lane.is_some_and(|lane| lane.has_acknowledged_within(cx.now, wait));
+            let mut needs_probe = !answers_frames;
             for at in 0..receiver.messages.len() {
                 let sequence = receiver.first + at as u64;
                 let Some(message) = &mut receiver.messages[at] else { continue };
@@ -215,13 +226,17 @@ impl<P: Peer> Outbox<P> {
                     settle(cx, DirectId { to: *to, sequence }, Err(reason));
                     continue;
                 }
+                let is_on_its_way = message.is_in_stream(cx.config, receiver.arrived_until);
+                let may_repeat = !is_on_its_way || core::mem::take(&mut needs_probe);
                 if !message.queued && message.retry <= cx.now {
                     message.retry = cx.now + message.patience;
                     let (row, age) = (cx.table.find(*to), idle.saturating_sub(message.deadline.since(cx.now)));
-                    let is_unanswered = message.sent && message.obstacle.is_none();
+                    let is_unanswered = message.sent_at.is_some() && message.obstacle.is_none();
                     is_silent |= is_unanswered && row.is_some_and(|row| age >= usual_wait(cx, row));
                     has_lost_frame |= is_unanswered && age >= wait && message.needs_frame(cx.config);
-                    if let Some(target) = row.and_then(|index| target(cx, index, message.data.len())) {
+                    if let Some(target) =
+                        row.filter(|_| may_repeat).and_then(|index| target(cx, index, message.data.len()))
+                    {
                         let id = DirectId { to: *to, sequence };
                         message.queued = queue.push(cx.stats, target, id, &mut receiver.last_round);
                     }
@@ -231,9 +246,7 @@ impl<P: Peer> Outbox<P> {
             if let Some(row) = cx.table.find(*to).filter(|_| is_silent) {
                 cx.table.signals.raise(Signal::Silent(row));
             }
-            // While other frames are answered, this one only waits in a queue.
-            let answers_frames = |row| cx.table.stream(row).is_some_and(|it| it.has_acknowledged_within(cx.now, wait));
-            if let Some(row) = cx.table.find(*to).filter(|row| has_lost_frame && !answers_frames(*row)) {
+            if let Some(row) = cx.table.find(*to).filter(|_| has_lost_frame && !answers_frames) {
                 cx.table.signals.raise(Signal::FrameLost(row));
             }
             receiver.trim();
@@ -312,7 +325,15 @@ fn target<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex, len: usize) -> Option<Tar
 impl Receiver {
     /// Numbers continue from the highest of all, so that a receiver that was forgotten here never sees one again.
     fn new<P>(to: Identity, cx: &Cx<'_, P>, last: u64) -> Self {
-        Self { to, from: cx.me.generation, first: last + 1, messages: VecDeque::new(), used: cx.now, last_round: 0 }
+        Self {
+            to,
+            from: cx.me.generation,
+            first: last + 1,
+            messages: VecDeque::new(),
+            used: cx.now,
+            last_round: 0,
+            arrived_until: Instant::ZERO,
+        }
     }
 
     /// Returns the entry of a message in flight.
@@ -373,7 +394,7 @@ impl Pending {
             retry: cx.now + patience,
             patience,
             queued: false,
-            sent: false,
+            sent_at: None,
             obstacle: None,
         }
     }
@@ -384,6 +405,11 @@ impl Pending {
 
     fn needs_frame(&self, config: &Config) -> bool {
         self.data.len() > max_len(config, Lane::Datagram)
+    }
+
+    /// Whether it was sent as a frame, and neither it nor a later frame has been answered.
+    fn is_in_stream(&self, config: &Config, arrived_until: Instant) -> bool {
+        self.needs_frame(config) && self.obstacle.is_none() && self.sent_at.is_some_and(|at| at >= arrived_until)
     }
 
     fn overdue(&self, now: Instant) -> Option<Undelivered> {
