@@ -29,6 +29,8 @@ const FIRST_RETRANSMIT_DELAY: Duration = Duration::from_millis(130);
 const COALESCE_DELAY: Duration = Duration::from_millis(10);
 /// Time between further retransmissions of undecided commands.
 const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(500);
+/// Longest time for which a narrow link delays a retransmission.
+const MAX_RETRANSMIT_DELAY: Duration = Duration::from_millis(1500);
 
 /// This member's undecided commands, and the timers that send them.
 #[derive(Debug)]
@@ -69,6 +71,12 @@ impl Requests {
 
     pub(crate) fn waiting_since(&self) -> Option<Instant> {
         self.waiting_since
+    }
+
+    /// When to retransmit. Long commands get the time that the last ones took, because copies would choke a narrow link.
+    fn next_retransmission(&self, now: Instant, delay: Duration) -> Instant {
+        let usual = if self.pending.has_long_in_flight() { self.window.latency() * 3 / 2 } else { Duration::ZERO };
+        now + usual.clamp(delay, MAX_RETRANSMIT_DELAY)
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -166,7 +174,8 @@ impl<M: Machine> Committee<M> {
         if !requests.pending.has_in_flight() {
             return self.send_to_leader(now);
         }
-        requests.retransmit_at.get_or_insert(now + FIRST_RETRANSMIT_DELAY);
+        let retransmit_at = requests.next_retransmission(now, FIRST_RETRANSMIT_DELAY);
+        requests.retransmit_at.get_or_insert(retransmit_at);
         if requests.pending.can_send_next(requests.window.bytes()) {
             requests.send_at.get_or_insert(now + COALESCE_DELAY);
         }
@@ -183,11 +192,12 @@ impl<M: Machine> Committee<M> {
     /// down, or is this member.
     fn send_to_leader(&mut self, now: Instant) {
         let requests = &mut self.requests;
-        if !requests.pending.has_in_flight() {
-            requests.retransmit_at = Some(now + FIRST_RETRANSMIT_DELAY);
-        }
-        requests.send_at = None;
+        let was_idle = !requests.pending.has_in_flight();
         let indices = requests.pending.mark_sendable_in_flight(requests.window.bytes());
+        requests.send_at = None;
+        if was_idle {
+            requests.retransmit_at = Some(requests.next_retransmission(now, FIRST_RETRANSMIT_DELAY));
+        }
         let Some(last) = indices.clone().last() else { return };
         requests.window.sent(now, requests.pending.number_at(last));
 
@@ -224,7 +234,7 @@ impl<M: Machine> Committee<M> {
         if !self.requests.pending.has_in_flight() {
             return self.send_to_leader(now);
         }
-        self.requests.retransmit_at = Some(now + RETRANSMIT_INTERVAL);
+        self.requests.retransmit_at = Some(self.requests.next_retransmission(now, RETRANSMIT_INTERVAL));
         // A target length of 0 packs the commands for datagrams, in case the stream transport is what fails.
         self.send_commands(&self.other_seats(), self.requests.pending.indices_to_retransmit(), 0);
         if !self.has_vote() && self.is_answer_overdue(now) {
@@ -273,8 +283,9 @@ impl<M: Machine> Committee<M> {
             {
                 let requests = &mut self.requests;
                 requests.waiting_since = None;
-                requests.retransmit_at = requests.pending.has_in_flight().then_some(now + FIRST_RETRANSMIT_DELAY);
                 requests.window.decided(now, command.number, requests.pending.has_unsent());
+                let retransmit_at = requests.next_retransmission(now, FIRST_RETRANSMIT_DELAY);
+                requests.retransmit_at = requests.pending.has_in_flight().then_some(retransmit_at);
                 self.hold_news(News::Answer { ticket, answer: Some(command.answer) });
             }
         }

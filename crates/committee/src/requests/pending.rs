@@ -102,6 +102,11 @@ impl PendingCommands {
         self.in_flight_count > 0
     }
 
+    /// Whether the commands in flight need more than one datagram.
+    pub(crate) fn has_long_in_flight(&self) -> bool {
+        self.in_flight_bytes > MIN_MESSAGE_TARGET_BYTES
+    }
+
     /// Whether some command has not been sent yet.
     pub(crate) fn has_unsent(&self) -> bool {
         self.in_flight_count < self.queue.len()
