@@ -219,9 +219,6 @@ impl Tasks {
                 changed.push((member.id, has_drained));
             }
         }
-        if !came_up.is_empty() {
-            self.set_disputed(false);
-        }
         if !self.cluster.has_changed {
             return false;
         }
@@ -311,7 +308,7 @@ impl Tasks {
             is_in_minority: node.is_in_minority(),
             has_majority: node.has_majority(),
             hears_all: node.hears_all(),
-            is_alone: node.members().live() <= 1,
+            alive: u16::try_from(node.members().live() - node.members().suspects()).unwrap_or(u16::MAX - 1),
             has_suspects: node.members().suspects() > 0,
             forget_after: config.forget_after,
         };

@@ -277,8 +277,9 @@ pub struct Record {
     pub(crate) adoption: Adoption,
     /// Whether the record stems from some member's disk, and has met no copy of a member that stayed up.
     pub(crate) is_unconfirmed: bool,
-    /// Whether members that this one has forgotten in a minority may own the task. It is saved, but not replicated.
-    pub(crate) is_disputed: bool,
+    /// The size of a minority in which this member has forgotten others that may own the task, or 0. It is saved, but
+    /// not replicated.
+    pub(crate) disputed_among: u16,
     /// Whether a member that is no keeper in this member's view may have a copy.
     pub(crate) may_have_other_owner: bool,
     /// How long before this member's clock started the task was submitted. Zero unless `submitted` is zero.
@@ -359,7 +360,7 @@ impl Record {
             returned_starts: 0,
             adoption: Adoption::Impossible,
             is_unconfirmed: false,
-            is_disputed: false,
+            disputed_among: 0,
             may_have_other_owner: true,
             submitted_before: Duration::ZERO,
             ended_before: Duration::ZERO,

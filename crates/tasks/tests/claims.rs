@@ -118,6 +118,41 @@ fn a_member_that_has_forgotten_its_cluster_starts_no_task_without_retries() {
 }
 
 #[test]
+fn restarts_within_a_minority_do_not_end_its_hold() {
+    let start = |cluster: &mut Cluster, member: usize, contact: usize| {
+        let mut settings = cluster.world.settings(member);
+        settings.config.membership.forget_after = 120 * S;
+        cluster.world.start(member, settings, Some(contact));
+    };
+    // One of two members restarts after they have forgotten the other three, or again and again before that.
+    for (restarted, restart_after) in [(3, 300 * S), (4, 300 * S), (3, 50 * S), (4, 50 * S)] {
+        let mut cluster = Cluster::with_disks(1, 5);
+        [3, 4].into_iter().for_each(|member| start(&mut cluster, member, 0));
+        cluster.run(5 * S);
+        let jobs = [0, 1, 2].map(|origin| cluster.submit_task(origin, S, without_retries()));
+        cluster.run(10 * S);
+        cluster.world.split_off([3, 4]);
+        for _ in 0..3 {
+            cluster.run(restart_after);
+            start(&mut cluster, restarted, 7 - restarted);
+        }
+        [3, 4].into_iter().for_each(|member| work(&mut cluster, member));
+        cluster.run(700 * S);
+        assert_eq!(cluster.with(3, |_, node, _| node.members().len()), 2);
+        for job in jobs {
+            assert_eq!(cluster.jobs[job].starts, [], "member {restarted} after {restart_after:?}");
+        }
+
+        // The others are gone for good, and a new member takes their place.
+        (0..3).for_each(|member| cluster.crash(member));
+        heal(&mut cluster);
+        cluster.world.start(5, cluster.world.settings(5), Some(3));
+        cluster.run(30 * S);
+        assert!(jobs.iter().any(|job| cluster.jobs[*job].starts.len() == 1), "{restarted} {restart_after:?}");
+    }
+}
+
+#[test]
 fn a_restart_does_not_end_the_hold_of_a_member_that_forgets_its_cluster() {
     let start = |cluster: &mut Cluster, contact: Option<usize>| {
         let mut settings = cluster.world.settings(2);

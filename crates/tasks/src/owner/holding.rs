@@ -66,23 +66,29 @@ impl Tasks {
             return;
         }
         self.owner.authority.on_member_removed();
-        self.set_disputed(false);
+        self.end_disputes(u16::MAX);
         for (_, log) in self.store.logs.range_mut(Identity::new(member, 0)..=Identity::new(member, u64::MAX)) {
             log.records.values_mut().for_each(|record| record.is_unconfirmed = false);
         }
     }
 
-    /// Marks all unfinished tasks as [disputed](crate::rules::authority), or ends that.
-    pub(crate) fn set_disputed(&mut self, is_disputed: bool) {
-        let differing =
-            self.store.iter().filter(|(_, record)| !record.has_ended() && record.is_disputed != is_disputed);
-        let ids: Vec<TaskId> = differing.map(|(id, _)| id).collect();
-        if !is_disputed && !ids.is_empty() {
+    /// Marks all unfinished tasks as [disputed](crate::rules::authority) in a minority of this size.
+    fn begin_disputes(&mut self, size: u16) {
+        for id in self.unfinished_tasks(|record| record.disputed_among < size) {
+            self.store.set_disputed_among(id, size);
+        }
+    }
+
+    /// Ends the disputes of minorities that were smaller than this size.
+    fn end_disputes(&mut self, size: u16) {
+        for id in self.unfinished_tasks(|record| (1..size).contains(&record.disputed_among)) {
             self.owner.authority.on_dispute_ended();
+            self.store.set_disputed_among(id, 0);
         }
-        for id in ids {
-            self.store.set_disputed(id, is_disputed);
-        }
+    }
+
+    fn unfinished_tasks(&self, is_chosen: impl Fn(&Record) -> bool) -> Vec<TaskId> {
+        self.store.iter().filter(|(_, record)| !record.has_ended() && is_chosen(record)).map(|(id, _)| id).collect()
     }
 
     pub(super) fn hold(&mut self, id: TaskId, step: Hold) {
@@ -148,8 +154,11 @@ impl Tasks {
 
     /// Gives the rules this member's view, and marks the tasks that it makes disputed.
     pub(crate) fn observe_view(&mut self, view: View) {
+        let hears_more = self.owner.authority.hears_more(view);
         if self.owner.authority.observe(self.now, view) {
-            self.set_disputed(true);
+            self.begin_disputes(view.alive);
+        } else if hears_more {
+            self.end_disputes(view.alive);
         }
         if self.may_forget_owners() {
             self.owner.review_at.get_or_insert(self.now + REVIEW_INTERVAL);

@@ -2,7 +2,8 @@
 //!
 //! An owner is *in doubt* while it is joining or in a minority. It may be the one that is cut off, and another member may
 //! own the same tasks. A task is *disputed* if the owner has it in a minority, and may be about to forget the others.
-//! That doubt is saved with the task, so a restart does not end it.
+//! That doubt is saved with the task, so a restart does not end it. It ends when a member is removed, or when the owner
+//! hears more members than in that minority.
 //!
 //! A *guess* is an end that follows only from its own view: lost or expired.
 
@@ -36,7 +37,8 @@ pub(crate) struct View {
     /// With exactly half of the members, it has no majority and is in no minority.
     pub(crate) has_majority: bool,
     pub(crate) hears_all: bool,
-    pub(crate) is_alone: bool,
+    /// Number of members that it hears, with itself.
+    pub(crate) alive: u16,
     /// More suspects may be about to follow, and leave it in a minority.
     pub(crate) has_suspects: bool,
     /// The time after which the node forgets members that are down.
@@ -56,12 +58,12 @@ pub(crate) struct Authority {
     met_all_at: Option<Instant>,
     /// After a standstill it decides nothing until this time. Another member may have owned its tasks meanwhile.
     catches_up_until: Instant,
-    /// Since when it has been in a minority, without a member coming or leaving.
+    /// Since when it has been in a minority, without a member being removed.
     isolated_since: Option<Instant>,
-    /// Whether it has forgotten the others in a minority, or is about to. That ends when a member comes or is removed.
-    has_forgotten: bool,
-    /// Whether another member has been live since the start.
-    has_had_company: bool,
+    /// The size of the minority in which it has forgotten the others, or is about to.
+    forgets_among: Option<u16>,
+    /// Whether it has been outside of a minority since the start.
+    has_been_connected: bool,
     /// Whether a member was removed since the start. The join may wait for just that member.
     has_seen_removal: bool,
 }
@@ -69,10 +71,13 @@ pub(crate) struct Authority {
 impl Authority {
     /// Takes the present view. Returns true if the unfinished tasks are disputed from now on.
     pub(crate) fn observe(&mut self, now: Instant, view: View) -> bool {
-        self.has_had_company |= !view.is_alone;
-        let begins_dispute = !self.has_forgotten && self.forgets_others(now, view);
-        self.has_forgotten |= begins_dispute;
-        if self.view.is_in_minority || self.has_forgotten {
+        self.forgets_among = self.forgets_among.filter(|size| view.alive <= *size);
+        let begins_dispute = self.forgets_among.is_none() && self.forgets_others(now, view);
+        if begins_dispute {
+            self.forgets_among = Some(view.alive);
+        }
+        self.has_been_connected |= !view.is_in_minority;
+        if self.view.is_in_minority || self.forgets_among.is_some() {
             self.settles_at = now + SETTLE_TIME;
         }
         self.isolated_since = view.is_in_minority.then(|| self.isolated_since.unwrap_or(now));
@@ -88,12 +93,18 @@ impl Authority {
     /// A minority also ends when the others are forgotten. They may be running all the same.
     fn forgets_others(&self, now: Instant, view: View) -> bool {
         // The time of their absence runs on through restarts, so it can end at any moment after one.
-        let patience = if self.has_had_company { view.forget_after / 2 } else { SETTLE_TIME };
-        self.isolated_since.is_some_and(|since| now >= since + patience)
+        let patience = if self.has_been_connected { view.forget_after / 2 } else { SETTLE_TIME };
+        let is_reunited = !view.is_in_minority && self.hears_more(view);
+        !is_reunited && self.isolated_since.is_some_and(|since| now >= since + patience)
+    }
+
+    /// Whether a new view has more members than the last one.
+    pub(crate) fn hears_more(&self, view: View) -> bool {
+        view.alive > self.view.alive
     }
 
     pub(crate) fn may_forget(&self) -> bool {
-        self.view.is_in_minority && !self.has_forgotten
+        self.view.is_in_minority && self.forgets_among.is_none()
     }
 
     /// Notes that tasks are no longer disputed. Their other owners may be among the members that are about to follow.
@@ -108,15 +119,13 @@ impl Authority {
     /// Notes that a member is new or has returned.
     pub(crate) fn on_member_up(&mut self) {
         self.met_at = self.now;
-        self.isolated_since = None;
-        self.has_forgotten = false;
     }
 
     /// Notes that a member which was down has left.
     pub(crate) fn on_member_removed(&mut self) {
         self.has_seen_removal = true;
         self.isolated_since = None;
-        self.has_forgotten = false;
+        self.forgets_among = None;
     }
 
     pub(crate) fn is_in_doubt(&self) -> bool {
@@ -124,7 +133,7 @@ impl Authority {
     }
 
     pub(crate) fn doubts(&self, record: &Record) -> bool {
-        self.is_in_doubt() || record.is_disputed
+        self.is_in_doubt() || record.disputed_among > 0
     }
 
     pub(crate) fn may_start(&self, title: Title, record: &Record) -> bool {

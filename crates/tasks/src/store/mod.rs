@@ -282,10 +282,10 @@ impl Store {
         Some(result)
     }
 
-    /// Sets [`Record::is_disputed`], and marks the record as unsaved. Its copies stay current.
-    pub(crate) fn set_disputed(&mut self, id: TaskId, is_disputed: bool) {
+    /// Sets [`Record::disputed_among`], and marks the record as unsaved. Its copies stay current.
+    pub(crate) fn set_disputed_among(&mut self, id: TaskId, size: u16) {
         let Some(record) = self.get_mut_unindexed(id) else { return };
-        record.is_disputed = is_disputed;
+        record.disputed_among = size;
         if let Some(unsaved) = &mut self.unsaved_ids {
             unsaved.insert(id);
         }

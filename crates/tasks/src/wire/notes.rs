@@ -16,7 +16,7 @@ const ADOPTION: u8 = 12;
 /// This note is written only to disk.
 const DISPUTED: u8 = 14;
 /// Maximum length of extras with notes.
-pub(super) const MAX_LEN: usize = MAX_EXTRAS_LEN + MAX_CLAIMS_LEN + 17;
+pub(super) const MAX_LEN: usize = MAX_EXTRAS_LEN + MAX_CLAIMS_LEN + 19;
 
 impl Record {
     pub(crate) fn has_notes(&self) -> bool {
@@ -50,8 +50,8 @@ impl Record {
 
     pub(super) fn extras_for_disk(&self) -> Extras {
         let mut extras = self.extras_with_notes();
-        if self.is_disputed && !self.has_ended() {
-            extras.set(DISPUTED, &[]);
+        if self.disputed_among > 0 && !self.has_ended() {
+            extras.set(DISPUTED, &self.disputed_among.to_be_bytes());
         }
         extras
     }
@@ -65,7 +65,7 @@ impl Record {
             self.returned_starts = varint::decode(bytes).ok()?.0.try_into().ok()?;
         }
         self.is_unconfirmed = self.extras.get(UNCONFIRMED).is_some();
-        self.is_disputed = self.extras.get(DISPUTED).is_some();
+        self.disputed_among = self.extras.get(DISPUTED).map_or(0, |size| size.try_into().map_or(1, u16::from_be_bytes));
         self.adoption = match self.extras.get(ADOPTION) {
             None => Adoption::Impossible,
             Some([0]) => Adoption::Possible,
