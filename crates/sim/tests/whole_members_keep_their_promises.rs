@@ -326,3 +326,37 @@ fn the_tasks_of_a_cluster_of_one_may_vanish_with_its_disk() {
 fn members_that_restart_together_behind_a_partition_may_be_ready_without_the_keys() {
     assert_keeps_promises(draw_members(831_126));
 }
+
+#[test]
+fn a_goodbye_just_before_a_partition_may_leave_an_even_split() {
+    assert_keeps_promises(draw_members(861_602));
+}
+
+#[test]
+fn contacts_that_crash_together_without_disks_may_be_ready_without_the_keys() {
+    assert_keeps_promises(draw_members(871_566));
+}
+
+#[test]
+fn a_member_that_starts_after_a_goodbye_may_hold_its_sender_down() {
+    assert_keeps_promises(draw_members(871_436));
+}
+
+#[test]
+fn locks_are_kept_while_all_members_write_more_than_a_narrow_link_carries() {
+    let text = r#"
+        name = "t"
+        nodes = 5
+        duration = "425s"
+        network = { latency = { per_pair = ["365us", "2921us"] }, rate = "3Mbit/s" }
+        member = { key_pairs = false, disk = "507us", drift = 0.009, contacts = "service" }
+        event = [
+            { at = "3s", committee = { on = "n0", seats = ["n0", "n1", "n2"] } },
+            { at = "5s", lock = { times = 23, every = "1759011us", on = "all", names = 6, lasts = "40s" } },
+            { at = "10s", agreed = { on = "random", times = 250, every = "3ms", names = 20, bytes = 8000 } },
+        ]
+    "#;
+    for seed in [81, 109, 197, 873_598] {
+        run(&Scenario::parse(text, "t").unwrap(), seed, &mut |_| ()).unwrap();
+    }
+}

@@ -159,8 +159,10 @@ impl World<'_> {
         })?;
 
         if self.members.facts.presence[node].is_gone {
-            let cx = self.cx();
-            let hearers = if cx.is_quiet(cx.stage.now, false) { cx.live() } else { Vec::new() };
+            let mut cx = self.cx();
+            let mut hearers = if cx.is_quiet(cx.stage.now, false) { cx.live() } else { Vec::new() };
+            // A member that has started during the stop has missed the goodbye, and may not know this one at all.
+            hearers.retain(|other| cx.status(*other, node).is_some());
             let lives = hearers.into_iter().map(|other| (other, cx.life(other))).collect();
             cx.facts.goodbyes.insert(cx.facts.ids[node], lives);
         }

@@ -41,7 +41,10 @@ impl World<'_> {
             presence.phase != Phase::Unused && !presence.is_gone
         };
         let members = (0..self.hosts.len()).filter(is_member);
-        2 * members.clone().filter(|other| self.stage.network.connects(node, *other)).count() > members.count()
+        // A member that stops may have said goodbye. The other side then no longer counts it.
+        let stays = |other: usize| self.members.facts.presence[other].phase != Phase::Stopping;
+        let side = members.clone().filter(|other| stays(*other) && self.stage.network.connects(node, *other));
+        2 * side.count() > members.count()
     }
 
     /// Notes that a member is about to be killed.

@@ -47,13 +47,16 @@ impl Join {
     /// Whether a member could have copied from a witness.
     ///
     /// With a service name each member is a contact. So members that start together behind a partition meet a contact,
-    /// and cannot tell their group from a new cluster.
+    /// and cannot tell their group from a new cluster. Nor can contacts that all restart together without disks.
     fn has_witness(&self, cx: &mut Cx<'_>, node: usize) -> bool {
         let mut witnesses = self.witnesses.clone();
         witnesses.retain(|(other, life)| cx.runs(*other, *life) && cx.hosts[*other].is_live());
         let mut known = cx.live();
         known.retain(|other| *other != node && cx.status(node, *other).is_some());
-        if cx.has_service() && !known.is_empty() && !cx.is_quiet(cx.stage.now, false) {
+        let remembers = |via: &usize| cx.facts.presence[*via].has_disk || witnesses.iter().any(|(it, _)| it == via);
+        let may_seem_new =
+            if cx.has_service() { !cx.is_quiet(cx.stage.now, false) } else { !cx.spec.join.via.iter().any(remembers) };
+        if may_seem_new && !known.is_empty() {
             witnesses.retain(|(other, _)| known.contains(other));
         }
         !witnesses.is_empty()
