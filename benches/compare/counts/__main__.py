@@ -23,6 +23,10 @@ from .workloads import WORKLOADS, Workload
 # A member keeps all messages of its first ten seconds for late subscribers. `Gossip` has waited two of them.
 _SETTLE_SECONDS = 9
 _PINGS = 1000
+# A receiver that passes messages on takes up to a third more instructions. The cluster starts again until it is a leaf.
+_MAX_CLUSTERS = 20
+# The most that a leaf sends, as a share of the bytes that it receives.
+_LEAF_SHARE = 0.25
 
 Counts = dict[str, float]
 
@@ -70,16 +74,27 @@ async def count_in_callgrind(cluster: Profiled, workload: Workload) -> Counts:
     }
 
 
+async def is_leaf(cluster: Gossip, member: int) -> bool:
+    """Whether a member only acknowledges what it gets. Its place in the tree of broadcasts is random."""
+    mesh = await cluster.client(member)
+    traffic = (await mesh.api.call("GET /v1/status"))["traffic"]
+    return bool(traffic["bytes_sent"] < traffic["bytes_received"] * _LEAF_SHARE)
+
+
 async def count_agents(workload: Workload) -> Counts:
     settle_seconds = _SETTLE_SECONDS if workload.counts_deliveries else 0
     native = Gossip(workload.members, disks=workload.disks)
     async with native.running():
         await asyncio.sleep(settle_seconds)
         counts = await count_in_kernel(native, workload)
-    profiled = Profiled(workload.members, workload.profiled, disks=workload.disks)
-    async with profiled.running():
-        await asyncio.sleep(settle_seconds)
-        return counts | await count_in_callgrind(profiled, workload)
+    for _ in range(_MAX_CLUSTERS):
+        profiled = Profiled(workload.members, workload.profiled, disks=workload.disks)
+        async with profiled.running():
+            await asyncio.sleep(settle_seconds)
+            counts |= await count_in_callgrind(profiled, workload)
+            if workload.profiled == workload.members or await is_leaf(profiled, 1):
+                return counts
+    sys.exit(f"error: the receiver has passed messages on in each of {_MAX_CLUSTERS} clusters")
 
 
 def count_ping(turns: str) -> Counts:

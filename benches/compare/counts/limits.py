@@ -1,8 +1,9 @@
 """The most that one operation may cost. Lower a limit when its count falls.
 
 Instructions and allocations are those of one agent. "sender" is the agent that has the writing clients, and "receiver"
-is the second agent, or the mean of the other two seats. System calls and datagrams are the sum of all agents. For a
-message, that sum is divided by its eight deliveries. Datagrams that the kernel cuts from one send count once.
+is a leaf of the broadcast tree, or the mean of the other two seats. System calls and datagrams are the sum of all
+agents. For a message, that sum is divided by its eight deliveries. Datagrams that the kernel cuts from one send count
+once.
 An agreed write takes about 14 datagrams on a busy machine, and up to 19.4 on an idle one.
 """
 
