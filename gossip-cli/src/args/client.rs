@@ -228,7 +228,7 @@ pub(crate) enum ClientCommand {
     Work(WorkArgs),
     /// List tasks, and why they wait
     Tasks(TasksArgs),
-    /// Show, cancel or repeat one task
+    /// Print the result of one task, cancel it or repeat it
     #[command(subcommand)]
     Task(TaskCommand),
     /// Describe this member to others by an agent card, or print one
