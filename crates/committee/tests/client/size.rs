@@ -49,12 +49,17 @@ fn are_equal(cluster: &mut Cluster, one: usize, other: usize) -> bool {
 
 #[test]
 fn many_writes_share_a_decision_with_and_without_a_stream_lane() {
-    for mut cluster in [Cluster::with_lane(1, 3, 3), Cluster::seated(1, 3, 3)] {
-        fill(&mut cluster, 0..60, 1000, 60);
-        let before = cluster.height(0);
-        fill(&mut cluster, 0..300, 1000, 150);
-        let decisions = cluster.height(0) - before;
-        assert!(decisions <= 20, "{decisions}");
+    for start in [Cluster::with_lane, Cluster::seated] {
+        let decisions_of = |seed| {
+            let mut cluster = start(seed, 3, 3);
+            fill(&mut cluster, 0..60, 1000, 60);
+            let before = cluster.height(0);
+            fill(&mut cluster, 0..300, 1000, 150);
+            cluster.height(0) - before
+        };
+        // One run takes 17 to 22 decisions, by chance.
+        let decisions: u64 = (1..=8).map(decisions_of).sum();
+        assert!(decisions <= 8 * 20, "{decisions}");
     }
 }
 
