@@ -376,11 +376,12 @@ impl<P: Peer> Membership<P> {
     }
 }
 
-/// Whether a member is known to read its packets late, and has just pinged this node.
+/// Whether a member is known to answer late, and has just pinged this node. Its lag may have been measured as its path.
 fn is_only_late<P: Peer>(cx: &Cx<'_, P>, member: Identity) -> bool {
     let Some(index) = cx.table.find(member.id) else { return false };
-    let lately = cx.now.saturating_sub(cx.config.membership.suspicion.patience);
+    let patience = cx.config.membership.suspicion.patience;
+    let is_late = !cx.table.lateness(index, cx.now).is_zero() || cx.table.response_timeout(index) > patience;
     cx.table.live_row(index).is_some_and(|row| row.member == member)
-        && !cx.table.lateness(index, cx.now).is_zero()
-        && cx.table.notes(index).was_heard_after(lately)
+        && is_late
+        && cx.table.notes(index).was_heard_after(cx.now.saturating_sub(patience))
 }
