@@ -218,7 +218,8 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
     }
     // A member that is forgotten cannot be removed any more.
     let next = if node.hears_all() {
-        "start the missing members or let a new one join; or cancel the tasks, which `gossip tasks` lists"
+        "start the missing members, or cancel the tasks, which `gossip tasks` lists; only if those members are gone \
+         for good, let a new one join: that starts the tasks here, even if they have run there"
     } else {
         "start the missing members; for one that will not come back, run `gossip force-leave NAME`"
     };
