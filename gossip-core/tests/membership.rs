@@ -332,6 +332,8 @@ fn a_member_that_fails_and_returns_again_and_again_is_said_once_to_flap() {
     let mut told = changes(&cluster, 1, 3);
     told.retain(|change| *change != MemberChange::Suspect);
     use MemberChange::{Down, Flapping, Up};
+    // A suspicion that is withdrawn ends with `Up`, too.
+    told.dedup_by(|change, before| *change == Up && *before != Down);
     assert_eq!(told, [Up, Down, Up, Down, Up, Down, Flapping, Down, Up]);
 }
 
