@@ -68,7 +68,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Prepares a ping to a random member. Those are too rare to measure each member's lag, so any member's lag counts.
-    /// That delays no verdict: the observers of a member decide about it, and have its promise.
+    /// The member's observers have its promise, and expect no such lag. Spare observers may confirm later for it.
     pub(in crate::membership) fn expect_lateness(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let is_longer = self.lateness.timeout(cx.now) > cx.table.lateness(index, cx.now);
         if is_longer && !self.promises.contains(index) && self.checks.get(cx.table, index).is_none() {
