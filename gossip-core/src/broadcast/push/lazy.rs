@@ -29,6 +29,8 @@ const LOADED_WAY: Duration = Duration::from_secs(1);
 /// Maximum number of announced messages that are awaited, in total and by first announcer.
 pub(crate) const MAX_MISSING: usize = 1024;
 const MAX_MISSING_EACH: usize = 256;
+/// Maximum number of announcers that are remembered for one message.
+const MAX_ANNOUNCERS: usize = 4;
 /// Maximum number of grafted messages that are remembered, to notice that a graft was too early.
 const MAX_ANSWERED: usize = 32;
 
@@ -37,9 +39,17 @@ const MAX_ANSWERED: usize = 32;
 struct Missing {
     since: Instant,
     due: Instant,
-    announcers: SmallVec<[LinkSlot; 4]>,
-    /// Index of the announcer to ask next, modulo their number.
-    next: usize,
+    /// In the order of their announcements.
+    announcers: SmallVec<[Announcer; MAX_ANNOUNCERS]>,
+    /// Number of rounds of grafts.
+    grafts: u8,
+}
+
+/// A neighbour that has announced a missing message.
+#[derive(Clone, Copy, Debug)]
+struct Announcer {
+    slot: LinkSlot,
+    /// Number of times that it was asked for the message.
     grafts: u8,
 }
 
@@ -88,19 +98,19 @@ impl Lazy {
     fn forget(&mut self, id: ShortId) -> Option<Missing> {
         let missing = self.missing.remove(&id)?;
         if let Some(first) = missing.announcers.first() {
-            self.each[usize::from(*first)] -= 1;
+            self.each[usize::from(first.slot)] -= 1;
         }
         Some(missing)
     }
 
     pub(crate) fn forget_link(&mut self, slot: LinkSlot) {
         self.missing.retain(|_, missing| {
-            missing.announcers.retain(|of| *of != slot);
+            missing.announcers.retain(|announcer| announcer.slot != slot);
             !missing.announcers.is_empty()
         });
         self.each = [0; MAX_LINKS];
         for missing in self.missing.values() {
-            self.each[usize::from(missing.announcers[0])] += 1;
+            self.each[usize::from(missing.announcers[0].slot)] += 1;
         }
     }
 
@@ -135,9 +145,41 @@ impl Lazy {
 }
 
 impl Missing {
+    fn new(now: Instant, due: Instant, slot: LinkSlot) -> Self {
+        Self { since: now, due, announcers: SmallVec::from_slice(&[Announcer { slot, grafts: 0 }]), grafts: 0 }
+    }
+
+    /// Remembers another announcer. Returns false if it is known already, or if there are enough.
+    fn add_announcer(&mut self, slot: LinkSlot) -> bool {
+        let is_added = self.announcers.len() < MAX_ANNOUNCERS && self.announcers.iter().all(|known| known.slot != slot);
+        if is_added {
+            self.announcers.push(Announcer { slot, grafts: 0 });
+        }
+        is_added
+    }
+
+    /// Begins a round of grafts, and returns whom to ask: the announcers that were asked least often, nearest first.
+    /// The round lasts until the nearest of them is overdue, so a long link does not hold up a short one.
+    fn begin_round(&mut self, now: Instant, timeout_of: impl Fn(LinkSlot) -> Duration) -> SmallVec<[LinkSlot; 2]> {
+        // After a request without an answer, two neighbours are asked at a time.
+        let count = if self.grafts == 0 { 1 } else { 2 };
+        let mut chosen: SmallVec<[LinkSlot; 2]> = SmallVec::new();
+        for _ in 0..count {
+            let others = self.announcers.iter_mut().filter(|announcer| !chosen.contains(&announcer.slot));
+            if let Some(next) = others.min_by_key(|announcer| (announcer.grafts, timeout_of(announcer.slot))) {
+                next.grafts += 1;
+                chosen.push(next.slot);
+            }
+        }
+        let timeout = chosen.iter().map(|slot| timeout_of(*slot)).min().unwrap_or_default();
+        self.due = now + timeout * (1 << self.grafts);
+        self.grafts += 1;
+        chosen
+    }
+
     /// Whether a neighbour was asked for the message.
     fn was_asked(&self, slot: Option<LinkSlot>) -> bool {
-        slot.is_some_and(|slot| self.announcers.iter().take(self.next).any(|of| *of == slot))
+        self.announcers.iter().any(|announcer| Some(announcer.slot) == slot && announcer.grafts > 0)
     }
 }
 
@@ -259,8 +301,10 @@ impl<P: Peer> Broadcast<P> {
         let wait = if asks { Duration::ZERO } else { self.lazy.wait(cx.table, super::should_retransmit_early(cx)) };
         let lazy = &mut self.lazy;
         if let Some(missing) = lazy.missing.get_mut(&id) {
-            if !missing.announcers.contains(&slot) && missing.announcers.len() < 4 {
-                missing.announcers.push(slot);
+            let is_new = missing.add_announcer(slot);
+            if let Some(link) = self.links.get(slot).filter(|_| is_new && missing.grafts > 0) {
+                // The backoff was meant for the announcers that have not answered.
+                missing.due = missing.due.min(cx.now + link.path.timeout());
             }
             if asks && missing.grafts == 0 {
                 missing.due = cx.now;
@@ -269,8 +313,7 @@ impl<P: Peer> Broadcast<P> {
             && usize::from(lazy.each[usize::from(slot)]) < MAX_MISSING_EACH
         {
             lazy.each[usize::from(slot)] += 1;
-            let announcers = SmallVec::from_slice(&[slot]);
-            lazy.missing.insert(id, Missing { since: cx.now, due: cx.now + wait, announcers, next: 0, grafts: 0 });
+            lazy.missing.insert(id, Missing::new(cx.now, cx.now + wait, slot));
             lazy.peak = lazy.peak.max(lazy.missing.len());
         } else {
             cx.stats.broadcast_announcements_ignored += 1;
@@ -280,7 +323,7 @@ impl<P: Peer> Broadcast<P> {
         self.lazy.next_graft = Some(self.lazy.next_graft.map_or(due, |next| next.min(due)));
     }
 
-    /// Asks neighbours for overdue messages that they announced, one neighbour after the other.
+    /// Asks neighbours for overdue messages that they announced.
     pub(in crate::broadcast) fn graft(&mut self, cx: &mut Cx<'_, P>) {
         if self.lazy.next_graft.is_none_or(|next| next > cx.now) {
             return;
@@ -288,27 +331,15 @@ impl<P: Peer> Broadcast<P> {
         let mut next: Option<Instant> = None;
         let mut asked: SmallVec<[(LinkSlot, ShortId); 16]> = SmallVec::new();
         let mut given_up: SmallVec<[ShortId; 16]> = SmallVec::new();
+        let is_lossy = super::should_retransmit_early(cx);
+        let timeout_of = |slot| self.links.get(slot).map_or(Duration::ZERO, |link| link.path.retry_after(is_lossy));
         for (id, missing) in &mut self.lazy.missing {
             if missing.due <= cx.now {
                 if missing.grafts >= MAX_GRAFTS {
                     given_up.push(*id);
                     continue;
                 }
-                // After a request without an answer, two neighbours are asked at a time.
-                let count = if missing.grafts == 0 { 1 } else { missing.announcers.len().min(2) };
-                let mut wait = Duration::ZERO;
-                for _ in 0..count {
-                    let slot = missing.announcers[missing.next % missing.announcers.len()];
-                    missing.next += 1;
-                    wait = wait.max(
-                        self.links
-                            .get(slot)
-                            .map_or(wait, |link| link.path.retry_after(super::should_retransmit_early(cx))),
-                    );
-                    asked.push((slot, *id));
-                }
-                missing.due = cx.now + wait * (1 << missing.grafts);
-                missing.grafts += 1;
+                asked.extend(missing.begin_round(cx.now, timeout_of).into_iter().map(|slot| (slot, *id)));
             }
             next = Some(next.map_or(missing.due, |next| next.min(missing.due)));
         }
@@ -338,15 +369,45 @@ mod tests {
     fn what_one_announcer_does_not_send_is_asked_of_two_at_a_time() {
         let mut lab = Lab::new(4);
         (1..4).for_each(|other| lab.link(0, other, Duration::from_millis(20)));
-        let grafts = |lab: &mut Lab| {
-            lab.now = lab.now + Duration::from_secs(10);
-            let (broadcast, mut cx) = lab.parts(0);
-            broadcast.graft(&mut cx);
-            cx.stats.broadcast_grafts
-        };
         let (broadcast, mut cx) = lab.parts(0);
         broadcast.links.all().iter().for_each(|slot| broadcast.note_announced(&mut cx, slot, ShortId(7), false));
-        assert_eq!([(); 3].map(|()| grafts(&mut lab)), [1, 3, 5]);
+        assert_eq!([(); 3].map(|()| grafts_after(&mut lab, 10_000)), [1, 3, 5]);
+    }
+
+    /// Returns a node with a far and a near neighbour, and their slots.
+    fn far_and_near() -> (Lab, [LinkSlot; 2]) {
+        let mut lab = Lab::new(3);
+        lab.link(0, 1, Duration::from_millis(200));
+        lab.link(0, 2, Duration::from_millis(10));
+        let slots: SmallVec<[LinkSlot; 2]> = lab.parts(0).0.links.all().iter().collect();
+        (lab, [slots[0], slots[1]])
+    }
+
+    /// Lets time pass, and returns the number of grafts so far.
+    fn grafts_after(lab: &mut Lab, millis: u64) -> u64 {
+        lab.now = lab.now + Duration::from_millis(millis);
+        let (broadcast, mut cx) = lab.parts(0);
+        broadcast.graft(&mut cx);
+        cx.stats.broadcast_grafts
+    }
+
+    #[test]
+    fn a_far_announcer_does_not_hold_up_the_requests_to_a_near_one() {
+        let (mut lab, slots) = far_and_near();
+        let (broadcast, mut cx) = lab.parts(0);
+        slots.iter().for_each(|slot| broadcast.note_announced(&mut cx, *slot, ShortId(7), true));
+        assert_eq!([0, 50, 100].map(|millis| grafts_after(&mut lab, millis)), [1, 3, 5]);
+    }
+
+    #[test]
+    fn a_near_announcer_that_comes_late_is_asked_before_a_far_one_is_overdue() {
+        let (mut lab, [far, near]) = far_and_near();
+        let (broadcast, mut cx) = lab.parts(0);
+        broadcast.note_announced(&mut cx, far, ShortId(7), true);
+        assert_eq!([0, 100].map(|millis| grafts_after(&mut lab, millis)), [1, 1]);
+        let (broadcast, mut cx) = lab.parts(0);
+        broadcast.note_announced(&mut cx, near, ShortId(7), false);
+        assert_eq!(grafts_after(&mut lab, 50), 3);
     }
 
     #[test]
@@ -366,9 +427,10 @@ mod tests {
         let mut lazy = Lazy::new();
         for id in (0..20).map(ShortId) {
             let now = Instant::from_micros(1_000_000);
-            let announcers = SmallVec::from_slice(&[5]);
+            let mut missing = Missing::new(now, now, 5);
+            missing.begin_round(now, |_| graft);
             lazy.each[5] += 1;
-            lazy.missing.insert(id, Missing { since: now, due: now, announcers, next: 1, grafts: 1 });
+            lazy.missing.insert(id, missing);
             lazy.on_message_arrived(now + graft, id, Some(5));
             lazy.came_again(now + tree, id);
         }
