@@ -240,7 +240,7 @@ fn a_neighbour_that_acknowledges_nothing_and_does_not_answer_is_given_up() {
     duel.run(5);
     assert!(duel.lab.nodes[&1].stats().broadcast_links_lost > 0);
     assert!(duel.heard[usize::from(tag::PUSH)] <= 2);
-    assert!(duel.drops > 0, "it is told so");
+    assert!(duel.drops >= 3, "it is told so, even if two packets are lost");
     // The member accepts every new link, and there is no other member. That must cost little.
     let before = duel.bytes_out;
     duel.run(60);

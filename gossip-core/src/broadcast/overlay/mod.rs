@@ -32,6 +32,9 @@ pub(crate) const MAX_QUESTIONS: usize = 16;
 /// Time for which packets count as being lost after a repeated check was answered, and extra tries of checks then.
 const LOSSY: Duration = Duration::from_secs(5);
 const MORE_TRIES: u32 = 3;
+/// Number of drops that a silent neighbour is sent. If it lives, packets are being lost. A child that misses the drop
+/// would go on waiting for pushes from this node.
+const DROP_COPIES: usize = 3;
 /// Number of queued questions and answers from which old ones are dropped.
 const LONG_QUEUE: usize = 16;
 /// Time for which a lost link, and a spurious timeout after it, are remembered.
@@ -455,7 +458,7 @@ impl<P: Peer> Broadcast<P> {
         self.overlay.refused = 0;
         if let Some(link) = self.links.get(slot) {
             let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
-            self.tell_link(cx, to, LinkKind::Drop, 0);
+            (0..DROP_COPIES).for_each(|_| self.tell_link(cx, to.clone(), LinkKind::Drop, 0));
         }
         self.remove_link(slot);
         self.check_all(cx);
