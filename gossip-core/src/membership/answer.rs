@@ -196,7 +196,7 @@ impl<P: Peer> Membership<P> {
 
     /// Handles a contact's cookie: repeats the JOIN with it.
     pub(super) fn handle_cookie(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, cookie: u64) {
-        if self.is_running() && self.joining.takes_cookie(cx.now, &cx.config.membership, from.addr) {
+        if self.is_running() && self.joining.takes_cookie(cx.now, &cx.config.membership, from.addr, cookie) {
             if from.row.is_some() || self.former.get(from.sender.id).is_some() {
                 self.joining.has_returned(from.addr);
             }

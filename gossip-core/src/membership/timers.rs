@@ -114,9 +114,9 @@ impl<P: Peer> Membership<P> {
             );
             cx.events.push(Event::Join { contact, result: Err(JoinError::NoAnswer) });
         }
-        while let Some(contact) = self.joining.due(cx.now, &cx.config.membership) {
+        while let Some((contact, cookie)) = self.joining.due(cx.now, &cx.config.membership) {
             self.join_by_stream(cx, &contact);
-            self.intents.push(cx.stats, Target::to(contact), Intent::Join { cookie: 0 });
+            self.intents.push(cx.stats, Target::to(contact), Intent::Join { cookie });
         }
     }
 

@@ -23,6 +23,9 @@ const BRISK: u32 = 3;
 const MAX_DOUBLINGS: u32 = 2;
 /// Longest time to wait for a contact's second answer, in units of `join_retry`. The contact may have been down before.
 const LONGEST_WAIT: u32 = 8;
+/// Number of further questions that repeat a cookie. A join then does not start over for each lost packet. Later
+/// questions have none, because a contact that has restarted may be unable to read those with a cookie.
+const COOKIE_REPEATS: u8 = 2;
 /// Length of a cookie period. A cookie is valid in the period in which it was made, and in the next one.
 const COOKIE_LIFE: Duration = Duration::from_secs(30);
 
@@ -39,6 +42,9 @@ struct Contact<P> {
     passing: Option<Instant>,
     /// When the first question was sent that the contact has not answered with a cookie.
     asked: Option<Instant>,
+    /// The contact's last cookie, and the number of questions that will still repeat it.
+    cookie: u64,
+    cookie_repeats: u8,
     /// End of the time in which a single question may be answered.
     retried: Option<Instant>,
     /// Whether a member was seen at this address since the application gave it.
@@ -60,6 +66,8 @@ impl<P> Contact<P> {
             failed: false,
             passing,
             asked: None,
+            cookie: 0,
+            cookie_repeats: 0,
             retried: None,
             met: false,
             merges: given,
@@ -301,11 +309,11 @@ impl<P: Peer> Joining<P> {
         None
     }
 
-    /// Returns the contact to ask now.
-    pub(in crate::membership) fn due(&mut self, now: Instant, config: &MembershipConfig) -> Option<P> {
+    /// Returns the contact to ask now, and the cookie for the question, or 0.
+    pub(in crate::membership) fn due(&mut self, now: Instant, config: &MembershipConfig) -> Option<(P, u64)> {
         self.next.filter(|next| *next <= now)?;
         if let Some(addr) = self.take_hurried(now, config) {
-            return Some(addr);
+            return Some((addr, 0));
         }
         let count = self.contacts.len();
         let asked = |at: &usize| self.contacts[at % count].asked_until.is_some();
@@ -322,7 +330,9 @@ impl<P: Peer> Joining<P> {
         self.next = Some(self.turn_at);
         let contact = &mut self.contacts[at % count];
         contact.asked.get_or_insert(now);
-        Some(contact.addr.clone())
+        let cookie = if contact.cookie_repeats > 0 { contact.cookie } else { 0 };
+        contact.cookie_repeats = contact.cookie_repeats.saturating_sub(1);
+        Some((contact.addr.clone(), cookie))
     }
 
     /// Returns the contact of [`Self::await_return`]. The others keep their turns, however often it is hurried.
@@ -347,9 +357,18 @@ impl<P: Peer> Joining<P> {
 
     /// Whether to answer a cookie from this contact. Only the first one after a question counts, because a slow contact
     /// sends one for each repeated question. Its next answer may take as long, so no contact is asked before.
-    pub(in crate::membership) fn takes_cookie(&mut self, now: Instant, config: &MembershipConfig, addr: &P) -> bool {
+    pub(in crate::membership) fn takes_cookie(
+        &mut self,
+        now: Instant,
+        config: &MembershipConfig,
+        addr: &P,
+        cookie: u64,
+    ) -> bool {
         let contact = self.contacts.iter_mut().find(|contact| contact.addr == *addr && contact.may_answer());
-        let Some(asked) = contact.and_then(|contact| contact.asked.take()) else { return false };
+        let Some(contact) = contact else { return false };
+        let Some(asked) = contact.asked.take() else { return false };
+        contact.cookie = cookie;
+        contact.cookie_repeats = COOKIE_REPEATS;
         let wait = (now.since(asked) * 3 / 2).min(config.join_retry * LONGEST_WAIT);
         self.next = self.next.map(|next| next.max(now + wait));
         true
@@ -375,6 +394,8 @@ impl<P: Peer> Joining<P> {
     pub(in crate::membership) fn welcomed(&mut self, addr: &P) -> bool {
         let Some(contact) = self.contacts.iter_mut().find(|contact| contact.addr == *addr) else { return false };
         (contact.asked_until, contact.met) = (None, true);
+        contact.asked = None;
+        contact.cookie_repeats = 0;
         self.restarted.take_if(|restarted| restarted == addr);
         // An answer is still reported after a reported failure.
         core::mem::take(&mut contact.report)
@@ -447,11 +468,11 @@ mod tests {
         let mut joining = Joining::new();
         joining.add(at(0), &config, 1_u64).unwrap();
         joining.add(at(0), &config, 2_u64).unwrap();
-        assert_eq!(joining.due(at(0), &config), Some(1));
+        assert_eq!(joining.due(at(0), &config), Some((1, 0)));
         assert_eq!(joining.due(at(0), &config), None);
-        assert_eq!(joining.due(at(1), &config), Some(2));
+        assert_eq!(joining.due(at(1), &config), Some((2, 0)));
         assert!(joining.welcomed(&1));
-        assert_eq!(joining.due(at(2), &config), Some(2));
+        assert_eq!(joining.due(at(2), &config), Some((2, 0)));
         assert_eq!((joining.expired(at(10)), joining.expired(at(10))), (Some(2), None));
         assert_eq!((joining.due(at(11), &config), joining.poll_timeout()), (None, None));
     }
@@ -464,7 +485,7 @@ mod tests {
         let mut now = at(0);
         let waits: Vec<u32> = (0..6)
             .map(|_| {
-                assert_eq!(joining.due(now, &config), Some(1));
+                assert_eq!(joining.due(now, &config), Some((1, 0)));
                 let next = joining.poll_timeout().unwrap();
                 let wait = next.since(now).as_micros() / retry.as_micros();
                 now = next;
@@ -484,7 +505,7 @@ mod tests {
             joining.ask_once(now, &config, &1, true);
             joining.await_return(now, &config, &1, false);
             assert_eq!(joining.expired(now), None);
-            assert_eq!(joining.due(now, &config), Some(1));
+            assert_eq!(joining.due(now, &config), Some((1, 0)));
         }
     }
 
@@ -493,14 +514,14 @@ mod tests {
         let config = MembershipConfig::default();
         let mut joining = Joining::new();
         joining.add_quietly(at(0), Duration::from_millis(200), &config, &1_u64);
-        assert_eq!(joining.due(at(0), &config), Some(1));
+        assert_eq!(joining.due(at(0), &config), Some((1, 0)));
         assert_eq!((joining.expired(at(1)), joining.due(at(1), &config)), (None, None));
         assert!(
-            joining.takes_cookie(at(1), &config, &1) && joining.is_contact(&1),
+            joining.takes_cookie(at(1), &config, &1, 9) && joining.is_contact(&1),
             "a cookie and a welcome still count"
         );
         assert_eq!(joining.expired(at(10)), None);
-        assert!(!joining.takes_cookie(at(10), &config, &1) && !joining.is_contact(&1));
+        assert!(!joining.takes_cookie(at(10), &config, &1, 9) && !joining.is_contact(&1));
     }
 
     #[test]
@@ -509,13 +530,28 @@ mod tests {
         let moment = |units: u32| at(0) + config.join_retry * units;
         joining.add(at(0), &config, 1_u64).unwrap();
         for units in 0..2 {
-            assert_eq!(joining.due(moment(units), &config), Some(1));
+            assert_eq!(joining.due(moment(units), &config), Some((1, 0)));
         }
-        assert!(joining.takes_cookie(moment(2), &config, &1) && !joining.takes_cookie(moment(2), &config, &1));
+        assert!(joining.takes_cookie(moment(2), &config, &1, 9) && !joining.takes_cookie(moment(2), &config, &1, 9));
         assert_eq!(joining.poll_timeout(), Some(moment(5)));
-        assert_eq!(joining.due(moment(5), &config), Some(1));
-        assert!(joining.takes_cookie(moment(30), &config, &1));
+        assert_eq!(joining.due(moment(5), &config), Some((1, 9)));
+        assert!(joining.takes_cookie(moment(30), &config, &1, 9));
         assert_eq!(joining.poll_timeout(), Some(moment(38)), "the contact was down for a while");
+    }
+
+    #[test]
+    fn a_cookie_is_repeated_twice_unless_the_contact_has_let_this_node_in() {
+        let config = MembershipConfig::default();
+        let mut joining = Joining::new();
+        let cookie_at = |joining: &mut Joining<u64>, seconds| joining.due(at(seconds), &config).unwrap().1;
+        joining.add(at(0), &config, 1).unwrap();
+        assert_eq!(cookie_at(&mut joining, 0), 0);
+        assert!(joining.takes_cookie(at(0), &config, &1, 9));
+        assert_eq!([2, 4, 6].map(|seconds| cookie_at(&mut joining, seconds)), [9, 9, 0]);
+
+        assert!(joining.takes_cookie(at(6), &config, &1, 10) && joining.welcomed(&1));
+        joining.ask_once(at(20), &config, &1, true);
+        assert_eq!(cookie_at(&mut joining, 20), 0);
     }
 
     #[test]
