@@ -240,8 +240,13 @@ impl<P: Peer> KvState<P> {
 
     /// Returns how long to wait for the first part of an answer.
     fn patience(&self, cx: &Cx<'_, P>, with: &P) -> Duration {
+        self.answer_timeout(cx, with) * (1 << self.pull.unheard)
+    }
+
+    /// Returns the same time without the backoff for unanswered requests.
+    fn answer_timeout(&self, cx: &Cx<'_, P>, with: &P) -> Duration {
         let usual = if self.pull.answers.is_measured() { self.pull.answers.timeout() } else { Duration::ZERO };
-        usual.max(patience(cx, with)) * (1 << self.pull.unheard)
+        usual.max(patience(cx, with))
     }
 
     /// Plans the open request again if packets of it were lost. Otherwise each loss would stall a long transfer until the
@@ -340,9 +345,12 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Notes a page from another member. If that member was asked, anything that it has to send follows the page.
-    pub(in crate::kv) fn note_page(&mut self, from: &P) {
+    /// So the backoff ends, which may be a minute long after a lag.
+    pub(in crate::kv) fn note_page(&mut self, cx: &Cx<'_, P>, from: &P) {
+        let until = cx.now + self.answer_timeout(cx, from);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) {
             open.is_heard = true;
+            open.until = open.until.min(until);
         }
     }
 

@@ -105,7 +105,7 @@ impl<P: Peer> KvState<P> {
     }
 
     pub(in crate::kv) fn handle_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
-        self.note_page(from.addr);
+        self.note_page(cx, from.addr);
         if page.fingerprints.1 == self.store.fingerprint_of_all() {
             self.take_context(cx, from, page);
             return;
