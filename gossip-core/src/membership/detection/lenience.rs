@@ -61,6 +61,11 @@ impl Lenience {
         self.recent_count(now) == Self::FLAPPING_THRESHOLD
     }
 
+    /// Whether the member flaps, and the application has been told so.
+    pub(in crate::membership) fn is_reported_as_flapping(&self, now: Instant) -> bool {
+        self.is_flapping(now) && !self.is_flapping_unreported
+    }
+
     /// Returns true once after the member has begun to flap.
     pub(in crate::membership) fn take_news(&mut self) -> bool {
         core::mem::take(&mut self.is_flapping_unreported)
@@ -164,6 +169,14 @@ mod tests {
         assert!(lenience.is_flapping(at(5619)) && !lenience.is_flapping(at(5620)));
         lenience.refuted(at(5700));
         assert!(lenience.take_news(), "it flaps anew");
+    }
+
+    #[test]
+    fn suspicions_are_hidden_only_after_the_report_of_flapping() {
+        let mut lenience = Lenience::default();
+        [5000, 5005, 5010].into_iter().for_each(|now| lenience.refuted(at(now)));
+        assert!(!lenience.is_reported_as_flapping(at(5011)));
+        assert!(lenience.take_news() && lenience.is_reported_as_flapping(at(5011)));
     }
 
     #[test]

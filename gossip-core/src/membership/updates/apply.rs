@@ -267,12 +267,13 @@ impl<P: Peer> Membership<P> {
     pub(in crate::membership) fn tell(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, change: MemberChange) {
         let trouble = cx.table.notes_mut(index).trouble_mut_if();
         let flapping = trouble.as_ref().is_some_and(|trouble| trouble.lenience.is_flapping(cx.now));
+        let hides_suspicions = trouble.as_ref().is_some_and(|it| it.lenience.is_reported_as_flapping(cx.now));
         let change = match change {
             MemberChange::Up if flapping && trouble.is_some_and(|trouble| trouble.lenience.take_news()) => {
                 MemberChange::Flapping
             }
             // A flapping member that is suspected once more is not reported.
-            MemberChange::Suspect if flapping => return,
+            MemberChange::Suspect if hides_suspicions => return,
             change => change,
         };
         let row = cx.table.row(index);
