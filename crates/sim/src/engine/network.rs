@@ -234,11 +234,23 @@ impl Network {
         }
     }
 
-    /// Whether a segment of a stream is lost.
-    pub(super) fn loses_segment(&mut self, now: Instant, from: usize, to: usize, random: &mut Random) -> bool {
-        random.chance(self.spec.loss)
-            | self.links.loses(from, to)
-            | self.bursts.as_mut().is_some_and(|all| all.loses(now, from, to))
+    /// Returns how many tries of a stream's segment are lost in a row. The first is made now, and the others at the times
+    /// of `repeats`. A burst may have ended by then.
+    pub(super) fn segment_losses(
+        &mut self,
+        now: Instant,
+        repeats: impl Iterator<Item = Instant>,
+        (from, to): (usize, usize),
+        random: &mut Random,
+    ) -> u32 {
+        let mut is_lost_at_random = || random.chance(self.spec.loss) | self.links.loses(from, to);
+        if !(is_lost_at_random() | self.bursts.as_mut().is_some_and(|all| all.loses(now, from, to))) {
+            return 0;
+        }
+        let mut state = self.bursts.as_ref().and_then(|all| all.state(from, to));
+        let is_lost =
+            |at: &Instant| is_lost_at_random() | self.bursts.as_mut().is_some_and(|all| all.will_lose(*at, &mut state));
+        1 + repeats.take_while(is_lost).count() as u32
     }
 
     /// Time until fewer than `bytes` bytes are queued in front of an uplink. `None` if that is so now.

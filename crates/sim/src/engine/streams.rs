@@ -1,9 +1,9 @@
 //! The stream lane: an ordered, reliable stream of frames from each node to each other node, over the same network.
 //!
 //! A lost segment costs bytes of the uplink and a round trip, doubled with each further loss, but never the frame. A
-//! partition or the end of a process breaks the stream. Its frames are lost then, and the sender learns that the stream
-//! failed. There is no congestion control: a stream sends as fast as its uplink allows, but fills only a part of the
-//! uplink's queue, to leave room for datagrams.
+//! partition, the end of a process or a long stall breaks the stream. Its frames are lost then, and the sender learns
+//! that the stream failed. There is no congestion control: a stream sends as fast as its uplink allows, but fills only a
+//! part of the uplink's queue, to leave room for datagrams.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
@@ -24,6 +24,8 @@ const PIECE: usize = 16 * SEGMENT;
 const WINDOW: u64 = 32_000;
 /// Number of losses of one segment that break the stream.
 const TRIES: u32 = 10;
+/// Time without an acknowledgement that breaks the stream, as the adapters set it on Linux.
+const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of frames queued for one peer. Further frames are dropped.
 const MAX_FRAMES: usize = 64;
 /// Time after which a sender gives up a connection without an answer.
@@ -95,16 +97,21 @@ impl Stage {
             }
             let piece = PIECE.min(frame.bytes.len() - frame.sent);
             let round_trip = self.network.sample_latency(from, to) * 2;
+            let delay_after = |losses: u32| round_trip * ((1 << losses) - 1);
             let (mut resent, mut delay) = (0, Duration::ZERO);
             for _ in 0..piece.div_ceil(SEGMENT) {
-                let is_lost = |_: &u32| self.network.loses_segment(self.now, from, to, &mut self.streams.random);
-                let losses = (0..TRIES).take_while(is_lost).count() as u32;
+                let repeats = (1..TRIES).map(|losses| self.now + delay_after(losses));
+                let losses = self.network.segment_losses(self.now, repeats, (from, to), &mut self.streams.random);
                 if losses == TRIES {
                     self.break_stream(from, to, DIAL_TIMEOUT);
                     return;
                 }
+                if delay_after(losses) > ACK_TIMEOUT {
+                    self.time_out_stream(from, to, round_trip);
+                    return;
+                }
                 resent += losses as usize * SEGMENT.min(piece);
-                delay = delay.max(round_trip * ((1 << losses) - 1));
+                delay = delay.max(delay_after(losses));
             }
             let departs = self.network.stream_out(self.now, from, piece + resent);
             frame.arrives = frame.arrives.max(departs + round_trip / 2 + delay);
@@ -123,6 +130,13 @@ impl Stage {
                 self.observe(&Observation::Sent { node: from, bytes: resent, of: Parts::default() });
             }
         }
+    }
+
+    /// Breaks a stream that gets no acknowledgement. Later frames wait for the timeout and for the next handshake.
+    fn time_out_stream(&mut self, from: usize, to: usize, round_trip: Duration) {
+        self.break_stream(from, to, ACK_TIMEOUT);
+        let next = Connection { frames: VecDeque::new(), last: self.now + ACK_TIMEOUT + round_trip };
+        self.streams.open.insert((from, to), next);
     }
 
     /// Drops everything queued on a stream. The sender learns of it after this delay.
