@@ -27,6 +27,7 @@ async fn eight_nodes_that_know_one_address_reach_each_other_in_all_pairs() {
     let patient = || {
         let mut config = config();
         config.node.membership = gossip_core::Config::wan().membership;
+        config.node.direct = gossip_core::Config::wan().direct;
         config
     };
     let nodes = cluster_with(8, patient).await;
