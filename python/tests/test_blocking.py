@@ -81,6 +81,12 @@ class BlockingTest(unittest.TestCase):
     def test_a_lost_lock_wakes_the_main_thread(self) -> None:
         self.lose_lock(PATIENCE)
 
+    def test_a_lost_lock_wakes_a_main_thread_that_missed_the_first_signal(self) -> None:
+        senders = iter([lambda *_: None])
+        send = signal.pthread_kill
+        with mock.patch("signal.pthread_kill", lambda *arguments: next(senders, send)(*arguments)):
+            self.lose_lock(PATIENCE)
+
     def test_a_lost_lock_interrupts_another_thread(self) -> None:
         with ThreadPoolExecutor() as threads:
             threads.submit(self.lose_lock, 0.01).result()

@@ -161,6 +161,9 @@ def _opening(method: Callable[P, mesh.Opening]) -> "staticmethod[P, Mesh]":
     return staticmethod(functools.wraps(method)(lambda *a, **k: Mesh(_wait(lambda: method(*a, **k)))))
 
 
+_FIRST_WAKE_PAUSE = 0.01
+
+
 class _Interrupt:
     """Raises `LockLost` in the thread that made it, until `disarm`. On Unix a signal wakes a waiting main thread."""
 
@@ -177,8 +180,15 @@ class _Interrupt:
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(
                     ctypes.c_ulong(self._thread.ident), ctypes.py_object(LockLost)
                 )
-                if self._uses_signal:
-                    signal.pthread_kill(self._thread.ident, signal.SIGURG)
+        if self._uses_signal:
+            self._wake(_FIRST_WAKE_PAUSE)
+
+    def _wake(self, pause: float) -> None:
+        """Repeats the signal at growing pauses. One that comes just before a system call does not interrupt it."""
+        with self._turn:
+            if self._thread and self._thread.ident:
+                signal.pthread_kill(self._thread.ident, signal.SIGURG)
+                asyncio.get_running_loop().call_later(pause, self._wake, pause * 2)
 
     def disarm(self) -> None:
         with self._turn:
