@@ -381,7 +381,7 @@ fn is_only_late<P: Peer>(cx: &Cx<'_, P>, member: Identity) -> bool {
     let Some(index) = cx.table.find(member.id) else { return false };
     let patience = cx.config.membership.suspicion.patience;
     let is_late = !cx.table.lateness(index, cx.now).is_zero() || cx.table.response_timeout(index) > patience;
-    // If all answer late, this node may be the one that lags. What it has just read is then a round trip old.
+    // If all answer late, this node may be the one that lags. The last ping is then a round trip old.
     let lately = cx.now.saturating_sub(patience.saturating_sub(cx.table.typical_round_trip()));
     cx.table.live_row(index).is_some_and(|row| row.member == member)
         && is_late
