@@ -20,7 +20,7 @@ pub(crate) fn released(name: &str) -> Vec<PathBuf> {
 }
 
 /// Unpacks the folder of this name from each release, and returns it with the answers of its last agent.
-fn unpacked(name: &str) -> impl Iterator<Item = (Site, Value)> {
+pub(crate) fn unpacked(name: &str) -> impl Iterator<Item = (Site, Value)> {
     released(&format!("{name}.tar.gz")).into_iter().map(move |archive| {
         println!("{}", archive.display());
         let site = Site::unlabelled();
@@ -76,6 +76,29 @@ fn a_released_data_folder_opens_with_every_key() {
         assert_same(&held(&agent), &before);
         agent.run(&["set", "early/text", "new"]).ok();
         assert_eq!(agent.run(&["get", "early/text"]).ok().stdout, "new\n");
+    }
+}
+
+#[test]
+fn a_released_folder_with_retired_writers_and_a_ledger_counts_on() {
+    for (site, before) in unpacked("retired-killed").chain(unpacked("retired-stopped")) {
+        let runs = before["runs"].as_u64().unwrap();
+        let a = start(&site);
+        assert_same(&held(&a), &before);
+        let limits = a.ask(&["status"])["limits"].take();
+        let used =
+            |name| limits.as_array().unwrap().iter().find(|it| it["name"] == name).unwrap()["used"].as_u64().unwrap();
+        assert!(used("writers") < runs && used("ledger_bytes") > 0, "{limits}");
+        a.run(&["incr", "count"]).ok();
+        stop(a);
+
+        let a = start(&site);
+        let b = site.start("b", &["--join", a.addr()]);
+        b.run(&["incr", "count"]).ok();
+        let expected = format!("{}\n", runs + 2);
+        for agent in [&a, &b] {
+            agent.poll("every count", |agent| (agent.run(&["get", "count"]).stdout == expected).then_some(()));
+        }
     }
 }
 
@@ -203,6 +226,19 @@ fn a_released_snapshot_restores_its_keys_and_its_tokens_go_on_rising() {
         let agreed = agent.ask(&["list", "--agreed"]);
         assert!(has_all(&agreed["entries"], &before["agreed"]), "{agreed}, before: {}", before["agreed"]);
         assert!(next_token(&agent) > before["token"].as_u64().unwrap());
+    }
+}
+
+/// Only the committee remembers the first tasks, so no copy of them can reveal the repetitions.
+#[test]
+fn a_released_idempotency_key_starts_no_second_task() {
+    for (site, before) in unpacked("once-killed").chain(unpacked("once-stopped")) {
+        let agent = site.start("a", &["--data-dir", &site.arg("data"), "--tag", "host=a"]);
+        let _worker = agent.stream_of_text(&["work", "--can", "pay", "--", "cat"]);
+        for (key, needs) in [("plain", &[][..]), ("tagged", &["--tag", "host=a"])] {
+            let submit = ["submit", "--can", "pay", "--text", "", "--once", "--wait", "--idempotency-key", key];
+            agent.run(&[&submit, needs].concat()).refused(1, &["same idempotency key", before[key].as_str().unwrap()]);
+        }
     }
 }
 

@@ -146,5 +146,6 @@ fn every_key_and_member_of_a_released_snapshot_is_there() {
 #[test]
 #[ignore = "writes the snapshot of this version"]
 fn write() {
-    fs::write(folder().join(concat!(env!("CARGO_PKG_VERSION"), ".snapshot")), snapshot()).unwrap();
+    let version = env!("CARGO_PKG_VERSION").trim_end_matches("+dev");
+    fs::write(folder().join(format!("{version}.snapshot")), snapshot()).unwrap();
 }

@@ -11,3 +11,4 @@ mod shards;
 mod stream_lane;
 mod streams;
 mod support;
+mod upgrade;

@@ -8,6 +8,7 @@ use serde_json::json;
 use super::own_member::{command, inviting};
 use super::{Session, one, two};
 use crate::support::Site;
+use crate::upgrade::unpacked;
 
 #[test]
 fn a_model_lists_the_tasks_that_it_holds_and_awaits_with_their_inputs() {
@@ -44,6 +45,20 @@ fn a_named_model_gets_its_mail_and_its_result_once_after_a_restart() {
     coder.call("members", &json!({}));
     coder.end();
     assert_eq!(std::fs::read_dir(site.path("state/gossip/mcp")).unwrap().count(), 0);
+}
+
+#[test]
+fn a_released_store_keeps_its_mail_its_results_and_its_awaited_task() {
+    let long = "A LARGE TASK\n".repeat(6000);
+    for (site, before) in unpacked("mcp-killed").chain(unpacked("mcp-stopped")) {
+        let mut coder = Session::start(&mut command(&site, &["--name", "coder", "--invite-file", &site.arg("invite")]));
+        assert_eq!(coder.call("show_tasks", &json!({}))["missing"][0]["task"], before["awaited"]);
+        assert_eq!(coder.call("receive_messages", &json!({}))["messages"][0]["data"], "grüße");
+        assert_eq!(coder.call("show_tasks", &json!({ "task": before["short"] }))["result"], "SHORT");
+        let last_part = coder.call("show_tasks", &json!({ "task": before["long"], "offset": 60_000 }));
+        assert_eq!(last_part["result"], long[60_000..]);
+        coder.end();
+    }
 }
 
 #[test]
