@@ -30,6 +30,7 @@ mod former_members;
 mod gaps;
 mod hostile;
 mod identities;
+mod jammed;
 mod journal;
 mod kv;
 mod kv_hard;
