@@ -1,14 +1,16 @@
-"""Models of pydantic arrive as they were sent, or raise."""
+"""Models of pydantic arrive as they were sent, or cause a warning or an error."""
 
 import importlib.util
 import json
 import unittest
 from dataclasses import make_dataclass
+from pathlib import Path
 from typing import Any
 from uuid import UUID, uuid4
 
 from gossip_mesh import InvalidInput, call
-from gossip_mesh._values import decode, decode_shared, encode
+from gossip_mesh._annotations import warn_once
+from gossip_mesh._values import decode, encode
 
 from .test_compatibility import annotated
 
@@ -16,6 +18,7 @@ from .test_compatibility import annotated
 @unittest.skipUnless(importlib.util.find_spec("pydantic"), "needs pydantic")
 class ModelTest(unittest.TestCase):
     def setUp(self) -> None:
+        warn_once.cache_clear()
         self.pydantic = importlib.import_module("pydantic")
         self.model = self.pydantic.create_model
         self.change = self.model(
@@ -56,15 +59,32 @@ class ModelTest(unittest.TestCase):
         self.assertEqual(json.loads(encode(change)), fields)
         self.assertEqual(encode(decode(encode(change), dict)), encode(fields))
 
-    def test_a_subclass_needs_its_own_name_in_the_kind(self) -> None:
-        refund = self.model("Refund", __base__=self.change, amount=(int, ...))
-        value = refund(amount=5)
-        self.assertRaisesRegex(InvalidInput, "Refund would arrive as", call, annotated(self.change), value)
-        self.assertRaisesRegex(InvalidInput, "Refund would arrive as", decode, encode(value), self.change)
+    def test_a_subclass_arrives_as_its_base_with_one_warning(self) -> None:
+        value = self.model("Refund", __base__=self.change, amount=(int, ...))(amount=5)
+        for kind in self.change, self.change | None:
+            warn_once.cache_clear()
+            with self.assertLogs("gossip_mesh") as logged:
+                copies = [decode(call(annotated(kind), value).data, kind) for _ in range(2)]
+            self.assertEqual([(type(it), it.id) for it in copies], [(self.change, value.id)] * 2)
+            (warning,) = logged.output
+            self.assertIn("'amount'", warning)
         self.assertRaises(InvalidInput, encode, self.model("Holder", it=(self.change, ...))(it=value))
-        self.assertEqual(decode_shared(encode(value), self.change).id, value.id)
+
+    def test_a_union_takes_the_class_with_all_fields_without_a_warning(self) -> None:
+        refund = self.model("Refund", __base__=self.change, amount=(int, ...))
+        older = self.model("Refund", amount=(int, ...))
+        value = refund(amount=5)
         either = self.change | refund
-        self.assertEqual(decode(call(annotated(either), value).data, either), value)
+        with self.assertNoLogs("gossip_mesh"):
+            self.assertEqual(decode(call(annotated(either), value).data, either), value)
+            self.assertEqual(decode(encode(older(amount=5)), either).amount, 5)
+
+    def test_a_lost_field_of_an_inner_model_causes_a_warning(self) -> None:
+        refund = self.model("Refund", __base__=self.change, amount=(int, ...))
+        value = self.model("Holder", it=(refund, ...))(it=refund(amount=5))
+        with self.assertLogs("gossip_mesh") as logged:
+            decode(encode(value), self.model("Holder", it=(self.change, ...)))
+        self.assertIn("'amount'", logged.output[0])
 
     def test_a_newer_form_of_a_model_passes_with_a_warning(self) -> None:
         newer = self.model("Change", name=(str, ...), town=(str, "Ulm"))
@@ -74,3 +94,15 @@ class ModelTest(unittest.TestCase):
 
     def test_bytes_in_a_dict_reach_a_model(self) -> None:
         self.assertEqual(decode(encode({"data": b"abc"}), self.model("File", data=(bytes, ...))).data, b"abc")
+
+    def test_objects_beside_bytes_reach_only_a_model_that_decodes_base64(self) -> None:
+        fields = {"data": b"abc", "path": Path("a")}
+        file = self.model("File", data=(self.pydantic.Base64Bytes, ...), path=(Path, ...))
+        with self.assertLogs("gossip_mesh"):
+            self.assertEqual(dict(decode(encode(fields), file)), fields)
+        for kind in bytes, self.pydantic.SecretBytes:
+            self.assertRaises(InvalidInput, decode, encode(fields), self.model("File", data=(kind, ...)))
+
+    def test_a_union_passes_over_a_model_that_cannot_write_the_value(self) -> None:
+        anything = self.model("Anything", __config__={"extra": "allow"})
+        self.assertEqual(decode(encode({"data": b"abc"}), anything | dict), {"data": b"abc"})

@@ -226,15 +226,25 @@ class ValueTest(unittest.TestCase):
         self.assertEqual(call(with_prefix, DAY).data, encode(DAY))
         self.assertRaises(InvalidInput, call, with_prefix)
 
-    def test_a_value_does_not_arrive_as_another_class(self) -> None:
+    def test_a_decorated_function_takes_several_arguments_in_a_dict(self) -> None:
+        def add(first: int, second: int) -> int:
+            return first + second
+
+        decorated = functools.wraps(add)(lambda *args: add(*args))
+        self.assertEqual(received(decorated, {"$args": [1, 2], "$kwargs": {}}), 3)
+
+    def test_a_subclass_without_further_fields_arrives_as_its_base(self) -> None:
         class Lion(Cat): ...
 
         def feed(boxes: list[Box[Cat]]) -> None: ...
 
-        self.assertRaisesRegex(InvalidInput, "boxes of feed: .* Lion", call, feed, [Box([Cat("a"), Lion("b")])])
+        data = call(feed, [Box([Cat("a"), Lion("b")])]).data
+        self.assertEqual(decode(data, list[Box[Cat]]), [Box([Cat("a"), Cat("b")])])
+
+    def test_equal_members_of_two_enums_arrive_as_the_first(self) -> None:
         Size = enum.IntEnum("Size", "SMALL")
         Rank = enum.IntEnum("Rank", "FIRST")
-        self.assertRaisesRegex(InvalidInput, "several types", decode, encode(Rank.FIRST), Size | Rank)
+        self.assertIs(decode(encode(Rank.FIRST), Size | Rank), Size.SMALL)
 
     def test_options_take_spans_and_uuids(self) -> None:
         fields = Target.of("mail").fields({"delay": timedelta(minutes=1), "idempotency_key": UUID(int=1)})

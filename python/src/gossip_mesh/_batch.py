@@ -5,9 +5,9 @@ from collections import deque
 from collections.abc import Generator, Iterable, Sized
 from typing import Any
 
-from ._calls import Target
 from ._loops import running_loop, tell
 from ._progress import Progress
+from ._signature import encode_arguments
 from ._submitter import Submitter
 from ._ticket import Ticket
 from ._values import Json, decode_result
@@ -21,13 +21,10 @@ _MAX_BYTES = 24 << 20
 class Batch:
     """Reads the values and the results in the caller's thread, which need not be that of the mesh's loop."""
 
-    def __init__(
-        self, submitter: Submitter, target: Target, fields: Json, kind: object, *, return_exceptions: bool
-    ) -> None:
+    def __init__(self, submitter: Submitter, fields: Json, kind: object, *, return_exceptions: bool) -> None:
         self.results: list[Any] = []
         self._submitter = submitter
         self._loop = submitter.client.loop
-        self._target = target
         self._fields = fields
         self._kind = kind
         self._returns_exceptions = return_exceptions
@@ -70,7 +67,7 @@ class Batch:
 
     def _add(self, value: object, bar: Progress) -> None:
         try:
-            ticket = Ticket(self._target.encode((value,), {}), self._fields)
+            ticket = Ticket(encode_arguments((value,), {}), self._fields)
         except Error as error:
             if not self._returns_exceptions:
                 raise

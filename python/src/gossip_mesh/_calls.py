@@ -8,7 +8,6 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypedDict, TypeVar, cast, overload
 from uuid import UUID
 
-from ._marks import has_records
 from ._signature import Signature, encode_arguments
 from ._values import Json, millis
 from .errors import InvalidInput
@@ -152,13 +151,6 @@ class Target:
             fields["idempotency_key"] = str(key)
         return fields
 
-    def encode(self, args: tuple[object, ...], kwargs: Mapping[str, object]) -> bytes:
-        """The input of a task. Raises InvalidInput for an argument that would arrive as its base class."""
-        data = encode_arguments(args, kwargs)
-        if self.signature and has_records(data):
-            self.signature.check_classes(args, kwargs)
-        return data
-
 
 @dataclass(frozen=True, slots=True)
 class Call(Generic[T_co]):
@@ -191,4 +183,4 @@ def call(function: Any, /, *args: Any, **kwargs: Any) -> Call[Any]:
     target = Target.of(function)
     if target.signature:
         target.signature.check_call(args, kwargs)
-    return Call(target, target.encode(args, kwargs))
+    return Call(target, encode_arguments(args, kwargs))

@@ -13,7 +13,7 @@ from ._http import Interrupted, log
 from ._messages import tag_list
 from ._session import Session
 from ._system import IS_WINDOWS
-from ._values import Json, Kind, decode_shared, encode, from_field, millis, to_field
+from ._values import Json, Kind, decode, encode, from_field, millis, to_field
 from .errors import Busy, LockLost, NotFound, Unconfirmed
 
 # The time that the committee has to answer a claim that does not wait.
@@ -181,7 +181,7 @@ class Committee(Session):
             entry = await self.api.call("GET /v1/committee/key", key=key)
         except NotFound:
             return None, 0
-        return decode_shared(from_field("value", entry), kind), entry["version"]
+        return decode(from_field("value", entry), kind), entry["version"]
 
     async def set_agreed(self, key: str, value: object, *, if_version: int | None = None) -> int:
         """Writes an agreed key, and returns its version. Raises `Conflict` if it has another than `if_version`."""

@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 from ._feed import Feed
 from ._session import Session, batches
-from ._values import Json, Kind, decode_shared, encode, from_field, millis, to_field
+from ._values import Json, Kind, decode, encode, from_field, millis, to_field
 from .errors import NotFound, Unconfirmed
 
 
@@ -21,7 +21,7 @@ class Change:
 
 def _value(entry: Json, kind: Kind) -> Any:
     """Counters, sets and the other types come as the agent shows them."""
-    return decode_shared(from_field("value", entry), kind) if entry.get("type") == "register" else entry.get("value")
+    return decode(from_field("value", entry), kind) if entry.get("type") == "register" else entry.get("value")
 
 
 class Keys(Session):

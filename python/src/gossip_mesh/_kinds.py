@@ -13,15 +13,15 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from enum import Enum
 from pathlib import PurePath
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal, NamedTuple, TypeVar
 
 from ._annotations import warn_once, written_annotations
 from ._marks import COLLECTIONS, SCALARS, Mark, Marked, dumps, loads, to_json
-from ._models import Fields, ignored_keys, is_model, restore_unset, subclass_with_all_keys
+from ._models import Fields, has_undecoded_bytes, is_model, lost_fields, restore_unset
 from .errors import InvalidInput
 
-# Whether the reader has asked for just the fields of its kind.
-TAKES_BASE_CLASS = ContextVar("gossip_takes_base_class", default=False)
+# Collects the warnings about lost fields and types while one choice of a union is tried.
+_LOSSES: ContextVar[list[str]] = ContextVar("gossip_losses")
 
 # Takes a result of `loads`, and raises InvalidInput if that does not fit.
 Reader = Callable[[Any], Any]
@@ -53,14 +53,9 @@ def _cached_reader(kind: object) -> Reader:
 
 def is_plain(kind: object) -> bool:
     """Whether the kind only describes built-in values. Other kinds make objects, such as dates and dataclasses."""
-    return all(it.__module__ in _PLAIN_MODULES or hasattr(it, "__total__") for it in classes_of(kind))
-
-
-def classes_of(kind: object) -> set[type]:
-    """The classes that a kind names, also in the fields of its dataclasses."""
     builder = _Builder()
     builder.build(kind)
-    return builder.classes
+    return all(it.__module__ in _PLAIN_MODULES or hasattr(it, "__total__") for it in builder.classes)
 
 
 def restore(node: Any) -> Any:
@@ -178,26 +173,68 @@ def _has_bytes(node: Any) -> bool:
     return isinstance(node, list) and any(map(_has_bytes, node))
 
 
+def _read_model_with_bytes(kind: Any, node: Any) -> Any:
+    """In JSON, most models would take the base64 of bytes for the bytes themselves. So JSON is the second choice."""
+    try:
+        return _construct(kind, kind.model_validate, restore(_content(node)))
+    except InvalidInput:
+        content = _plain(node)
+        with contextlib.suppress(InvalidInput):
+            model = _construct(kind, kind.model_validate_json, to_json(content))
+            if not has_undecoded_bytes(model, content):
+                _report_loss(f"bytes are passed to {_name(kind)} as base64")
+                return model
+        raise
+
+
 def _read_model(kind: Any, node: Any) -> Any:
-    # In JSON, a model would take the base64 of bytes for the bytes themselves.
-    if not hasattr(kind, "model_validate_json") or _has_bytes(node):
+    if not hasattr(kind, "model_validate_json"):
         return _construct(kind, kind.model_validate, restore(_content(node)))
 
     content = _plain(node)
-    model = _construct(kind, kind.model_validate_json, to_json(content))
+    if _has_bytes(node):
+        model = _read_model_with_bytes(kind, node)
+    else:
+        model = _construct(kind, kind.model_validate_json, to_json(content))
     restore_unset(model, content)
 
-    if isinstance(node, Marked) and (lost := ignored_keys(kind, content)) and not model.model_extra:
-        if not TAKES_BASE_CLASS.get() and (subclass := subclass_with_all_keys(kind, content)):
-            raise lost_subclass(subclass, kind)
-        # During a deploy, the sender may have a newer form of the model.
-        warn_once(f"an object with the field {min(lost)!r:.80} is read as {_name(kind)}, which has no such field")
+    # The sender may have a subclass, or a newer form of the model.
+    if isinstance(node, Marked):
+        for base, lost in lost_fields(model, content):
+            field = f"{min(lost)!r:.80}"
+            _report_loss(f"an object with the field {field} is read as {_name(base)}, which has no such field")
     return model
 
 
-def lost_subclass(subclass: type, base: type) -> InvalidInput:
-    hint = f"name it in the annotation or the kind, as in `{base.__name__} | {subclass.__name__}`"
-    return InvalidInput(f"an instance of {subclass.__name__} would arrive as its base class {base.__name__}", hint)
+def _report_loss(warning: str) -> None:
+    if (losses := _LOSSES.get(None)) is None:
+        warn_once(warning)
+    else:
+        losses.append(warning)
+
+
+class _Choice(NamedTuple):
+    """A value as one type of a union reads it, with the warnings about its lost fields and types."""
+
+    value: Any
+    losses: list[str]
+
+
+def _try_choice(read: Reader, node: Any) -> _Choice:
+    losses: list[str] = []
+    token = _LOSSES.set(losses)
+    try:
+        return _Choice(read(node), losses)
+    finally:
+        _LOSSES.reset(token)
+
+
+def _is_written_as(value: object, node: Any) -> bool:
+    try:
+        return repr(loads(dumps(value))) == repr(node)
+    except ValueError:
+        # A model may take a value that it cannot write.
+        return False
 
 
 def _read_union(kind: object, choices: list[Reader], node: Any) -> Any:
@@ -205,20 +242,24 @@ def _read_union(kind: object, choices: list[Reader], node: Any) -> Any:
     errors = []
     for read in choices:
         try:
-            fitting.append(read(node))
+            fitting.append(_try_choice(read, node))
         except InvalidInput as error:
             errors.append(error.message)
     if not fitting:
         raise InvalidInput(f"expected {kind}: {'; '.join(errors)}")
+
     if len(fitting) > 1:
-        # The value that was sent is one that is written in the same way.
-        fitting = [it for it in fitting if repr(loads(dumps(it))) == repr(node)] or fitting
-    # Members of two enums are equal if they are the same number or text.
-    enums = {type(it) for it in fitting if isinstance(it, Enum)}
-    if len(enums) > 1 or any(it != fitting[0] for it in fitting[1:]):
+        # The value that was sent is one that is written in the same way, or else one that has all its fields.
+        same = [it for it in fitting if _is_written_as(it.value, node)]
+        fitting = same or [it for it in fitting if not it.losses] or fitting
+    chosen = fitting[0]
+    if any(it.value != chosen.value for it in fitting[1:]):
         hint = "give each class a field that tells it from the others, such as a Literal"
         raise InvalidInput(f"{_plain(node)!r:.80} fits several types of {kind}", hint)
-    return fitting[0]
+
+    for warning in chosen.losses:
+        _report_loss(warning)
+    return chosen.value
 
 
 def _read_collection(kind: type, read: Reader, node: Any) -> Any:

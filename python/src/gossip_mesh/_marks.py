@@ -83,11 +83,6 @@ _STRINGS = re.compile(r'"([^"\\]*(?:\\.[^"\\]*)*)"( :)?')
 _UNSET = "\udc00"
 
 
-def has_records(data: bytes) -> bool:
-    """Whether an encoded value may contain a dataclass or a model."""
-    return b"\t" + b" " * Mark.OBJECT + b"{" in data
-
-
 def dumps(value: object) -> str:
     """Raises TypeError or ValueError for a value that could not be read again."""
     if isinstance(value, _PLAIN):

@@ -11,7 +11,7 @@ from ._feed import Feed
 from ._http import Client, log
 from ._session import Session, batches
 from ._signature import Signature
-from ._values import Json, Kind, decode, decode_shared, encode, from_field, millis, to_field
+from ._values import Json, Kind, decode, encode, from_field, millis, to_field
 from .errors import AgentUnreachable, Error, NotFound
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -37,7 +37,7 @@ class Message:
 
     def read(self, kind: Kind) -> Any:
         """Returns the data as a value of this kind."""
-        return decode_shared(self.data, kind)
+        return decode(self.data, kind)
 
 
 def tag_list(tags: Mapping[str, str] | None) -> list[str]:

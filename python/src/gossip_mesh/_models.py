@@ -22,11 +22,6 @@ def is_model(kind: object) -> bool:
     return hasattr(kind, "model_dump") and hasattr(kind, "model_validate")
 
 
-def generic_origin(kind: type) -> type:
-    """For pydantic, `Page[int]` is a subclass of `Page`."""
-    return getattr(kind, "__pydantic_generic_metadata__", {}).get("origin") or kind
-
-
 def model_content(model: Any) -> object:
     """Raises ValueError if the model's JSON lacks something: it hides secrets, and writes NaN as null."""
     if not hasattr(model, "model_validate_json"):
@@ -62,20 +57,22 @@ def restore_unset(value: object, node: object) -> None:
             model.model_fields_set.difference_update(name for name, key in keys.items() if key in fields.unset)
 
 
-def ignored_keys(kind: Any, node: object) -> set[str]:
-    """The keys of a JSON object for which a model has no field."""
-    if not isinstance(node, dict) or not hasattr(kind, "model_fields") or _is_root(kind):
-        return set()
-    return node.keys() - _keys(kind, node).values()
+def lost_fields(value: object, node: object) -> Iterator[tuple[type, set[str]]]:
+    """Takes a value that was read from `node`. Yields the class of each model that has ignored keys, with the keys."""
+    for model, fields in _models_in(value, node):
+        if (lost := fields.keys() - _keys(type(model), fields).values()) and not model.model_extra:
+            yield type(model), lost
 
 
-def subclass_with_all_keys(kind: type[object], node: object) -> type | None:
-    for subclass in kind.__subclasses__():
-        if not ignored_keys(subclass, node):
-            return subclass
-        if found := subclass_with_all_keys(subclass, node):
-            return found
-    return None
+def has_undecoded_bytes(value: Any, node: object) -> bool:
+    """Whether a value that was read from `node` has taken some text for bytes, letter by letter."""
+    if hasattr(value, "get_secret_value"):
+        value = value.get_secret_value()
+    if isinstance(value, bytes) and isinstance(node, str):
+        return bool(value) and value == node.encode()
+    if isinstance(value, set | frozenset) and isinstance(node, list):
+        return any(it and isinstance(it, str) and it.encode() in value for it in node)
+    return any(has_undecoded_bytes(part, part_node) for part, part_node in _parts(value, node))
 
 
 def _note_unset(value: object, node: object) -> None:

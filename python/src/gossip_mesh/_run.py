@@ -19,7 +19,7 @@ from ._http import Client
 from ._loops import service_loop, start_service, tell
 from ._signature import Signature
 from ._threads import Threads
-from ._values import RECORD_END, Json, encode_part, from_field, millis, to_field
+from ._values import RECORD_END, Json, encode, encode_part, from_field, millis, to_field
 from .errors import Error, Fail, InvalidInput, Retry
 
 job_log = logging.getLogger("gossip_mesh.jobs")
@@ -276,4 +276,4 @@ class Run:
             if value is None or not signature.tolerance:
                 raise _Unfit(f"InvalidInput: {misfit}")
             signature.tolerance.warn(misfit)
-        return to_field("result", _converted(signature.encode_result, value))
+        return to_field("result", _converted(encode, value))

@@ -13,8 +13,6 @@ from typing import Any
 
 from ._annotations import warn_once, written_signature
 from ._kinds import Reader, read_named, reader
-from ._marks import has_records
-from ._subclasses import check_subclasses
 from ._tolerance import Tolerance
 from ._values import Json, encode, parse, read_data
 from .errors import InvalidInput
@@ -97,6 +95,14 @@ class Signature:
         except InvalidInput:
             return None
 
+    def _likely_takes_one(self) -> bool:
+        """Whether the likeliest form of the function takes a single argument."""
+        try:
+            self._forms[0].bind(None)
+        except TypeError:
+            return False
+        return True
+
     def check(self) -> None:
         """Raises InvalidInput, or warns, if a parameter without a default has a type that cannot be sent."""
         for name, parameter in self._forms[0].parameters.items():
@@ -111,27 +117,6 @@ class Signature:
             except TypeError as error:
                 reasons.append(str(error))
         raise InvalidInput(f"cannot call {self.name}: {reasons[0]}")
-
-    def check_classes(self, args: abc.Sequence[object], kwargs: Mapping[str, object]) -> None:
-        """Raises InvalidInput for an argument that would arrive as its base class."""
-        try:
-            bound = self.check_call(args, kwargs)
-        except InvalidInput:
-            # The worker reports that, unless its function has other parameters.
-            return
-        for name, value in bound.arguments.items():
-            check = functools.partial(check_subclasses, self._kind(name))
-            read_named(f"the argument {name} of {self.name}", check, value)
-
-    def encode_result(self, value: object) -> bytes:
-        """A subclass is no error here, because the reader may name it as the kind."""
-        data = encode(value)
-        if has_records(data):
-            try:
-                check_subclasses(self.result_kind, value)
-            except InvalidInput as error:
-                warn_once(f"the result of {self.name}: {error}")
-        return data
 
     @functools.cached_property
     def _returned(self) -> Any:
@@ -164,7 +149,7 @@ class Signature:
         """Returns the arguments in the input of a task."""
         if data.startswith(_ARGUMENTS) and _is_call(node := parse(data)):
             # Programs for 0.1.2 pass several arguments to `run` in this form, which now travels as one argument.
-            if not self._single and len(node["$args"]) == 1 and _is_call(node["$args"][0]):
+            if len(node["$args"]) == 1 and _is_call(node["$args"][0]) and not self._likely_takes_one():
                 node = node["$args"][0]
             return self._read_several(node["$args"], node["$kwargs"])
         try:

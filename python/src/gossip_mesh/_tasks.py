@@ -12,6 +12,7 @@ from ._collector import Collector
 from ._handle import Task
 from ._http import Client
 from ._kinds import reader
+from ._signature import encode_arguments
 from ._submitter import Submitter
 from ._ticket import Ticket
 from ._values import Kind, decode_line, decode_result, parse
@@ -47,7 +48,7 @@ class Tasks(Workers):
         target = self._target(skill)
         if isinstance(skill, Call) and not (isinstance(value, str) and not value):
             raise InvalidInput("a call has its arguments already", "pass the kind as kind=…")
-        data = skill.data if isinstance(skill, Call) else target.encode((value,), {})
+        data = skill.data if isinstance(skill, Call) else encode_arguments((value,), {})
         kind = target.result_kind if kind is None else kind
         reader(kind)
         return Ticket(data, target.fields(options)), kind
@@ -191,7 +192,7 @@ class Tasks(Workers):
         target = self._target(skill)
         kind = target.result_kind if kind is None else kind
         reader(kind)
-        return Batch(self._submitter, target, target.fields(options), kind, return_exceptions=return_exceptions)
+        return Batch(self._submitter, target.fields(options), kind, return_exceptions=return_exceptions)
 
     async def stream(
         self, skill: Skill, value: object = "", kind: Kind = None, **options: "Unpack[TaskOptions]"

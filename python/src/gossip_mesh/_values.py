@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 
-from ._kinds import TAKES_BASE_CLASS, Reader, reader, restore
+from ._kinds import Reader, reader, restore
 from ._marks import Mark, Marked, dumps, loads
 from .errors import InvalidInput
 
@@ -76,15 +76,6 @@ def parse(data: bytes) -> Any:
 def decode(data: bytes, kind: object = None) -> Any:
     """Without a kind the result is the value that Python sent as JSON, else text if it is UTF-8, else bytes."""
     return data if kind is bytes else read_data(data, reader(kind))
-
-
-def decode_shared(data: bytes, kind: object) -> Any:
-    """Reads a key or a message. Each of its readers may choose a base class of the model that was sent."""
-    token = TAKES_BASE_CLASS.set(True)
-    try:
-        return decode(data, kind)
-    finally:
-        TAKES_BASE_CLASS.reset(token)
 
 
 def decode_result(data: bytes, kind: object) -> Any:

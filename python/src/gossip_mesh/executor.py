@@ -15,7 +15,7 @@ from ._calls import Target, TaskOptions, declaration_of
 from ._http import Client, log
 from ._kinds import reader
 from ._loops import running_loop, service_loop, spawn, start_service, tell
-from ._signature import definition
+from ._signature import definition, encode_arguments
 from ._submitter import Submitter
 from ._ticket import Ticket
 from ._tolerance import Tolerance
@@ -149,7 +149,7 @@ class Executor(concurrent.futures.Executor):
         else:
             reader(target.result_kind)
         fields = {"retries": 0} | target.fields(self._options)
-        call = _Call(Ticket(target.encode(args, kwargs), fields), target, self._submitter, tolerance)
+        call = _Call(Ticket(encode_arguments(args, kwargs), fields), target, self._submitter, tolerance)
         call.ticket.on_end.add(lambda _: self._ended.put(call))
         with self._lock:
             if self._is_shut_down:
