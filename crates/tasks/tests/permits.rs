@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use gossip_member::{Declared, Stored};
 use gossip_sim::world::Application;
-use gossip_tasks::{Extras, Outcome, Task};
+use gossip_tasks::{Extras, Needs, Outcome, Task};
 
 use crate::cluster::{Cluster, MS, S, skill};
 use crate::stand_ins::{outcome_at, work};
@@ -72,6 +72,30 @@ fn an_idempotency_key_holds_in_the_whole_cluster() {
     let id = cluster.id(first);
     let replica = (0..3).find(|member| cluster.with(*member, |tasks, _, _| tasks.get(id).is_some())).unwrap();
     assert_eq!(cluster.with(replica, |tasks, node, now| tasks.submit_with(node, now, once(), extras)), Ok(id));
+}
+
+/// An idempotency key, and a routing key as the only need.
+fn nightly(routing_key: Option<&str>) -> Extras {
+    let mut needs = Needs::default();
+    needs.key = routing_key.map(String::from);
+    let mut extras = Extras::default();
+    extras.set_idempotency_key(b"2030-01-31");
+    extras.set_needs(&needs).unwrap();
+    extras
+}
+
+#[test]
+fn an_idempotency_key_starts_one_task_for_each_set_of_needs() {
+    for order in [[None, Some("a"), Some("b")], [Some("a"), None, Some("b")]] {
+        let mut cluster = with_committee(1, 6, 1);
+        work(&mut cluster, 1);
+        for (members, routing_key) in [[0, 3], [1, 4], [2, 5]].into_iter().zip(order) {
+            let jobs = members.map(|member| cluster.submit_with(member, S, once(), nightly(routing_key)));
+            cluster.run(15 * S);
+            let starts: usize = jobs.iter().map(|job| cluster.jobs[*job].starts.len()).sum();
+            assert_eq!(starts, 1, "{routing_key:?} of {order:?}");
+        }
+    }
 }
 
 #[test]

@@ -25,7 +25,8 @@ Guarantees:
   - It runs at least once. It starts again only if it failed, if its worker failed, restarted or does not \
     answer, or in a partition. GOSSIP_TASK is the same each time, so a worker can recognise it.
   - One result is kept. With --retries 0 it starts at most once, and ends as `lost` if that start is interrupted.
-  - With --once the committee ensures that even after `force-leave`, and an idempotency key holds in the whole cluster.
+  - With --once the committee ensures that even after `force-leave`, and an idempotency key holds in the whole cluster,
+    among tasks with the same skill and the same conditions for a worker.
 
 --wait prints the output, and ends with exit code 1 if the task was not done. Exit code 4: the task was
 submitted, but not all copies were made in time. Exit code 6: too many tasks have not ended yet.

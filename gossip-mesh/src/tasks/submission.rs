@@ -86,7 +86,7 @@ impl Submission {
 
     /// Makes the submission safe to repeat, by a key of 1 to 128 bytes. While this member remembers a task with that key,
     /// it returns that task: see [`Submitted::is_duplicate`](super::Submitted::is_duplicate). With [`Self::once`] the key
-    /// holds in the whole cluster.
+    /// holds in the whole cluster, among tasks with the same skill and needs.
     ///
     /// In a member's first six seconds, the submission waits until its earlier tasks are back from their replicas.
     pub fn idempotency_key(mut self, key: impl AsRef<[u8]>) -> Self {

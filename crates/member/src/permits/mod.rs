@@ -1,6 +1,7 @@
 //! Permits to start tasks that must start once. The committee gives one for each start, to the first member that asks.
 //! Another member may take a permit over once its holder has withdrawn its claim on the task.
 
+mod idempotency;
 mod reservations;
 mod stored;
 mod sweep;
@@ -14,8 +15,9 @@ use gossip_committee::{Answer, Mode, Ticket};
 use gossip_core::{Instant, Node, Peer};
 use gossip_tasks::{Claim, TaskId, Tasks, Why};
 
+use self::idempotency::KeyHolder;
+use self::stored::Permit;
 pub(crate) use self::stored::is_reservation;
-use self::stored::{Dated, Permit};
 use self::sweep::Sweep;
 
 /// Pause after a request that the committee did not take.
@@ -61,17 +63,6 @@ impl Request {
     }
 }
 
-/// The task that may start under an idempotency key.
-enum KeyHolder {
-    /// Also for a task without such a key.
-    ThisTask,
-    Other(TaskId),
-    Nobody {
-        key: String,
-        version: u64,
-    },
-}
-
 /// The parts of a member that a permit concerns.
 pub(crate) struct Cx<'a, P: Peer> {
     pub(crate) node: &'a mut Node<P>,
@@ -90,18 +81,6 @@ impl<P: Peer> Cx<'_, P> {
     /// Whether this value of a task's permit shows that the task has not started.
     fn is_unused(&self, id: TaskId, value: &[u8]) -> bool {
         is_reservation(value) || stored::claim(value).is_some_and(|claim| self.tasks.is_withdrawn(id, claim))
-    }
-
-    fn key_holder(&self, id: TaskId) -> KeyHolder {
-        let Some(key) = self.tasks.cluster_key(id).map(stored::idempotency_key) else { return KeyHolder::ThisTask };
-        let Some((value, version)) = self.get(&key) else { return KeyHolder::Nobody { key, version: 0 } };
-        let holder = Dated::read(value).and_then(|it| TaskId::partial(it.text));
-        match holder {
-            Some(holder) if stored::mark_key(holder) != stored::mark_key(id) => KeyHolder::Other(holder),
-            Some(holder) if holder.number == id.number => KeyHolder::ThisTask,
-            // An origin accepts a key again once it has forgotten the first task.
-            _ => KeyHolder::Nobody { key, version },
-        }
     }
 
     fn time(&self) -> stored::Time {
@@ -162,12 +141,12 @@ impl Permits {
         }
         // The key ages by the decided time. A member without a vote learns that time from its first answer.
         let knows_time = cx.committee.committee().has_vote() || cx.now < self.knows_time_until;
-        if let KeyHolder::Nobody { key, version } = cx.key_holder(request.id)
+        if let KeyHolder::Nobody { writes } = idempotency::holder(cx, request.id)
             && knows_time
         {
-            let value = Dated { text: &request.id.to_string(), decided_ms: cx.time().decided_ms }.value();
-            let write = Command::Write { key, value: Some(value), condition: Condition::Version(version) };
-            self.asked.extend(cx.committee.ask(cx.node, cx.now, &write).map(|ticket| (ticket, None)));
+            for write in writes {
+                self.asked.extend(cx.committee.ask(cx.node, cx.now, &write).map(|ticket| (ticket, None)));
+            }
         }
 
         let (present, version) = cx.get(&request.key()).unwrap_or_default();
@@ -221,7 +200,7 @@ impl Permits {
     fn use_permit<P: Peer>(&mut self, cx: &mut Cx<'_, P>, request: Request, version: u64) {
         let Request { id, start, .. } = request;
         let is_granted = request.is_exempt_from_marks || !self.sweep.may_have_deleted(cx, id);
-        let is_taken = match cx.key_holder(id) {
+        let is_taken = match idempotency::holder(cx, id) {
             _ if cx.tasks.claim(id) != request.claim => false,
             KeyHolder::ThisTask => cx.tasks.permit(cx.node, cx.now, id, start, is_granted),
             KeyHolder::Nobody { .. } if !request.has_asked_for_key => {

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `ORIGIN.tNUMBER/START` | a permit: `MEMBER.GENERATION REQUEST DECIDED_MS UNIX_S`; up to 0.1.2 the first and the last |
 //! | the same | a reservation, `reserved/DECIDED_MS`: the task has had no permit, whatever the marks say. It is `unchecked/…` at first |
-//! | `HASH.HASH.key` | `TASK/DECIDED_MS`: the only task with this skill and idempotency key that may start |
+//! | `HASH.HASH.key` | `TASK/DECIDED_MS`: the task that holds an [idempotency key](super::idempotency) |
 //! | `ORIGIN` | a mark, `NUMBER/DECIDED_MS`: the permits of the origin's tasks up to this number may be deleted |
 //! | `floor` | `GENERATION/DECIDED_MS`: the marks of origins up to this generation may be deleted |
 //!

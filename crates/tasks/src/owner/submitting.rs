@@ -190,13 +190,13 @@ impl Tasks {
     }
 
     /// Returns the task that a submission would repeat. That is [`Tasks::duplicate_of`]. For a task that must start once in
-    /// the cluster, it may also be this member's copy of a task from another origin.
+    /// the cluster, it may also be this member's copy of a task from another origin, with the same skill and needs.
     pub fn earlier_task(&self, task: &Task, extras: &Extras) -> Option<TaskId> {
         self.duplicate_of(extras).or_else(|| {
-            let key = cluster_key(task, extras)?;
+            let key = cluster_key_with_needs(task, extras)?;
             let with_key = self.store.all_with_idempotency_key(extras.idempotency_key()?);
             // One of several may have been refused as a repetition.
-            let same = with_key.filter(|id| self.cluster_key(*id) == Some(key));
+            let same = with_key.filter(|id| self.cluster_key_with_needs(*id) == Some(key));
             same.min_by_key(|id| self.store.get(*id).is_some_and(|record| record.has_ended() && record.starts == 0))
         })
     }
@@ -205,6 +205,18 @@ impl Tasks {
     #[doc(hidden)]
     pub fn cluster_key(&self, id: TaskId) -> Option<u128> {
         self.store.get(id).and_then(|record| cluster_key(&record.task, &record.extras))
+    }
+
+    /// As [`Tasks::cluster_key`], but the hash also takes the task's needs. The two differ even if there are no needs.
+    #[doc(hidden)]
+    pub fn cluster_key_with_needs(&self, id: TaskId) -> Option<u128> {
+        self.store.get(id).and_then(|record| cluster_key_with_needs(&record.task, &record.extras))
+    }
+
+    /// Whether a task has [needs](crate::Needs).
+    #[doc(hidden)]
+    pub fn has_needs(&self, id: TaskId) -> bool {
+        self.store.get(id).is_some_and(|record| record.extras.needs().is_some())
     }
 
     /// Creates the log for the tasks that are submitted here, unless it exists. This member is their owner.
@@ -279,4 +291,16 @@ impl Tasks {
 fn cluster_key(task: &Task, extras: &Extras) -> Option<u128> {
     let key = extras.idempotency_key().filter(|_| task.needs_permit && task.retries == 0)?;
     Some(SipHasher24::new_with_key(&key).hash(task.skill.as_bytes()).as_u128())
+}
+
+fn cluster_key_with_needs(task: &Task, extras: &Extras) -> Option<u128> {
+    let key = cluster_key(task, extras)?.to_le_bytes();
+    let mut needs = extras.needs().unwrap_or_default();
+    needs.skills.sort();
+    needs.skills.dedup();
+
+    let mut canonical = Extras::default();
+    // Needs from a faulty peer may break a limit. They count as none.
+    _ = canonical.set_needs(&needs);
+    Some(SipHasher24::new_with_key(&key).hash(canonical.as_bytes()).as_u128())
 }
