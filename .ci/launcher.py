@@ -8,6 +8,7 @@
 `Process(agent_command(...))` starts one without waiting, for scripts that measure the start or put faults into it.
 An object stands for one run of a program. To restart the program, make a new object with the same arguments.
 
+After the import of this module, all children of a script start with default signals, also under `nohup`.
 This module needs only the standard library, and passes only options that released binaries have.
 """
 
@@ -17,6 +18,7 @@ import ctypes
 import json
 import os
 import random
+import runpy
 import select
 import signal
 import socket
@@ -30,6 +32,9 @@ from typing import Any, Self
 # Seconds. An agent that stops needs up to 20 of them to hand its work over.
 START_TIMEOUT = 60
 STOP_TIMEOUT = 40
+
+# Loaded by its path, because an import of the tests' package would need them on each script's search path.
+runpy.run_path(str(Path(__file__).resolve().parents[1] / "python/tests/default_signals.py"))["restore"]()
 
 
 def agent_command(binary: str, name: str, *options: str, socket: Path | None = None) -> list[str]:

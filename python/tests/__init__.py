@@ -1,0 +1,3 @@
+from . import default_signals
+
+default_signals.restore()
