@@ -167,7 +167,8 @@ released_rust() {
     # The next group has its turn when each release has had one.
     $long || groups=("${groups[seed / ${#releases[@]} % ${#groups[@]}]}")
     for version in $(in_rotation "${releases[@]}"); do
-        .ci/released run "$version" "${groups[@]}"
+        # Released tests pass ignored signals on to their children.
+        env --default-signal .ci/released run "$version" "${groups[@]}"
     done
 }
 
@@ -176,7 +177,7 @@ released_python() {
     local version
     build_binary
     for version in $(in_rotation "${releases[@]:2}"); do
-        .ci/released python "$version" "$gossip"
+        env --default-signal .ci/released python "$version" "$gossip"
     done
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use gossip_adapter_libp2p::{Behaviour, Config, Handle, Libp2pPeer};
+use gossip_conformance::child::child_command;
 use gossip_core::kv::Scope;
 use gossip_core::{NodeId, Status};
 use libp2p::multiaddr::Protocol;
@@ -79,7 +80,7 @@ fn status(cluster: &Cluster, id: NodeId) -> Option<Status> {
 #[tokio::test]
 async fn a_node_in_javascript_joins_reads_writes_stays_and_leaves() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("interop");
-    let there = std::process::Command::new("node").arg("--version").output().is_ok();
+    let there = child_command("node").arg("--version").output().is_ok();
     if !there || !folder.join("node_modules").is_dir() {
         gossip_conformance::machine::skip(&format!("Node.js 20, and `npm install` in {}", folder.display()));
         return;
@@ -89,7 +90,7 @@ async fn a_node_in_javascript_joins_reads_writes_stays_and_leaves() {
     until(&b, "two members", |cluster| cluster.with(|node, _| node.members().live()) == 2).await;
     a.set(Scope::Shared, b"color", b"blue").unwrap();
 
-    let mut foreign = Command::new("node")
+    let mut foreign = Command::from(child_command("node"))
         .args(["node.mjs", &addr.to_string(), "color", "taste", "sweet"])
         .current_dir(&folder)
         .stdin(Stdio::piped())

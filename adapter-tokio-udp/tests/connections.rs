@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use gossip_adapter_tokio_udp::{Options, UdpNode, bind};
+use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};
 use gossip_core::kv::Scope;
 use gossip_core::{Config, Event, Identity, MemberChange, NodeId};
@@ -106,7 +107,7 @@ fn has_run_alone(test: &str) -> bool {
     if std::env::var_os(MARK).is_some() || memory().is_none() {
         return false;
     }
-    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+    let mut command = child_command(std::env::current_exe().unwrap());
     let output = command.args([test, "--nocapture"]).env(MARK, "1").output().unwrap();
     let printed = String::from_utf8_lossy(&output.stdout);
     println!("{printed}");

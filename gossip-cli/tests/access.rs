@@ -2,8 +2,9 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::{Command, Output};
+use std::process::Output;
 
+use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks, skip};
 use rustix::process::Signal;
 use serde_json::json;
@@ -172,7 +173,7 @@ fn a_client_refuses_a_default_socket_in_a_folder_of_others() {
     fs::create_dir(&folder).unwrap();
     fs::hard_link(site.path("a.sock"), folder.join("gossip.sock")).unwrap();
     let members = |variables: [(&str, &std::path::Path); 2]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_gossip"));
+        let mut command = child_command(env!("CARGO_BIN_EXE_gossip"));
         said(&command.env_clear().envs(variables).arg("members").output().unwrap())
     };
     let (temporary, socket) = (("TMPDIR", site.folder.path()), folder.join("gossip.sock"));
@@ -203,7 +204,7 @@ fn a_client_without_variables_finds_the_agent_in_the_usual_runtime_folder() {
     fs::hard_link(site.path("a.sock"), site.path("run/user/0/gossip.sock")).unwrap();
     let script = r#"mount --bind "$0/run" /run && exec env -i TMPDIR="$0" "$1" members"#;
     let inside = ["-rm", "sh", "-c", script, &site.arg(""), env!("CARGO_BIN_EXE_gossip")];
-    let said = said(&Command::new("unshare").args(inside).output().unwrap());
+    let said = said(&child_command("unshare").args(inside).output().unwrap());
     assert!(said.contains("alive"), "{said}");
 }
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::unix::process::ExitStatusExt as _;
-use std::process::{Child, Command};
+use std::process::Child;
 
+use gossip_conformance::child::child_command;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -18,7 +19,7 @@ struct Background<'a>(&'a Site, Child);
 
 impl<'a> Background<'a> {
     fn batch(site: &'a Site, lines: &str, more: &[&str]) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_gossip"));
+        let mut command = child_command(env!("CARGO_BIN_EXE_gossip"));
         command.args(["--socket", &site.arg("a.sock")]).args(BATCH).arg(site.file("lines", lines)).args(more);
         command.stdout(File::create(site.path("out")).unwrap()).stderr(File::create(site.path("err")).unwrap());
         Self(site, command.spawn().unwrap())

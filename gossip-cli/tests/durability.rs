@@ -7,10 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};
 
 use crate::support::client::{Client, request};
@@ -168,7 +169,7 @@ fn held(socket: &Path) -> BTreeMap<String, (String, String)> {
 /// Starts an agent and kills it while it starts. The delay is the time that it takes to list its folder `looks` times.
 fn kill_while_it_starts(site: &Site, looks: u64) {
     let args = site.agent_args("a", &["--data-dir", &site.arg("data")]);
-    let mut child = Command::new(env!("CARGO_BIN_EXE_gossip"))
+    let mut child = child_command(env!("CARGO_BIN_EXE_gossip"))
         .args(args)
         .stdout(Stdio::null())
         .stderr(Stdio::null())

@@ -5,7 +5,8 @@
 //! exempts it: `<!-- not run: REASON -->`, or `<!-- run by: TEST -->` if another test or a script of `.ci` runs it.
 
 use std::fs;
-use std::process::Command;
+
+use gossip_conformance::child::child_command;
 
 use crate::manual::{Shell, root, steps};
 
@@ -61,7 +62,7 @@ fn command_blocks(page: &str) -> Vec<CommandBlock> {
 /// Whether the repository has a Rust or Python function of this name. The name may follow a path of modules.
 fn function_exists(path: &str) -> bool {
     let name = path.rsplit("::").next().unwrap();
-    let mut search = Command::new("git");
+    let mut search = child_command("git");
     search.args(["grep", "--no-index", "--exclude-standard", "-qE", &format!("(fn|def) {name}[(]"), "*.rs", "*.py"]);
     search.current_dir(root()).status().unwrap().success()
 }

@@ -1,9 +1,9 @@
 //! The help lists every command in a group, and fits every terminal.
 
-use std::process::Command;
+use gossip_conformance::child::child_command;
 
 pub(crate) fn help(path: &str, width: usize) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_gossip"));
+    let mut command = child_command(env!("CARGO_BIN_EXE_gossip"));
     let output = command.args(path.split_whitespace()).arg("-h").env("COLUMNS", width.to_string()).output().unwrap();
     assert!(output.status.success(), "{path}: {output:?}");
     String::from_utf8(output.stdout).unwrap()

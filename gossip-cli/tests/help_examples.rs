@@ -3,8 +3,9 @@
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
+use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde::Deserialize;
@@ -100,7 +101,7 @@ impl Cluster {
         let binaries = Path::new(env!("CARGO_BIN_EXE_gossip")).parent().unwrap();
         let output = File::create(self.site.path(output)).unwrap();
 
-        let mut shell = Command::new("bash");
+        let mut shell = child_command("bash");
         shell.args(["-euo", "pipefail", "-c", script]).current_dir(self.site.folder.path()).process_group(0);
         shell.env_clear().env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()));
         shell.env("GOSSIP_SOCKET", self.site.path("a.sock")).env("OUTPUT", "waiting.out");

@@ -4,12 +4,13 @@ use std::fs::File;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
+use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};
 
 use crate::support::{Agent, Site, gossip};
 
 fn program() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_gossip"))
+    child_command(env!("CARGO_BIN_EXE_gossip"))
 }
 
 /// An agent with only its name and its socket.

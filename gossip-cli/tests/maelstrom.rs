@@ -4,11 +4,12 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use crate::support::{PATIENCE, gossip_with_input};
+use gossip_conformance::child::child_command;
 use serde_json::{Value, json};
 
 /// An operation of a client.
@@ -38,7 +39,7 @@ impl Cluster {
     fn start(nodes: usize, delay: Duration, args: &[&str]) -> Self {
         let (to, lines) = channel();
         let start = |_| {
-            let mut command = Command::new(env!("CARGO_BIN_EXE_gossip"));
+            let mut command = child_command(env!("CARGO_BIN_EXE_gossip"));
             let command = command.arg("maelstrom").args(args).stdin(Stdio::piped()).stdout(Stdio::piped());
             let mut child = command.spawn().expect("the binary starts");
             let (stdout, to) = (BufReader::new(child.stdout.take().expect("piped")), to.clone());

@@ -15,6 +15,7 @@ mod committee;
 mod conditional_writes;
 mod configuration_page;
 mod data_dir;
+mod default_signals;
 mod delays;
 mod demo_and_sim;
 mod diff;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use gossip_conformance::child::child_command;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::support::{PATIENCE, Site};
@@ -53,7 +54,7 @@ impl Shell {
 
     fn command(&self, line: &str) -> Command {
         let binaries = Path::new(env!("CARGO_BIN_EXE_gossip")).parent().unwrap();
-        let mut command = Command::new("sh");
+        let mut command = child_command("sh");
         command.args(["-c", &self.localised(line)]).current_dir(self.site.folder.path()).stdin(Stdio::null());
         command
             .env("PATH", format!("{}:{}:{}", self.site.arg("bin"), binaries.display(), std::env::var("PATH").unwrap()));

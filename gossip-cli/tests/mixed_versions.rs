@@ -6,9 +6,9 @@ mod routing;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::Command;
 
 use crate::support::{Agent, Lines, Site, gossip};
+use gossip_conformance::child::child_command;
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -24,7 +24,7 @@ fn start(site: &Site, name: &str, contact: Option<&str>, protection: &[&str]) ->
         return site.start(name, &more);
     }
     let released = std::env::var_os("GOSSIP_RELEASED").expect("GOSSIP_RELEASED is the binary of the released version");
-    let mut command = Command::new(released);
+    let mut command = child_command(released);
     command.args(site.agent_args(name, &more)).env_remove("GOSSIP_LOG");
     Agent::launch(site, name, command)
 }

@@ -2,8 +2,9 @@
 
 use std::io::{BufRead as _, BufReader, Lines, Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdout, Stdio};
 
+use gossip_conformance::child::child_command;
 use gossip_conformance::machine::skip;
 
 use crate::access::{TOKEN, read_only, token_file};
@@ -35,7 +36,7 @@ struct Browser {
 impl Browser {
     /// Starts the browser, or says why the test is skipped.
     fn start() -> Option<Self> {
-        let mut command = Command::new("chromedriver");
+        let mut command = child_command("chromedriver");
         let started = command.arg("--port=0").stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
         let Ok(mut driver) = started else {
             skip("chromedriver; Debian has it in chromium-driver");

@@ -1,7 +1,6 @@
 //! Link that cannot carry datagrams of the usual length.
 
-use std::process::Command;
-
+use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};
 
 use crate::support::{Agent, Site};
@@ -20,7 +19,7 @@ fn what_does_not_fit_a_link_arrives_all_the_same() {
     let site = Site::new();
     let ready = site.arg("ready");
     let script = format!("ip link set lo mtu 1100 up && echo > '{ready}' && exec sleep 600");
-    let mut network = Command::new("unshare").args(["-rn", "sh", "-c", &script]).spawn().unwrap();
+    let mut network = child_command("unshare").args(["-rn", "sh", "-c", &script]).spawn().unwrap();
     while !site.path("ready").exists() {
         assert_eq!(network.try_wait().unwrap(), None, "{script}");
     }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::support::schema::fits;
 use crate::support::{Agent, Site, gossip, number};
+use gossip_conformance::child::child_command;
 use serde_json::{Value, json};
 
 /// Starts agents that know each other.
@@ -258,7 +259,7 @@ fn a_used_idempotency_key_is_noted_or_refused() {
 
 /// The command of a worker with 40 slots, under these options of `ulimit`. Each task prints its own limit of open files.
 fn worker_with_few_files(site: &Site, ulimit: &str) -> Command {
-    let mut command = Command::new("sh");
+    let mut command = child_command("sh");
     command.args(["-c", &format!("ulimit {ulimit} && exec \"$@\""), "sh", env!("CARGO_BIN_EXE_gossip")]);
     command.args(["--socket", &site.arg("a.sock")]);
     command.args(["work", "--can", "limit", "--slots", "40", "--", "sh", "-c", "ulimit -Sn"]);

@@ -1,6 +1,7 @@
 //! Text stays text, and bytes stay bytes: in the map, in files, in lists.
 
 use crate::support::{Agent, Site, gossip};
+use gossip_conformance::child::child_command;
 use serde_json::{Value, json};
 
 /// Exports all keys, deletes them, and imports them again. Returns the export.
@@ -260,7 +261,7 @@ fn refusals_in_json_name_what_is_missing() {
 #[test]
 fn an_empty_environment_variable_counts_as_unset() {
     let run = |variable: &str| {
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_gossip"));
+        let mut command = child_command(env!("CARGO_BIN_EXE_gossip"));
         let command =
             command.args(["members"]).env("XDG_RUNTIME_DIR", "").env_remove("GOSSIP_SOCKET").env(variable, "");
         String::from_utf8(command.output().unwrap().stderr).unwrap()

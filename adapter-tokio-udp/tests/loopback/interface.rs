@@ -2,9 +2,9 @@
 #![cfg(target_os = "linux")]
 
 use std::env;
-use std::process::Command;
 
 use gossip_adapter_tokio_udp::bind;
+use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};
 use gossip_core::Status;
 use gossip_core::kv::Scope;
@@ -15,7 +15,7 @@ use super::support::{join, live, options, status, until, until_counted};
 const INSIDE: &str = "GOSSIP_TEST_NAMESPACE";
 
 fn ip(args: &str) {
-    let status = Command::new("ip").args(args.split(' ')).status().unwrap();
+    let status = child_command("ip").args(args.split(' ')).status().unwrap();
     assert!(status.success(), "ip {args}: {status}");
 }
 
@@ -31,7 +31,7 @@ fn an_address_that_goes_away_and_comes_back_needs_no_restart() {
     let test = "loopback::interface::an_address_that_goes_away_and_comes_back_needs_no_restart";
     let this = env::current_exe().unwrap();
     let output =
-        Command::new("unshare").arg("-rn").arg(this).args(["--exact", test, "--nocapture"]).env(INSIDE, "1").output();
+        child_command("unshare").arg("-rn").arg(this).args(["--exact", test, "--nocapture"]).env(INSIDE, "1").output();
     let output = output.unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "no test has the name {test}");

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::env;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::child::child_command;
 use crate::ports::{await_release, unused_addr};
 
 const MEMBERS: usize = 4;
@@ -73,7 +74,7 @@ impl Process {
         let name = format!("web-{at}");
         let endpoint = format!("v{version}");
 
-        let mut command = Command::new(&program);
+        let mut command = child_command(&program);
         command.args([&name, &endpoint, &places[at]]).args(&places[..CONTACTS]);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap_or_else(|error| {
             panic!("cannot start {}: {error}; `cargo test --workspace --no-run` builds it", program.display())

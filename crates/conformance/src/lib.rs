@@ -65,6 +65,8 @@
 mod adapter;
 pub mod behaviour;
 #[doc(hidden)]
+pub mod child;
+#[doc(hidden)]
 pub mod discovery;
 mod lab;
 pub mod lifecycle;

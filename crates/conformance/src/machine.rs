@@ -3,7 +3,8 @@
 use std::io::Write as _;
 use std::net::UdpSocket;
 use std::path::Path;
-use std::process::Command;
+
+use crate::child::child_command;
 
 /// The limit of open files that is enough for all tests of a program together. The default of macOS is 256.
 #[cfg(unix)]
@@ -55,7 +56,7 @@ pub fn skip(need: &str) {
 }
 
 fn succeeds(script: &str) -> bool {
-    Command::new("sh").args(["-c", script]).output().is_ok_and(|output| output.status.success())
+    child_command("sh").args(["-c", script]).output().is_ok_and(|output| output.status.success())
 }
 
 /// Raises the limit of open files, which all tests of a program share. Returns false if it stays too low for some.

@@ -3,8 +3,9 @@
 use std::fs::File;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
+use gossip_conformance::child::child_command;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::own_member::inviting;
@@ -33,7 +34,7 @@ fn the_commands_of_the_skill_work_one_after_the_other() {
     let _worker = reviewer.stream(&["work", "--can", "review", "--", "echo", "looks good"]);
     let binaries = Path::new(env!("CARGO_BIN_EXE_gossip")).parent().unwrap();
     let log = File::create(site.path("shell.log")).unwrap();
-    let mut command = Command::new("sh");
+    let mut command = child_command("sh");
     command.args(["-eux", "-c", &script]).current_dir(site.folder.path()).process_group(0);
     command.env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()));
     // The shell must not become the member that is there already.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::{Child, Command, Stdio};
 
+use gossip_conformance::child::child_command;
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -27,14 +28,14 @@ struct Host {
 impl Host {
     fn start(site: &Site, binary: &str, name: &str, more: &[&str]) -> Self {
         let data = site.arg(&format!("{name}.data"));
-        let mut command = Command::new(binary);
+        let mut command = child_command(binary);
         command.args(site.agent_args(name, &[&["--data-dir", &data], more].concat())).env_remove("GOSSIP_LOG");
         let (agent, socket) = (Agent::launch(site, name, command), site.arg(&format!("{name}.sock")));
         Self { agent, binary: binary.into(), socket, clients: Vec::new() }
     }
 
     fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(&self.binary);
+        let mut command = child_command(&self.binary);
         command.args(["--socket", &self.socket]).args(args).stdin(Stdio::null());
         command
     }

@@ -1,6 +1,8 @@
 //! A worker of version 0.1.1 beside tasks with needs, and beside opinions.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
+
+use gossip_conformance::child::child_command;
 
 use super::start;
 use crate::support::Site;
@@ -13,7 +15,7 @@ fn an_old_worker_gets_only_tasks_that_it_can_handle() {
     let (other, old) = (start(&site, "new-2", Some(new.addr()), &[]), start(&site, "old-1", Some(new.addr()), &[]));
     // Two processes with one skill each. Their advert is that of one process with both.
     let workers = ["a", "b"].map(|skill| {
-        let mut command = Command::new(std::env::var_os("GOSSIP_RELEASED").unwrap());
+        let mut command = child_command(std::env::var_os("GOSSIP_RELEASED").unwrap());
         command.args(["--socket", &site.arg("old-1.sock"), "work", "--can", skill, "--", "printf", "old"]);
         command.stdout(Stdio::null()).spawn().unwrap()
     });

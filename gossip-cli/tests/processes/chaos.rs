@@ -1,9 +1,10 @@
 //! Tasks under workers that get signals and lose their agents at random.
 
 use std::collections::BTreeMap;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
+use gossip_conformance::child::child_command;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::trial::{GOSSIP, until, working_in};
@@ -19,7 +20,7 @@ struct Worker(Child);
 
 impl Worker {
     fn start(site: &Site, agent: &str) -> Self {
-        let mut command = Command::new("env");
+        let mut command = child_command("env");
         command.args(["--default-signal", GOSSIP, "--socket", &format!("{agent}.sock"), "work", "--can", "square"]);
         command.args(["--slots", "2", "--", "sh", "-c", JOB, agent]).current_dir(site.folder.path());
         Self(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())

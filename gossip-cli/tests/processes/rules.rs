@@ -3,9 +3,10 @@
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, PipeReader, PipeWriter, Write as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use gossip_conformance::child::child_command;
 use gossip_conformance::machine::skip;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -120,9 +121,9 @@ fn a_killed_supervisor_gives_up_nothing_before_its_guard_has_ended_the_command()
 #[test]
 fn the_guard_finds_a_command_whose_supervisor_died_while_starting_it() {
     let run = format!("test-{}", std::process::id());
-    let sleep = |run: &str| Command::new("sleep").arg("60").env("GOSSIP_RUN", run).process_group(0).spawn().unwrap();
+    let sleep = |run: &str| child_command("sleep").arg("60").env("GOSSIP_RUN", run).process_group(0).spawn().unwrap();
     let (mut command, mut other) = (sleep(&run), sleep(&format!("{run}0")));
-    let mut guard = Command::new(GOSSIP).arg0("gossip-guard").arg("0").stdin(Stdio::piped()).spawn().unwrap();
+    let mut guard = child_command(GOSSIP).arg0("gossip-guard").arg("0").stdin(Stdio::piped()).spawn().unwrap();
     writeln!(guard.stdin.take().unwrap(), "{run} 0").unwrap();
     guard.wait().unwrap();
     assert_eq!((command.wait().unwrap().signal(), other.try_wait().unwrap()), (Some(9), None));
@@ -152,7 +153,7 @@ fn signals_are_passed_on_once_and_ignored_ones_stay_ignored() {
 #[test]
 fn process_1_reaps_orphans_and_ends_on_sigterm() {
     const UNSHARE: &str = "unshare --user --map-root-user --pid --fork --mount-proc";
-    if !Command::new("sh").args(["-c", &format!("{UNSHARE} true")]).status().unwrap().success() {
+    if !child_command("sh").args(["-c", &format!("{UNSHARE} true")]).status().unwrap().success() {
         return skip("a PID namespace");
     }
     let job = "(true & echo $! > orphan); while [ -e /proc/$(cat orphan) ]; do sleep 0.02; done; echo > reaped";

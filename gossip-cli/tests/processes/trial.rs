@@ -6,6 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use gossip_conformance::child::child_command;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::termios::{LocalFlags, tcgetattr};
 use nix::unistd::Pid;
@@ -107,7 +108,7 @@ impl Trial {
 
     /// A shell in the trial's folder, with the default action for all signals and without a terminal.
     pub(super) fn shell(&self, line: &str) -> Command {
-        let mut command = Command::new("setsid");
+        let mut command = child_command("setsid");
         command.args(["env", "--default-signal", "sh", "-c", line]).current_dir(self.site.folder.path());
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         command
@@ -129,7 +130,7 @@ impl Trial {
         for end in [&pty.master, &pty.slave] {
             rustix::io::fcntl_setfd(end, rustix::io::FdFlags::CLOEXEC).unwrap();
         }
-        let mut shell = Command::new("setsid");
+        let mut shell = child_command("setsid");
         shell.args(["--ctty", "env", "--default-signal", "sh", "-i"]).current_dir(self.site.folder.path());
         shell.stdin(pty.slave.try_clone().unwrap()).stdout(pty.slave.try_clone().unwrap()).stderr(pty.slave);
         self.spawn(shell);

@@ -12,6 +12,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
+use gossip_conformance::child::child_command;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -25,7 +26,7 @@ pub(crate) fn number(variable: &str, otherwise: u64) -> u64 {
 
 /// Creates a named pipe. rustix has no call for that on macOS.
 pub(crate) fn make_fifo(path: &Path) {
-    assert!(Command::new("mkfifo").arg(path).status().expect("mkfifo is installed").success());
+    assert!(child_command("mkfifo").arg(path).status().expect("mkfifo is installed").success());
 }
 
 /// Exit code and output of a command.
@@ -98,7 +99,7 @@ pub(crate) fn gossip_without_reader(args: &[&str]) -> Ended {
 /// `GOSSIP_TEST_BIN` may name a release build, for tests that measure.
 pub(crate) fn command(args: &[&str]) -> Command {
     let binary = std::env::var_os("GOSSIP_TEST_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_gossip").into());
-    let mut command = Command::new(binary);
+    let mut command = child_command(binary);
     command.args(args).env_remove("GOSSIP_SOCKET").env_remove("GOSSIP_LOG");
     command
 }
@@ -193,7 +194,7 @@ impl Agent {
 
     /// Starts an agent through another program, which must replace itself with the agent.
     pub(crate) fn spawn_by(site: &Site, name: &str, program: &[&str], args: &[String]) -> Self {
-        let mut command = Command::new(program[0]);
+        let mut command = child_command(program[0]);
         command.args(&program[1..]).arg(env!("CARGO_BIN_EXE_gossip")).args(args);
         Self::launch(site, name, command)
     }
