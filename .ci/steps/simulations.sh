@@ -12,6 +12,8 @@ scenario_groups=(
 )
 # A run with more members takes many minutes, and up to 15 GB. Only --long has such runs.
 max_members=1000
+# Time and bytes are judged by their median, which needs three seeds. --long takes the seeds of each row.
+short_seeds=1..3
 # These groups have no smaller runs, or take minutes with them. Only --long runs them.
 huge_scenario_groups=(membership/mass-crash broadcast/large broadcast/textbook-{pull,eager,push,median,rumour})
 
@@ -50,21 +52,19 @@ thresholds_scale() {
 
 thresholds_basic() {
     local options=()
-    $long || options=(--seeds 1..2)
+    $long || options=(--seeds "$short_seeds")
     build_binary
     "$gossip" sim check --only basic "${options[@]}"
 }
 
 # Runs a command for scenario groups. A missed threshold does not keep the later ones from being measured.
 each_scenario_group() {
-    local prefix first_seeds code=0 groups=("${scenario_groups[@]}") options=()
-    # Thresholds are set for the first seeds of a scenario, and some have only one. So the groups take turns instead.
+    local prefix code=0 groups=("${scenario_groups[@]}") options=()
+    # Thresholds are set for the first seeds of a scenario. So the groups take turns instead.
     ! $long || groups+=("${huge_scenario_groups[@]}")
     build_binary
     for prefix in $(printf '%s\n' "${groups[@]}" | one_line_in 16); do
-        # The median of `membership/crash` lies close to its limit, so one seed cannot stand for it.
-        if [ "$prefix" = membership/crash ]; then first_seeds=1..3; else first_seeds=1; fi
-        $long || options=(--seeds "$first_seeds" --max-nodes "$max_members")
+        $long || options=(--seeds "$short_seeds" --max-nodes "$max_members")
         "$@" --only "$prefix" "${options[@]}" || code=1
     done
     return $code

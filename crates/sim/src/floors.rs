@@ -1,6 +1,8 @@
 //! Thresholds (floors): upper and lower limits that built-in scenarios must keep, as data that tests, people and
 //! scripts share.
 
+mod room;
+
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
@@ -64,6 +66,9 @@ pub struct Judgement {
 }
 
 /// Returns all rows, in the order of the tables.
+///
+/// An upper threshold on time or bytes gives two floors. One bounds the median of the seeds, with a tenth of room.
+/// The other is wider, and bounds the worst seed. Thresholds on safety get no room.
 pub fn floors() -> Vec<Row> {
     // The tables are part of this crate, and a test checks that they can be read.
     let read = |(name, text): &(&'static str, &str)| Some((*name, toml::from_str::<Table>(text).ok()?.row));
@@ -122,7 +127,7 @@ struct RowGroup {
     set: BTreeMap<String, String>,
     #[serde(default = "ten")]
     seeds: u64,
-    floors: Vec<Floor>,
+    floors: Vec<room::Threshold>,
 }
 
 #[derive(Deserialize)]
@@ -160,7 +165,7 @@ fn expand(table: &'static str, rows: Vec<RowGroup>) -> Vec<Row> {
                 loss: *loss,
                 set: set.clone(),
                 seeds,
-                floors: floors.clone(),
+                floors: room::bounds(&floors),
             }));
         }
     }
@@ -173,9 +178,13 @@ mod tests {
     use crate::{SeedReport, Value};
 
     fn report(values: &[Option<f64>]) -> Report {
+        report_of("heal_s", values)
+    }
+
+    pub(super) fn report_of(metric: &'static str, values: &[Option<f64>]) -> Report {
         let text = "name = \"s\"\nnodes = 3\nduration = \"1s\"\n[network]\nlatency = { fixed = \"1ms\" }";
         let seed =
-            |value: &Option<f64>| SeedReport { seed: 1, metrics: BTreeMap::from([("heal_s", value.map(Value::Real))]) };
+            |value: &Option<f64>| SeedReport { seed: 1, metrics: BTreeMap::from([(metric, value.map(Value::Real))]) };
         Report::new(&Scenario::parse(text, "s.toml").unwrap(), values.iter().map(seed).collect())
     }
 

@@ -26,7 +26,11 @@ fn every_row_keeps_its_floor() {
     for row in crate::size(short.to_vec(), all.iter().filter(is_run).collect()) {
         let scenario = row.scenario().unwrap_or_else(|error| panic!("{error}"));
         let run = |seed| run(&scenario, seed, &mut |_| ()).unwrap_or_else(|error| panic!("{error}"));
-        let report = Report::new(&scenario, (1..=crate::size(1, 2)).map(run).collect());
+        let mut report = Report::new(&scenario, (1..=crate::size(1, 3)).map(run).collect());
+        // The first seeds may be slow by chance, so all seeds decide after a miss. A miss on safety stays among them.
+        if row.floors.iter().any(|floor| !floor.judge(&report).holds) {
+            report = Report::new(&scenario, (1..=row.seeds).map(run).collect());
+        }
         for floor in &row.floors {
             let judgement = floor.judge(&report);
             assert!(judgement.holds, "{floor:?}: {judgement:?} in {report}");

@@ -33,6 +33,9 @@ pub enum SimCommand {
     #[command(after_help = LIST_EXAMPLES)]
     List,
     /// Run the built-in scenarios and check their results against thresholds; exit code 1 if one is missed
+    ///
+    /// Time and bytes have two bounds: one for the median of the seeds (p50), and a wider one for the worst seed.
+    /// Bounds on safety hold in every seed.
     #[command(visible_alias = "check", after_help = FLOORS_EXAMPLES)]
     Floors(SimFloorsArgs),
     /// Run random scenarios and check each against its own bounds; exit code 1 if a bound is missed
