@@ -33,6 +33,8 @@ mod builtin;
 pub mod config;
 mod engine;
 mod floors;
+#[doc(hidden)]
+pub mod histories;
 pub mod lab;
 mod metrics;
 mod random;

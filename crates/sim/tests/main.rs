@@ -12,6 +12,7 @@ mod every_member_is_reached;
 mod every_row_keeps_its_floor;
 mod every_scenario_runs_shortened;
 mod faults_are_what_they_say;
+mod histories;
 mod kv_storms;
 mod layers_have_both_lanes;
 mod long_values_arrive;

@@ -4,7 +4,7 @@
 //! for the cluster's keys. *Servers* delete the keys, and are cut off from each other for days. Some jobs and servers are
 //! killed with a write that only their disk has. That disk returns within 20 days, and then once more as a clone.
 
-mod net;
+pub(crate) mod net;
 mod oracle;
 
 use std::collections::BTreeMap;
@@ -70,7 +70,7 @@ impl Turnover {
             config,
             interval,
             random: Random::new(seed, Stream::Members),
-            net: Net::new(),
+            net: Net::new(seed),
             oracle: Oracle::default(),
             servers: Vec::new(),
             starts: 0,

@@ -5,21 +5,23 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Lane, Node};
 
+use crate::random::{Random, Stream};
+
 const LATENCY: Duration = Duration::from_millis(1);
 
 #[derive(Debug)]
-pub(super) struct Host {
-    pub(super) node: Node<u64>,
+pub(crate) struct Host {
+    pub(crate) node: Node<u64>,
     /// Packets pass only between hosts on the same side.
-    pub(super) side: usize,
+    pub(crate) side: usize,
     /// Longer packets to this host are lost.
-    pub(super) max_len: usize,
-    pub(super) received_bytes: usize,
+    pub(crate) max_len: usize,
+    pub(crate) received_bytes: usize,
     deadline: Option<Instant>,
 }
 
 impl Host {
-    pub(super) fn new(node: Node<u64>) -> Self {
+    pub(crate) fn new(node: Node<u64>) -> Self {
         Self { node, side: 0, max_len: usize::MAX, received_bytes: 0, deadline: None }
     }
 }
@@ -34,34 +36,57 @@ struct Packet {
     bytes: Vec<u8>,
 }
 
+/// A packet or a timer that a host has handled.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Turn {
+    pub(crate) host: u64,
+    /// `None` for a timer.
+    pub(crate) sender: Option<u64>,
+}
+
 #[derive(Debug)]
-pub(super) struct Net {
-    pub(super) now: Instant,
-    pub(super) hosts: BTreeMap<u64, Box<Host>>,
+pub(crate) struct Net {
+    pub(crate) now: Instant,
+    pub(crate) hosts: BTreeMap<u64, Box<Host>>,
+    /// The probability that a datagram is lost.
+    pub(crate) loss: f64,
+    /// The turn since [`Self::run_until`] last checked its condition, if there was one.
+    pub(crate) last_turn: Option<Turn>,
+    random: Random,
     packets: VecDeque<Packet>,
     buffer: Vec<u8>,
 }
 
 impl Net {
-    pub(super) fn new() -> Self {
-        Self { now: Instant::ZERO, hosts: BTreeMap::new(), packets: VecDeque::new(), buffer: vec![0; 1 << 17] }
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            now: Instant::ZERO,
+            hosts: BTreeMap::new(),
+            loss: 0.0,
+            last_turn: None,
+            random: Random::new(seed, Stream::Network),
+            packets: VecDeque::new(),
+            buffer: vec![0; 1 << 17],
+        }
     }
 
-    pub(super) fn host(&mut self, addr: u64) -> &mut Host {
+    pub(crate) fn host(&mut self, addr: u64) -> &mut Host {
         self.hosts.get_mut(&addr).expect("only running hosts are named")
     }
 
-    pub(super) fn node(&self, addr: u64) -> &Node<u64> {
+    pub(crate) fn node(&self, addr: u64) -> &Node<u64> {
         &self.hosts[&addr].node
     }
 
     /// Runs until a condition holds, for `time` at most. Returns whether it holds.
-    pub(super) fn run_until(&mut self, time: Duration, holds: impl Fn(&Self) -> bool) -> bool {
+    pub(crate) fn run_until(&mut self, time: Duration, mut holds: impl FnMut(&Self) -> bool) -> bool {
         let end = self.now + time;
         for addr in self.hosts.keys().copied().collect::<Vec<_>>() {
             self.flush(addr);
         }
+        self.last_turn = None;
         while !holds(self) {
+            self.last_turn = None;
             let timers = self.hosts.iter().filter_map(|(addr, host)| Some((host.deadline?, *addr)));
             let timer = timers.min().filter(|(at, _)| *at <= end);
             let next = timer.map_or(end, |(at, _)| at).max(self.now);
@@ -72,6 +97,7 @@ impl Net {
             self.now = next;
             let Some((_, addr)) = timer else { return false };
             self.host(addr).node.handle_timeout(next);
+            self.last_turn = Some(Turn { host: addr, sender: None });
             self.flush(addr);
         }
         true
@@ -80,10 +106,14 @@ impl Net {
     fn deliver(&mut self) {
         let Some(mut packet) = self.packets.pop_front() else { return };
         self.now = packet.arrives_at;
+        if packet.lane == Lane::Datagram && self.random.chance(self.loss) {
+            return;
+        }
         let host = self.hosts.get_mut(&packet.to);
         if let Some(host) = host.filter(|host| host.side == packet.side && packet.bytes.len() <= host.max_len) {
             host.received_bytes += packet.bytes.len();
             _ = host.node.handle_packet(self.now, packet.lane, &packet.from, &mut packet.bytes);
+            self.last_turn = Some(Turn { host: packet.to, sender: Some(packet.from) });
             self.flush(packet.to);
         }
     }

@@ -1,0 +1,188 @@
+//! Derives the permitted values of a key from its log.
+//!
+//! The log has only bounds on the order of writes. Each rule uses the bound that permits more.
+
+use std::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+
+use super::log::{KeyLog, NEVER, Replica, Write, describe};
+use super::report::{Limit, Verdict, Violation};
+use super::values::{Bits, Kind, list};
+
+/// A copy may expire this much before its write's deadline, because each hop rounds the TTL down.
+const MAX_EARLY: Duration = Duration::from_millis(100);
+/// A copy may expire this much later. A broadcast is repeated for five seconds with its original TTL.
+const MAX_LATE: Duration = Duration::from_secs(6);
+
+impl KeyLog {
+    /// Checks that a writer shows the exact result of its write.
+    pub(super) fn check_write(&self, member: usize, number: usize) -> Option<Verdict> {
+        let write = &self.writes[number];
+        let reading = self.replicas[member].reading;
+        let deadline = reading.deadline.unwrap_or(write.deadline);
+        let violation = if write.keeps & !reading.content != 0 || deadline < write.deadline {
+            Violation::Lost
+        } else if reading.content & write.deletes != 0 {
+            Violation::Returned
+        } else if reading.content != write.keeps {
+            Violation::NotZero
+        } else if deadline > write.deadline {
+            Violation::Immortal
+        } else {
+            return None;
+        };
+        Some(Verdict::new(violation, format!("write {number} must leave {} with its TTL", list(write.keeps))))
+    }
+
+    /// Checks the rules that hold at each moment, also in a partition.
+    pub(super) fn check_reading(&self, now: Instant, member: usize) -> Vec<Verdict> {
+        let Replica { reading, deleted, .. } = self.replicas[member];
+        let Some(deadline) = reading.deadline else { return Vec::new() };
+        let mut verdicts = self.check_deleted(now, member, deleted);
+
+        if !self.writes_in(self.live_writes(now)).any(|write| deadline <= write.deadline + MAX_LATE) {
+            verdicts.push(Verdict::new(Violation::Immortal, format!("m{member} {}", describe(reading))));
+            return verdicts;
+        }
+
+        let ever_deleted = self.union(Bits::MAX, |write| write.deletes);
+        for old in self.writes_in(reading.content & !self.unexpired_content(now) & !ever_deleted) {
+            let is_carried_over = self.writes.iter().any(|write| write.dropped_early & old.bit != 0);
+            let verdict = Verdict::new(Violation::NotZero, format!("m{member} shows the expired {}", list(old.bit)));
+            verdicts.push(verdict.unless(is_carried_over.then_some(Limit::CarryOver)));
+        }
+        verdicts
+    }
+
+    /// Checks members that have been connected for a while. Writes that none of them has applied may be missing.
+    ///
+    /// The `small` member may refuse any state of a key. It only has to drop a key that the others have deleted.
+    pub(super) fn check_settled(&self, now: Instant, members: &[usize], small: Option<usize>) -> Vec<Verdict> {
+        let Some(&first) = members.first() else { return Vec::new() };
+        let content = self.replicas[first].reading.content;
+        if let Some(other) = members.iter().find(|other| self.replicas[**other].reading.content != content) {
+            return vec![Verdict::new(Violation::Diverged, format!("m{first} and m{other} differ"))];
+        }
+
+        let replicas = || members.iter().map(|member| &self.replicas[*member]);
+        let applied = replicas().fold(0, |bits, replica| bits | replica.applied);
+        let deleted = replicas().fold(0, |bits, replica| bits | replica.deleted | replica.saw_deleted);
+        let mut verdicts = self.check_kept(now, content, applied);
+        verdicts.extend(self.check_deleted(now, first, deleted));
+        if self.replicas[first].reading.deadline.is_some() {
+            verdicts.extend(self.check_missed_ttl(now));
+        } else if let Some(small) = small {
+            verdicts.extend(self.check_deleted(now, small, deleted));
+        }
+        verdicts
+    }
+
+    /// Content must stay if a write has kept it, no expired write covers that write, and nobody has deleted it.
+    fn check_kept(&self, now: Instant, content: Bits, applied: Bits) -> Vec<Verdict> {
+        let lasting = applied & !self.union(self.expired_writes(now), |write| write.may_cover);
+        let required = self.union(lasting, |write| write.keeps) & !self.union(Bits::MAX, |write| write.deletes);
+        let hidden = self.union(Bits::MAX, |write| write.may_delete);
+
+        let mut verdicts = Vec::new();
+        for lost in self.writes_in(required & !content) {
+            let exemption = if hidden & lost.bit != 0 {
+                Some(Limit::CutOffWriter)
+            } else {
+                self.has_expired_beside_deletion(now, lost).then_some(Limit::AdditionBesideDeletion)
+            };
+            let detail = format!("all lack {}, of the required {}", list(lost.bit), list(required));
+            verdicts.push(Verdict::new(Violation::Lost, detail).unless(exemption));
+        }
+
+        // A replacement may be lost with its writer's disk. The value that it replaced must then stay.
+        let erased = self.union(self.select(|write| !write.is_visible), |write| write.may_cover);
+        let values = lasting & !erased & self.select(|write| write.adds.is_some_and(Kind::replaces));
+        if !self.is_map() && content == 0 && required == 0 && values != 0 {
+            verdicts.push(Verdict::new(Violation::Lost, format!("all lack {} and any successor", list(values))));
+        }
+        verdicts
+    }
+
+    fn check_deleted(&self, now: Instant, member: usize, deleted: Bits) -> Vec<Verdict> {
+        let verdict = |returned: &Write| {
+            let exemption = self.has_expired_record(now, returned).then_some(Limit::ExpiredRecord);
+            let detail = format!("m{member} shows the deleted {}", list(returned.bit));
+            Verdict::new(Violation::Returned, detail).unless(exemption)
+        };
+        self.writes_in(self.replicas[member].reading.content & deleted).map(verdict).collect()
+    }
+
+    /// Counts a visible key whose last TTL has ended. [`Self::check_reading`] objects if all members had that TTL.
+    fn check_missed_ttl(&self, now: Instant) -> Option<Verdict> {
+        let missed = self.select(|write| write.deadline + MAX_LATE <= now && self.is_missed(write));
+        let live = self.live_writes(now);
+        let is_over = live != 0 && live & !self.union(missed, |write| write.covers) == 0;
+        let verdict = Verdict::new(Violation::Immortal, format!("the key outlives {}", list(missed)));
+        is_over.then_some(verdict.unless(Some(Limit::MissedTtl)))
+    }
+
+    /// The condition of [`Limit::AdditionBesideDeletion`].
+    fn has_expired_beside_deletion(&self, now: Instant, addition: &Write) -> bool {
+        let is_authors = |write: &Write| write.author == addition.author && write.keeps & addition.bit != 0;
+        let is_beside = |write: &Write| write.deletes | write.may_delete != 0 && are_concurrent(write, addition);
+        addition.adds.is_some_and(Kind::is_count)
+            && self.writes_in(self.expired_writes(now)).any(is_authors)
+            && self.writes.iter().any(is_beside)
+    }
+
+    /// The condition of [`Limit::ExpiredRecord`].
+    fn has_expired_record(&self, now: Instant, addition: &Write) -> bool {
+        let is_undone = |deletion: &Write| {
+            let earlier = deletion.follows & !deletion.bit;
+            let keeps_it = |write: &Write| write.keeps & addition.bit != 0 && are_concurrent(write, deletion);
+            self.expired_writes(now) & !earlier != 0 && (self.is_missed(deletion) || self.writes.iter().any(keeps_it))
+        };
+        addition.adds.is_some_and(Kind::is_count)
+            && self.writes.iter().filter(|write| write.deletes & addition.bit != 0).any(is_undone)
+    }
+
+    /// The content that may have expired at a member, so that its next write deletes it: see [`Limit::CutOffWriter`].
+    pub(super) fn hidden_content(&self, now: Instant, member: usize, author: NodeId) -> Bits {
+        let replica = &self.replicas[member];
+        let expired = self.expired_writes(now);
+        // A write covers its writer's earlier writes, also if another writer has made the key visible again.
+        let own = self.select(|write| write.author == author) & !replica.reading.content;
+        let own = own & self.union(expired & replica.reachable, |write| write.keeps);
+        if replica.reading.deadline.is_some() {
+            return own;
+        }
+
+        let renewals = replica.applied & !expired & self.select(|write| write.is_visible);
+        let renewed = self.union(renewals, |write| write.covers);
+        own | self.union(expired & replica.reachable & !renewed, |write| write.keeps)
+    }
+
+    /// The content that may be visible. A merge takes the later deadline, so a write also prolongs content that its
+    /// writer never saw.
+    pub(super) fn unexpired_content(&self, now: Instant) -> Bits {
+        self.union(self.live_writes(now), |write| !write.dropped)
+    }
+
+    /// The writes whose deadlines may still keep the key visible. A deletion has no deadline to give.
+    fn live_writes(&self, now: Instant) -> Bits {
+        self.select(|write| {
+            let has_deadline = write.is_visible || write.deadline != NEVER;
+            has_deadline && now < write.deadline.min(write.superseded_at) + MAX_LATE
+        })
+    }
+
+    /// The writes that may have expired at some member.
+    fn expired_writes(&self, now: Instant) -> Bits {
+        self.select(|write| write.deadline <= now + MAX_EARLY)
+    }
+
+    /// Whether some member may have missed a write.
+    fn is_missed(&self, write: &Write) -> bool {
+        self.replicas.iter().any(|replica| replica.exists && replica.applied & write.bit == 0)
+    }
+}
+
+fn are_concurrent(one: &Write, other: &Write) -> bool {
+    one.follows & other.bit == 0 && other.follows & one.bit == 0
+}

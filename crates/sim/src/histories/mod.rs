@@ -1,0 +1,29 @@
+//! Random histories of expiry, deletion and room on bare nodes. They are not part of the stable interface.
+//!
+//! In a history, one to five members write keys of all types, renew and clear their TTLs, and delete them. Meanwhile
+//! they are cut off, paused, killed and replaced. Each write of a key is one bit, so a value tells which writes it
+//! includes. The checker derives the right values from a log of the writes.
+//!
+//! A wrong outcome is a [`Finding`], unless a known [`Limit`] of the store explains it. [`Service`] is a steady
+//! workload that runs for weeks.
+
+mod checker;
+mod cluster;
+mod ending;
+mod log;
+mod report;
+mod script;
+mod service;
+mod setup;
+mod values;
+
+pub use report::{Finding, Limit, Outcome, Violation};
+pub use service::Service;
+pub use setup::Hazards;
+
+/// Plays and checks the history of a seed. The same arguments give the same outcome.
+pub fn run(seed: u64, hazards: Hazards) -> Outcome {
+    let mut history = script::History::new(seed, hazards);
+    history.play();
+    history.finish()
+}

@@ -1,0 +1,139 @@
+//! The findings of a history, and the events that explain them.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use gossip_core::Instant;
+
+/// A kind of wrong outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Violation {
+    /// A write is missing, although it was not deleted and has not expired.
+    Lost,
+    /// A deleted write is visible.
+    Returned,
+    /// A value cannot come from the key's writes. An example is a count that is no sum of additions.
+    Garbage,
+    /// A key that was written after its expiry has older content.
+    NotZero,
+    /// A key lives longer than any of its writes allows.
+    Immortal,
+    /// Connected members keep different values.
+    Diverged,
+    /// A write is refused, although the visible keys are far below all limits.
+    Refused,
+    /// A deleted counter or sketch is still stored long after `kv.tombstone_ttl`.
+    CountKept,
+    /// A deleted key of another type is still stored long after `kv.tombstone_ttl`.
+    TombstoneKept,
+}
+
+/// A known limit of the store, which exempts an outcome.
+///
+/// Three more limits need no exemption, because no history reaches them. Too few keys expire to fill a member's list of
+/// doubted writes. The visible keys of both sides of a partition fit into each writer's store. All members run one version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Limit {
+    /// A deleted count keeps its room if its writer has vanished. That writer could return and add to its old total.
+    VanishedWriter,
+    /// The record of a deleted count expires with its key. A member that missed the deletion brings the count back.
+    ExpiredRecord,
+    /// An addition that is concurrent with a deletion may end with its writer's TTL, although others renewed the key.
+    AdditionBesideDeletion,
+    /// A write to an expired key starts at zero. So a writer that missed a renewal deletes the renewed content.
+    CutOffWriter,
+    /// A member that missed the write with the TTL brings the older value back. The expired key leaves no proof.
+    MissedTtl,
+    /// A writer has dropped an expired key that is still live elsewhere. Its new write merges with the old content.
+    CarryOver,
+}
+
+/// A wrong outcome for one key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Finding {
+    /// The kind of the finding.
+    pub violation: Violation,
+    /// The key.
+    pub key: String,
+    /// The settings, the faults, and the key's writes and values up to the finding. Each event has a line with its time.
+    pub history: String,
+}
+
+/// The result of a history.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// The first finding of each kind for each key.
+    pub findings: Vec<Finding>,
+    /// The exemptions that were used, each with its key.
+    pub exemptions: BTreeSet<(Limit, String)>,
+    /// Number of accepted writes.
+    pub writes: usize,
+}
+
+/// The checker's objection to a value.
+pub(super) struct Verdict {
+    pub(super) violation: Violation,
+    pub(super) exemption: Option<Limit>,
+    pub(super) detail: String,
+}
+
+impl Verdict {
+    pub(super) fn new(violation: Violation, detail: String) -> Self {
+        Self { violation, exemption: None, detail }
+    }
+
+    pub(super) fn unless(self, exemption: Option<Limit>) -> Self {
+        Self { exemption, ..self }
+    }
+}
+
+struct Event {
+    at: Instant,
+    /// `None` if the event concerns all keys.
+    key: Option<String>,
+    text: String,
+}
+
+#[derive(Default)]
+pub(super) struct Report {
+    events: Vec<Event>,
+    pub(super) outcome: Outcome,
+}
+
+impl Report {
+    pub(super) fn note(&mut self, at: Instant, key: Option<&str>, text: String) {
+        self.events.push(Event { at, key: key.map(String::from), text });
+    }
+
+    pub(super) fn has(&self, key: &str, violation: Violation) -> bool {
+        self.outcome.findings.iter().any(|found| found.violation == violation && found.key == key)
+    }
+
+    pub(super) fn add(&mut self, now: Instant, key: &str, verdict: Verdict) {
+        let Verdict { violation, exemption, detail } = verdict;
+        if let Some(limit) = exemption {
+            if self.outcome.exemptions.insert((limit, key.into())) {
+                self.note(now, Some(key), format!("exempt as {limit:?}: {detail}"));
+            }
+            return;
+        }
+        if self.has(key, violation) {
+            return;
+        }
+
+        self.note(now, Some(key), format!("FOUND {violation:?}: {detail}"));
+        let mut history = String::new();
+        for event in self.events.iter().filter(|event| event.key.as_ref().is_none_or(|name| name == key)) {
+            _ = writeln!(history, "{:>9} {}", seconds(event.at), event.text);
+        }
+        self.outcome.findings.push(Finding { violation, key: key.into(), history });
+    }
+}
+
+pub(super) fn seconds(at: Instant) -> String {
+    format!("{:.3}", at.since(Instant::ZERO).as_secs_f64())
+}

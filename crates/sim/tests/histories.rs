@@ -1,0 +1,94 @@
+//! Only a write deletes, and a deletion frees its room.
+//!
+//! `GOSSIP_HISTORIES=7` or `GOSSIP_HISTORIES=0..300` chooses the seeds. One seed prints the history of each finding. Several
+//! seeds print the shortest history of each kind of finding.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use gossip_sim::histories::{self, Finding, Hazards, Limit, Service, Violation};
+
+use crate::size;
+
+fn seeds(default: Range<u64>) -> Range<u64> {
+    let Ok(text) = std::env::var("GOSSIP_HISTORIES") else { return default };
+    let number = |text: &str| text.parse::<u64>().expect("GOSSIP_HISTORIES is a number, or a range such as 0..300");
+    match text.split_once("..") {
+        Some((first, end)) => number(first)..number(end),
+        None => number(&text)..number(&text) + 1,
+    }
+}
+
+/// Fails for any finding. Returns the number of keys for which each exemption was used.
+fn check(seeds: Range<u64>, hazards: Hazards) -> BTreeMap<Limit, usize> {
+    let mut findings = BTreeMap::<Violation, Vec<(u64, Finding)>>::new();
+    let mut exemptions = BTreeMap::new();
+    let mut writes = 0;
+    for seed in seeds.clone() {
+        let outcome = std::panic::catch_unwind(|| histories::run(seed, hazards));
+        let outcome = outcome.unwrap_or_else(|_| panic!("seed {seed} panics"));
+        writes += outcome.writes;
+        for (limit, _) in outcome.exemptions {
+            *exemptions.entry(limit).or_default() += 1;
+        }
+        for finding in outcome.findings {
+            findings.entry(finding.violation).or_default().push((seed, finding));
+        }
+    }
+
+    let printed = if seeds.end == seeds.start + 1 { usize::MAX } else { 1 };
+    for (violation, found) in &mut findings {
+        found.sort_by_key(|(_, finding)| finding.history.len());
+        for (seed, finding) in found.iter().take(printed) {
+            println!("GOSSIP_HISTORIES={seed}: {violation:?} in {}\n{}", finding.key, finding.history);
+        }
+    }
+    println!("seeds {seeds:?}: {writes} writes, exemptions {exemptions:?}");
+    for (violation, found) in &findings {
+        let failed: BTreeSet<u64> = found.iter().map(|(seed, _)| *seed).collect();
+        let first: Vec<_> = failed.iter().take(20).collect();
+        println!("{violation:?}: {} keys in {} seeds, first {first:?}", found.len(), failed.len());
+    }
+    assert!(findings.is_empty(), "found {:?}", findings.keys());
+    exemptions
+}
+
+#[test]
+#[ignore = "unmended"]
+fn all_hazards_together_leave_the_right_values() {
+    check(seeds(0..size(16, 1000)), Hazards::ALL);
+}
+
+#[test]
+#[ignore = "unmended"]
+fn ttls_alone_leave_the_right_values() {
+    let mut hazards = Hazards::NONE;
+    hazards.ttls = true;
+    check(seeds(0..size(16, 300)), hazards);
+}
+
+#[test]
+#[ignore = "unmended"]
+fn limits_and_lost_disks_leave_the_right_values() {
+    let mut hazards = Hazards::ALL;
+    hazards.ttls = false;
+    check(seeds(0..size(16, 300)), hazards);
+}
+
+#[test]
+fn a_history_without_hazards_needs_no_exemption() {
+    assert_eq!(check(seeds(0..size(16, 300)), Hazards::NONE), BTreeMap::new());
+}
+
+#[test]
+fn a_seed_repeats_its_history() {
+    assert_eq!(histories::run(1, Hazards::ALL), histories::run(1, Hazards::ALL));
+}
+
+#[test]
+#[ignore = "unmended"]
+fn sessions_and_rate_limits_run_for_a_month_in_four_megabytes() {
+    let hours = size(20, 30 * 24);
+    let absence = size(1..18, 10 * 24..17 * 24);
+    Service::run(1, hours, absence).unwrap();
+}
