@@ -9,7 +9,8 @@
 //! The members are the live ones, and then up to 64 that are down or were not met since the last restart.
 //! Counts are 4 bytes, and integers are big-endian. The milliseconds to live of a key without expiry have all bits set.
 //! The state of a key is encoded as in the wire format's full entries. Runs and keys belong to the key-value store. A
-//! node without the key-value store writes none, and skips them when it reads a snapshot.
+//! node without the key-value store writes none, and skips them when it reads a snapshot. The last key may be an
+//! *annex* with the date and the doubted writes.
 //!
 //! A node that keeps a journal writes version 3, in which the snapshot's position in the journal, 16 bytes, follows
 //! the version.
@@ -65,6 +66,9 @@ pub struct Snapshot<'a, P: Peer> {
     pub(crate) membership: &'a Membership<P>,
     #[cfg(feature = "kv")]
     pub(crate) kv: (&'a KvState<P>, Instant),
+    /// The Unix time in milliseconds, if the node knows it and has keys that expire.
+    #[cfg(feature = "kv")]
+    pub(crate) date: Option<u64>,
 }
 
 impl<P: Peer> Snapshot<'_, P> {
@@ -74,7 +78,7 @@ impl<P: Peer> Snapshot<'_, P> {
         self.put_version(&mut out);
         self.put_members(&mut out);
         #[cfg(feature = "kv")]
-        self.kv.0.persist(self.kv.1, &mut out);
+        self.kv.0.persist(self.kv.1, self.date, &mut out);
         seal(out)
     }
 
@@ -85,13 +89,14 @@ impl<P: Peer> Snapshot<'_, P> {
         let before = out.len();
         if pieces.len == 0 {
             pieces.began = self.kv.1;
+            pieces.date = self.date;
             self.put_version(out);
             self.put_members(out);
             self.kv.0.persist_runs(out);
             pieces.count_at = (out.len() - before) as u64;
             out.extend_from_slice(&[0; 4]);
         }
-        pieces.count += self.kv.0.persist_keys(pieces.began, &mut pieces.place, before + len, out);
+        pieces.count += self.kv.0.persist_keys(pieces.began, pieces.date, &mut pieces.place, before + len, out);
         pieces.len += (out.len() - before) as u64;
         !matches!(pieces.place, SnapshotCursor::End)
     }
@@ -134,13 +139,14 @@ pub struct SnapshotPieces {
     place: SnapshotCursor,
     /// The time of the first piece. Lifetimes of keys count from it.
     began: Instant,
+    date: Option<u64>,
 }
 
 #[cfg(feature = "kv")]
 impl SnapshotPieces {
     /// Starts before the first piece.
     pub fn new() -> Self {
-        Self { len: 0, count_at: 0, count: 0, place: SnapshotCursor::Live(None), began: Instant::ZERO }
+        Self { len: 0, count_at: 0, count: 0, place: SnapshotCursor::Live(None), began: Instant::ZERO, date: None }
     }
 
     /// An offset in the snapshot, and the bytes to write there.

@@ -131,10 +131,19 @@ impl<W: Writer> Context<W> {
 
     /// Removes a write.
     pub fn remove(&mut self, dot: &Dot<W>) {
-        let Some(runs) = self.writers.get_mut(&dot.writer) else { return };
-        *runs = without(runs, &[(dot.counter, dot.counter)]);
+        self.remove_run(&dot.writer, dot.counter, dot.counter);
+    }
+
+    /// Removes all writes of a writer from `first` to `last`.
+    pub fn remove_run(&mut self, writer: &W, first: u64, last: u64) {
+        let Some(runs) = self.writers.get_mut(writer).filter(|_| first <= last) else { return };
+        let from = runs.partition_point(|run| run.1 < first);
+        let to = runs.partition_point(|run| run.0 <= last);
+        let ends = without(&runs[from..to], &[(first, last)]);
+        runs.drain(from..to);
+        ends.iter().rev().for_each(|end| runs.insert(from, *end));
         if runs.is_empty() {
-            self.writers.remove(&dot.writer);
+            self.writers.remove(writer);
         }
     }
 }

@@ -33,13 +33,20 @@ pub struct Pen<'a, W: Writer> {
     writer: W,
     last: u64,
     context: &'a mut Context<W>,
+    /// Whether it writes a key of a store. Such a key travels whole, and its replicas may forget it.
+    pub(crate) is_in_store: bool,
 }
 
 impl<'a, W: Writer> Pen<'a, W> {
     /// A pen that records its dots in `context`. None if the writer has fewer than about 2^32 counters left.
     pub fn new(writer: W, context: &'a mut Context<W>) -> Option<Self> {
         let last = context.last(&writer);
-        (last < u64::MAX - (1 << 32)).then_some(Self { writer, last, context })
+        (last < u64::MAX - (1 << 32)).then_some(Self { writer, last, context, is_in_store: false })
+    }
+
+    #[cfg(feature = "values")]
+    pub(crate) fn writer(&self) -> &W {
+        &self.writer
     }
 
     /// A dot that was never used before.

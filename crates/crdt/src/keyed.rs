@@ -25,6 +25,7 @@ pub struct Keyed<W: Writer, T: Ord, E> {
     past: SmallVec<[(W, u64); 0]>,
     pub(crate) content: Content<W, T>,
     /// Expiry time. After a join of concurrent writes it is the later one, or none if one of them does not expire.
+    /// A side without a visible value has no say in that.
     pub expires: Option<E>,
 }
 
@@ -50,6 +51,12 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
     /// The statement that nothing is left of one write of the key, and nothing else.
     pub fn gone(dot: &Dot<W>) -> Self {
         Self { past: SmallVec::from_iter([(dot.writer, dot.counter)]), ..Self::default() }
+    }
+
+    /// A value without heads. No replica takes it, so it can carry other data in a list of keys.
+    #[doc(hidden)]
+    pub fn headless(dot: Dot<W>, value: T) -> Self {
+        Self { content: Self::value(dot, Stamp::default(), value).content, ..Self::gone(&dot) }
     }
 
     /// The state that `head` left, whose writer had seen the writes in `past`.
@@ -178,6 +185,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         let mut context = Context::new();
         context.insert_run(me, 1, last);
         let mut pen = Pen::new(me, &mut context)?;
+        pen.is_in_store = true;
         let result = change(&mut self.content, &mut pen);
         // A change that only removes uses no dot in the content, but it is a write all the same.
         let counter = context.last(&me).max(last + 1);
@@ -208,6 +216,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
             return;
         }
         let theirs = other.context();
+        let was_visible = self.is_visible();
         self.content.join(seen, &other.content, &theirs);
         let mut before = core::mem::take(&mut self.heads);
         let is_new = |head: &&Dot<W>| !seen.contains(head) && before.binary_search(head).is_err();
@@ -225,7 +234,11 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         self.expires = match (before.is_empty(), new.is_empty()) {
             (_, true) => self.expires,
             (true, false) => other.expires,
-            (false, false) => self.expires.zip(other.expires).map(|(a, b)| a.max(b)),
+            (false, false) => match (was_visible, other.is_visible()) {
+                (true, false) => self.expires,
+                (false, true) => other.expires,
+                _ => self.expires.zip(other.expires).map(|(a, b)| a.max(b)),
+            },
         };
         self.heads = before;
         self.heads.extend(new);

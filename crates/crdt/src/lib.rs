@@ -19,6 +19,8 @@ mod content;
 mod context;
 #[cfg(feature = "values")]
 mod counter;
+#[cfg(feature = "values")]
+mod counts;
 mod dot;
 #[cfg(feature = "values")]
 mod extremum;
@@ -53,6 +55,9 @@ pub use content::{Content, Typed};
 pub use context::Context;
 #[cfg(feature = "values")]
 pub use counter::Counter;
+#[cfg(feature = "values")]
+#[doc(hidden)]
+pub use counts::DeletedCount;
 pub use dot::{Dot, Pen, Writer};
 #[cfg(feature = "values")]
 pub use extremum::{Max, Min};

@@ -28,6 +28,14 @@ impl<W: Writer, T: Clone> Register<W, T> {
         self.written.replace(dot, (stamp, value));
     }
 
+    /// Writes all values anew, with their stamps.
+    #[doc(hidden)]
+    pub fn renew(&mut self, pen: &mut Pen<'_, W>) {
+        for (_, written) in core::mem::take(&mut self.written).iter() {
+            self.written.insert(&pen.dot(), || written.clone());
+        }
+    }
+
     /// Puts other values in the places of those for which `change` returns one.
     pub fn replace(&mut self, mut change: impl FnMut(&T) -> Option<T>) {
         for (_, value) in self.written.iter_mut() {

@@ -45,8 +45,16 @@ impl<W: Writer, T: Clone> Dots<W, T> {
     }
 
     #[cfg(feature = "values")]
-    pub(crate) fn retain(&mut self, keeps: impl Fn(&Dot<W>) -> bool) {
-        self.0.retain(|(dot, _)| keeps(dot));
+    pub(crate) fn retain(&mut self, keeps: impl Fn(&Dot<W>, &T) -> bool) {
+        self.0.retain(|(dot, value)| keeps(dot, value));
+    }
+
+    /// The entries of one writer.
+    #[cfg(feature = "values")]
+    pub(crate) fn of(&self, writer: &W) -> &[(Dot<W>, T)] {
+        let from = self.0.partition_point(|(dot, _)| dot.writer < *writer);
+        let to = self.0.partition_point(|(dot, _)| dot.writer <= *writer);
+        &self.0[from..to]
     }
 
     /// Keeps only the last entry of each writer.

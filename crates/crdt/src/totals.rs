@@ -8,7 +8,8 @@ use gossip_collections::BTreeMap;
 
 use crate::codec::{Codec, DecodeError, Reader, read_map};
 use crate::context::Context;
-use crate::dot::{Pen, Writer};
+use crate::counts::{Counts, DeletedCount};
+use crate::dot::{Dot, Pen, Writer};
 use crate::ledger::{Ledger, id_of};
 use crate::store::Dots;
 use crate::tally::{Tally, Total, keep_later};
@@ -38,6 +39,8 @@ pub struct Census {
     pub selected_bytes: usize,
     /// The number of the writer's totals outside of ledgers.
     pub writer_totals: usize,
+    /// Bytes of the start records of totals. No other field counts them.
+    pub start_bytes: usize,
     /// Whether a ledger has the writer. It must then go on under another id, before its entry is folded.
     pub is_writer_retired: bool,
     pub ledger_bytes: usize,
@@ -67,8 +70,23 @@ struct Frozen<T> {
 /// The record that a reset or a retirement leaves. It replaces all records that its writer has seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Record<W: Writer, T: Eq> {
-    removed: Removed<W, T>,
+    /// Ascending by writer. Most records are start records, with one entry.
+    removed: Arc<[(W, (u64, T))]>,
     retired: Option<Arc<Frozen<T>>>,
+}
+
+impl<W: Writer, T: Eq> Record<W, T> {
+    fn new(removed: Removed<W, T>, retired: Option<Arc<Frozen<T>>>) -> Self {
+        Self { removed: removed.into_iter().collect(), retired }
+    }
+
+    fn get(&self, writer: &W) -> Option<&(u64, T)> {
+        self.removed.binary_search_by(|(known, _)| known.cmp(writer)).ok().map(|index| &self.removed[index].1)
+    }
+
+    fn names_only(&self, writer: &W) -> bool {
+        self.retired.is_none() && matches!(&*self.removed, [(only, _)] if only == writer)
+    }
 }
 
 /// The last total of each writer, under the dot of its last change, and the totals that each reset removed. Keeping
@@ -83,20 +101,49 @@ pub(crate) struct Totals<W: Writer, T: Eq> {
 impl<W: Writer, T: Total> Totals<W, T> {
     /// Changes the writer's total. The second argument of `change` is the writer's total at the last reset.
     pub(crate) fn change(&mut self, pen: &mut Pen<'_, W>, change: impl FnOnce(&mut T, &T)) {
-        let dot = pen.dot();
-        let own = self.totals.iter().find(|(known, _)| known.writer == dot.writer);
-        let mut tally = Tally {
-            last: own.map(|(known, total)| (known.counter, total.clone())).unwrap_or_default(),
-            removed: self.removed().remove(&dot.writer).unwrap_or_default(),
-        };
-        for retired in self.frozen().filter_map(|frozen| frozen.ledger.get(id_of(&dot.writer, 0))) {
-            tally.join(retired);
+        let mut tally = self.tally_of(pen.writer());
+        if pen.is_in_store {
+            self.start(pen, &mut tally);
         }
         keep_later(&mut tally.last, &tally.removed);
 
         change(&mut tally.last.1, &tally.removed.1);
-        self.totals.insert(&dot, || tally.last.1);
+        self.totals.insert(&pen.dot(), || tally.last.1);
         self.totals.keep_last();
+    }
+
+    /// Gives the writer's count a start record. A new count starts at zero. A count whose start record a concurrent reset
+    /// has replaced goes on from that reset.
+    fn start(&mut self, pen: &mut Pen<'_, W>, tally: &mut Tally<T>) {
+        let has_no_base = tally.removed.0 == 0;
+        if tally.is_written() && (has_no_base || self.start_of(pen.writer()).is_some()) {
+            return;
+        }
+        let dot = pen.dot();
+        if !tally.is_written() {
+            tally.removed = (dot.counter, T::default());
+        }
+        let removed = Arc::from([(dot.writer.clone(), tally.removed.clone())]);
+        self.records.retain(|known, record| known.writer != dot.writer || !record.names_only(&dot.writer));
+        self.records.insert(&dot, || Record { removed, retired: None });
+    }
+
+    fn start_of(&self, writer: &W) -> Option<&Dot<W>> {
+        self.records.of(writer).iter().rev().find(|(_, record)| record.names_only(writer)).map(|(dot, _)| dot)
+    }
+
+    fn tally_of(&self, writer: &W) -> Tally<T> {
+        let mut tally = Tally::default();
+        if let Some((dot, total)) = self.totals.of(writer).last() {
+            tally.last = (dot.counter, total.clone());
+        }
+        for removed in self.records.iter().filter_map(|(_, record)| record.get(writer)) {
+            keep_later(&mut tally.removed, removed);
+        }
+        for retired in self.frozen().filter_map(|frozen| frozen.ledger.get(id_of(writer, 0))) {
+            tally.join(retired);
+        }
+        tally
     }
 
     /// Calls `show` with the amount that each writer has counted since the last reset seen here.
@@ -108,12 +155,12 @@ impl<W: Writer, T: Total> Totals<W, T> {
     }
 
     pub(crate) fn is_written(&self) -> bool {
-        // Most values have a total that no record names. Sibling ledgers need no join then.
-        let is_in = |record: &Record<W, T>, writer| {
-            let retired = record.retired.as_ref().and_then(|frozen| frozen.ledger.get(id_of(writer, 0)));
-            retired.is_some() || record.removed.contains_key(writer)
+        // Most values have a total that no record has removed. Sibling ledgers need no join then.
+        let may_remove = |record: &Record<W, T>, total: &Dot<W>| {
+            let retired = record.retired.as_ref().and_then(|frozen| frozen.ledger.get(id_of(&total.writer, 0)));
+            retired.is_some() || record.get(&total.writer).is_some_and(|(counter, _)| *counter >= total.counter)
         };
-        self.totals.iter().any(|(dot, _)| !self.records.iter().any(|(_, record)| is_in(record, &dot.writer)))
+        self.totals.iter().any(|(total, _)| !self.records.iter().any(|(_, record)| may_remove(record, total)))
             || self.any_tally(Tally::is_written)
     }
 
@@ -168,7 +215,29 @@ impl<W: Writer, T: Total> Totals<W, T> {
         }
         let mut ledger = joined(self.frozen().chain(other.frozen())).map(Cow::into_owned);
         ledger.iter_mut().for_each(Ledger::reset);
-        self.records.replace(&pen.dot(), Record { removed, retired: ledger.map(freeze) });
+        self.records.replace(&pen.dot(), Record::new(removed, ledger.map(freeze)));
+        if pen.is_in_store {
+            self.totals.clear();
+        }
+    }
+
+    /// Removes all, and records the totals on which other writers may still be counting.
+    ///
+    /// A total without a start record is that of version 0.1.4 or older. Its writer begins at zero after the expiry, and
+    /// does not say so. A record would be subtracted from that new total.
+    pub(crate) fn delete_expired(&mut self, pen: &mut Pen<'_, W>) {
+        let mut removed = self.removed();
+        removed.retain(|writer, _| writer != pen.writer() && !self.totals.of(writer).is_empty());
+        removed.retain(|writer, _| self.start_of(writer).is_some());
+        for (dot, total) in self.totals.iter() {
+            if let Some(known) = removed.get_mut(&dot.writer) {
+                keep_later(known, &(dot.counter, total.clone()));
+            }
+        }
+        *self = Self::default();
+        if !removed.is_empty() {
+            self.records.replace(&pen.dot(), Record::new(removed, None));
+        }
     }
 
     pub(crate) fn retire(&mut self, pen: &mut Pen<'_, W>, terms: &Retirement<'_, W>) {
@@ -180,26 +249,40 @@ impl<W: Writer, T: Total> Totals<W, T> {
             return;
         }
 
+        // A writer's first write has no earlier total to rule out.
+        for tally in moved.values_mut().filter(|tally| tally.is_written() && tally.removed == (1, T::default())) {
+            tally.removed.0 = 0;
+        }
+
         let dot = pen.dot();
         let batch = id_of(&dot.writer, dot.counter);
         ledger.grow_older(terms.elapsed);
         ledger.extend(moved.iter().map(|(writer, tally)| (id_of(writer, 0), tally.clone())), batch);
         ledger.fold(terms.max_age, batch);
 
+        // The writers that stay keep their start records.
         let mut removed = self.removed();
-        removed.retain(|writer, _| !moved.contains_key(writer));
-        self.totals.retain(|dot| !moved.contains_key(&dot.writer));
-        self.records.replace(&dot, Record { removed, retired: Some(freeze(ledger)) });
+        self.totals.retain(|dot, _| !moved.contains_key(&dot.writer));
+        self.records.retain(|dot, record| record.names_only(&dot.writer) && !self.totals.of(&dot.writer).is_empty());
+        let started = self.removed();
+        removed.retain(|writer, total| !moved.contains_key(writer) && started.get(writer) != Some(total));
+        self.records.insert(&dot, || Record::new(removed, Some(freeze(ledger))));
     }
 
     pub(crate) fn add_to(&self, census: &mut Census, writer: &W, selects: &dyn Fn(&W) -> bool) {
-        let totals = self.totals.iter().map(|(dot, total)| (&dot.writer, total));
-        let removed = self.records.iter().flat_map(|(_, record)| &record.removed);
-        for (of, total) in totals.chain(removed.map(|(of, (_, total))| (of, total))).filter(|(of, _)| selects(of)) {
-            census.selected_bytes += of.size() + total.size();
+        for (dot, total) in self.totals.iter().filter(|(dot, _)| selects(&dot.writer)) {
+            census.selected_bytes += dot.writer.size() + total.size();
         }
-        for (of, (counter, total)) in self.records.iter().flat_map(|(_, record)| &record.removed) {
-            census.removed_bytes += of.size() + counter.size() + total.size();
+        for (dot, record) in self.records.iter() {
+            let has_later_total = self.totals.of(&dot.writer).iter().any(|(total, _)| total.counter > dot.counter);
+            if has_later_total && record.names_only(&dot.writer) {
+                census.start_bytes += dot.writer.size() + dot.counter.size() + record.size();
+                continue;
+            }
+            for (of, (counter, total)) in record.removed.iter() {
+                census.selected_bytes += if selects(of) { of.size() + total.size() } else { 0 };
+                census.removed_bytes += of.size() + counter.size() + total.size();
+            }
         }
         census.writer_totals += usize::from(self.totals.iter().any(|(dot, _)| dot.writer == *writer));
 
@@ -230,7 +313,7 @@ impl<W: Writer, T: Total> Totals<W, T> {
 
     fn removed(&self) -> Removed<W, T> {
         let mut removed = Removed::new();
-        for (writer, total) in self.records.iter().flat_map(|(_, record)| &record.removed) {
+        for (writer, total) in self.records.iter().flat_map(|(_, record)| record.removed.iter()) {
             keep_later(removed.entry(writer.clone()).or_default(), total);
         }
         removed
@@ -242,6 +325,27 @@ impl<W: Writer, T: Total> Totals<W, T> {
 
     fn ledger(&self) -> Option<Cow<'_, Ledger<T>>> {
         joined(self.frozen())
+    }
+}
+
+impl<W: Writer, T: Total> Counts<W> for Totals<W, T> {
+    fn deleted(&self) -> Option<DeletedCount<W>> {
+        if self.is_written() {
+            return None;
+        }
+        let mut dots = Context::new();
+        self.visit(&mut |writer, counter| dots.insert_run(writer.clone(), counter, counter));
+        let writers = self.removed().keys().cloned().collect();
+        Some(DeletedCount { dots, writers, has_ledger: self.frozen().next().is_some(), bytes: self.size() })
+    }
+
+    fn each_total(&self, show: &mut dyn FnMut(&Dot<W>, Option<&Dot<W>>)) {
+        self.totals.iter().for_each(|(total, _)| show(total, self.start_of(&total.writer)));
+    }
+
+    fn has_removed(&self, total: &Dot<W>) -> bool {
+        let mut removed = self.records.iter().filter_map(|(_, record)| record.get(&total.writer));
+        removed.any(|(counter, _)| *counter == total.counter)
     }
 }
 
@@ -283,7 +387,7 @@ impl<W: Writer, T: Total> Codec for Record<W, T> {
             to(&frozen.bytes);
         }
         (self.removed.len() as u64).encode(to);
-        for (writer, (counter, total)) in &self.removed {
+        for (writer, (counter, total)) in self.removed.iter() {
             writer.encode(to);
             counter.encode(to);
             total.encode(to);
@@ -299,7 +403,7 @@ impl<W: Writer, T: Total> Codec for Record<W, T> {
             let bytes = after_mark.bytes(after_mark.rest().len() - from.rest().len())?.to_vec();
             retired = Some(Arc::new(Frozen { bytes, revision: ledger.revision(), ledger }));
         }
-        Ok(Self { retired, removed: read_map(from, |from| Ok((from.counter()?, T::decode(from)?)))? })
+        Ok(Self::new(read_map(from, |from| Ok((from.counter()?, T::decode(from)?)))?, retired))
     }
 }
 

@@ -23,8 +23,8 @@ pub struct KvConfig {
     /// Clocks only decide which of several values written at the same time is shown. 0 to a day, default 500 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub max_clock_drift: Duration,
-    /// Minimum time that a deletion is remembered, default 24 h. It is kept until all members have seen it. A deleted
-    /// key never comes back, but a member that missed a forgotten deletion takes more bytes to update.
+    /// Minimum time that a deletion is remembered while there is room, default 24 h. It is kept until all members have
+    /// seen it. A deleted key never comes back, but a member that missed a forgotten deletion takes more bytes to update.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub tombstone_ttl: Duration,
     /// Maximum length of a value in bytes, and about that of a key with another kind of value: 64 to 1 048 576, default
@@ -32,7 +32,7 @@ pub struct KvConfig {
     pub max_value: usize,
     /// Prefixes of the shared keys that an empty node requests first: none by default, at most 16 of 64 bytes each.
     pub priority: Vec<String>,
-    /// Maximum number of entries of all members, tombstones included: at least 16, default 1 048 576. At the limit
+    /// Maximum number of entries of all members, without tombstones: at least 16, default 1 048 576. At the limit
     /// local writes of new keys are refused with `Full`. Entries of others are ignored, counted, and requested again
     /// once there is room. A snapshot is restored in any case. Comparing maps takes four more bytes for each entry,
     /// between 1 KiB and 32 KiB in total.

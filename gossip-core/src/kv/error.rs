@@ -22,7 +22,7 @@ pub enum KvError {
     NotOwner,
     /// The key is not there on this node.
     NotFound,
-    /// The store holds `kv.max_entries` keys, deleted ones included.
+    /// The store holds `kv.max_entries` keys, [deleted counters](super::Kv::deleted_counters) included.
     Full {
         /// The limit.
         max: usize,
@@ -69,6 +69,8 @@ pub enum KvError {
         /// The share, in bytes.
         max: usize,
     },
+    /// A shared key was given the lifetime [`THIS_RUN`](super::WriteOptions::THIS_RUN).
+    NotOwnKey,
 }
 
 impl fmt::Display for KvError {
@@ -78,8 +80,9 @@ impl fmt::Display for KvError {
             Self::InvalidKey => write!(f, "a key has at most {MAX_KEY} bytes"),
             Self::ReservedKey => f.write_str("a shared key may not start with `@`"),
             Self::NotOwner => f.write_str("only its owner may write that key"),
+            Self::NotOwnKey => f.write_str("only an own key can end with the run of its member"),
             Self::NotFound => f.write_str("no such key"),
-            Self::Full { max } => write!(f, "the key-value store is full: at most {max} keys, deleted ones included"),
+            Self::Full { max } => write!(f, "the key-value store is full: at most {max} keys"),
             Self::OverBudget { max } => {
                 write!(f, "the key-value store is full: the memory budget gives it {max} bytes")
             }

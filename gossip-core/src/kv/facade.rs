@@ -10,6 +10,7 @@ use gossip_reconcile::KeyRange;
 use super::data::content::Content;
 use super::data::item::Held;
 use super::data::key::Key;
+use super::data::lifetime::ends_with_run;
 use super::data::stable::Stability;
 use super::data::store::Store;
 #[cfg(feature = "reports")]
@@ -95,6 +96,11 @@ impl<'a> Holding<'a> {
     pub fn expires_in(&self) -> Option<Duration> {
         self.held.open().expires.map(|at| at.since(self.now))
     }
+
+    /// Whether this own key has the lifetime [`THIS_RUN`](super::WriteOptions::THIS_RUN).
+    pub fn ends_with_run(&self) -> bool {
+        self.key.owner().is_some() && matches!(self.held, Held::Rich(item) if ends_with_run(item, self.now))
+    }
 }
 
 /// Combines the values of a key that concurrent writes have set. The arguments are the key and the values, ascending by
@@ -112,6 +118,8 @@ pub struct Kv<'a> {
     merge_functions: &'a [(Vec<u8>, Merge)],
     fingerprint: u64,
     pub(super) now: Instant,
+    /// The Unix time in milliseconds, if the node knows it.
+    pub(super) date: Option<u64>,
 }
 
 impl<'a> Kv<'a> {
@@ -126,7 +134,12 @@ impl<'a> Kv<'a> {
             merge_functions,
             fingerprint: state.fingerprint(),
             now,
+            date: None,
         }
+    }
+
+    pub(crate) fn with_date(self, date: Option<u64>) -> Self {
+        Self { date, ..self }
     }
 
     /// Returns the entry of a key, if its value was set.
@@ -171,7 +184,7 @@ impl<'a> Kv<'a> {
 
     /// Returns the values of a key that concurrent writes have set, ascending by version. Usually there is one.
     pub fn siblings(&self, scope: Scope, key: &[u8]) -> Vec<(Version, Vec<u8>)> {
-        let item = self.store.open(&Key::new(scope, key));
+        let item = self.store.open_unless_hidden(&Key::new(scope, key));
         let register = item.as_ref().and_then(|item| item.content().siblings());
         let values = register.into_iter().flat_map(Register::values);
         let own = matches!(scope, Scope::Own(_));
@@ -205,13 +218,13 @@ impl<'a> Kv<'a> {
 
     /// Returns the concurrent last writes of a key, usually one. A remembered deletion counts as a write.
     pub fn versions(&self, scope: Scope, key: &[u8]) -> Vec<Version> {
-        let item = self.store.open(&Key::new(scope, key)).unwrap_or_default();
+        let item = self.store.open_unless_hidden(&Key::new(scope, key)).unwrap_or_default();
         item.heads().iter().map(Version::from).collect()
     }
 
     /// Returns the remaining lifetime of a key, if it expires.
     pub fn expires_in(&self, scope: Scope, key: &[u8]) -> Option<Duration> {
-        self.store.open(&Key::new(scope, key))?.expires.map(|at| at.since(self.now))
+        self.key(scope, key)?.expires_in()
     }
 
     /// Returns the entries whose key starts with `prefix`, ascending.
@@ -234,9 +247,15 @@ impl<'a> Kv<'a> {
         self.len() == 0
     }
 
-    /// Returns the number of deleted keys that are still remembered.
+    /// Returns the number of deleted keys that are still remembered. They give way when room is short.
     pub fn tombstones(&self) -> usize {
-        self.store.deletions()
+        self.store.remains().len() - self.store.remains().hidden()
+    }
+
+    /// Returns the number of deleted keys that still take room, because they record the totals of a counter or sketch.
+    /// Such a key becomes a tombstone when no member can count on from those totals.
+    pub fn deleted_counters(&self) -> usize {
+        self.store.deleted_counters()
     }
 
     /// Returns the counter up to which every member has seen all writes of a writer, as far as this node knows.

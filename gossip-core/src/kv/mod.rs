@@ -4,11 +4,11 @@
 //! its *fingerprint*, and two members whose fingerprints differ exchange the writes that one of them lacks.
 //!
 //! - An *item* is all that a member knows of one key: its content, the writes that made it, and its expiry time.
-//! - A *tombstone* is the item of a deleted key.
+//! - A *tombstone* is the item of a deleted key. A *hidden* key is a typed one that has expired. Both are *remains*.
 //! - A *writer* is one run, or [generation](crate::membership), of a member. It numbers its writes with a counter.
 //! - A *dot*, or [`Version`], names one write by its writer and counter.
 //! - The *causal context* is the set of all dots that a member has seen. A write that is in the context but not in the
-//!   store was overwritten or deleted, and is not accepted again.
+//!   store was overwritten or deleted, and is not accepted again, unless the member *doubts* it: see `forget`.
 //! - The *heads* of a key are its writes that no later write has replaced. There are several only after concurrent
 //!   writes.
 //! - A key *shows* a write if the write is one of its heads, or still contributes to its content.
@@ -19,6 +19,7 @@
 mod data;
 mod error;
 mod facade;
+mod forget;
 mod large;
 mod own;
 mod persist;
@@ -51,19 +52,26 @@ pub use write::{Expect, KvMut, WriteOptions};
 
 use alloc::vec::Vec;
 
+use gossip_collections::BTreeSet;
 use gossip_crdt::{Clock, Dot};
 
 use self::data::context::{Context, encode_beyond};
+use self::data::key::Key;
 use self::data::stable::Stability;
 use self::data::store::Store;
+use self::forget::doubts::Doubts;
+use self::forget::inquiry::{self, Inquirer};
 use self::large::fetch::Fetching;
 use self::large::parts::Serving;
+use self::own::run::RunKeys;
 use self::own::signed::OwnKeys;
 use self::repair::catch_up::CatchingUp;
 use self::repair::compare::{self, Comparison};
 use self::repair::frames_in_flight::FramesInFlight;
 use self::repair::futile::Stalemates;
+use self::repair::partial::PartialView;
 use self::repair::pull::{Pull, Span};
+use self::repair::steady::SteadyWrites;
 use self::repair::sync::{DeltaIntent, MAX_BEYOND};
 use self::reports::acks::Awaiting;
 use self::retire::Retiring;
@@ -116,6 +124,8 @@ pub(crate) enum Intent {
     Fetch(Fetch),
     /// Send the parts of large keys that the receiver has requested.
     Parts,
+    /// Ask a question before something is forgotten, or answer one.
+    Inquiry(inquiry::Intent),
 }
 
 impl Urgency for Intent {
@@ -137,9 +147,20 @@ pub(crate) struct KvState<P> {
     context: Context,
     /// The keys whose remaining lifetime was shortened by the time that this node was off, measured by its wall clock.
     /// That clock may be wrong, so their expiry here must not delete other members' writes elsewhere.
-    wall_clock_expiries: data::by_date::ByDate,
-    /// Removes expired keys. It is a pointer, so that a program without a journal links no code for dates.
-    expire: fn(&mut Self, &mut Cx<'_, P>),
+    expiring_by_date: BTreeSet<Key>,
+    /// The seen writes whose end this node cannot prove, and its search for that proof.
+    doubts: Doubts,
+    inquirer: Inquirer<P>,
+    /// Frees the room of deleted counters.
+    #[cfg(feature = "values")]
+    purger: forget::counters::Purger,
+    /// The writes that exceed this node's limits.
+    partial: PartialView,
+    /// The own keys that end with the run of their owner.
+    run_keys: RunKeys,
+    steady_writes: SteadyWrites,
+    #[cfg(feature = "broadcast")]
+    early_changes: large::early::EarlyChanges,
     /// The hybrid logical clock whose timestamps decide between concurrent values.
     clock: Clock,
     /// Time of the last `ClockSkew` event.
@@ -197,8 +218,16 @@ impl<P: Peer> KvState<P> {
             store: Store::new(hashes, config.max_entries),
             context: Context::default(),
             clock: Clock::new(u64::try_from(config.max_clock_drift.as_millis()).unwrap_or(u64::MAX)),
-            wall_clock_expiries: data::by_date::ByDate::default(),
-            expire: Self::expire_by_clock,
+            expiring_by_date: BTreeSet::new(),
+            doubts: Doubts::new(usize::MAX),
+            inquirer: Inquirer::new(now),
+            #[cfg(feature = "values")]
+            purger: forget::counters::Purger::default(),
+            partial: PartialView::default(),
+            run_keys: RunKeys::default(),
+            steady_writes: SteadyWrites::default(),
+            #[cfg(feature = "broadcast")]
+            early_changes: large::early::EarlyChanges::default(),
             skew_reported_at: None,
             salts: Salts { first: writer_salt, current: writer_salt },
             last_write: Dot::new(placeholder_writer, 0),
@@ -233,6 +262,15 @@ impl<P: Peer> KvState<P> {
     /// Returns a hash that is equal on two members that have seen the same writes and hold the same keys.
     pub(crate) fn fingerprint(&self) -> u64 {
         self.context.fingerprint() ^ self.store.fingerprint().rotate_left(32)
+    }
+
+    /// Whether this node has writes of its own to make. Write access begins with them.
+    pub(crate) fn is_upkeep_due(&self, now: Instant) -> bool {
+        #[cfg(feature = "values")]
+        if self.purger.is_due(now) {
+            return true;
+        }
+        self.is_retirement_due(now) || self.run_keys.is_due(now)
     }
 
     /// Number of writes that this node has seen.
@@ -300,8 +338,13 @@ impl<P: Peer> KvState<P> {
     /// Compares the fingerprint of another member's store with the local one. Schedules anti-entropy if they differ.
     fn handle_fingerprint(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u64) {
         self.update_stability(cx);
+        let is_same = fingerprint == self.fingerprint();
+        if from.is_known() {
+            self.review_refusals(cx.now, is_same);
+            self.inquire(cx, from.addr, is_same);
+        }
 
-        if fingerprint == self.fingerprint() {
+        if is_same {
             // The sender has seen every write that this node has seen, so this also acknowledges all of them.
             self.confirmed_through = self.last_write.counter;
             if from.is_known() {
@@ -312,7 +355,7 @@ impl<P: Peer> KvState<P> {
             self.stability.has(from.sender, fingerprint);
             self.give_up_gone_partners(cx);
             if self.try_repair(cx, fingerprint) {
-                self.on_fingerprint_mismatch(cx, from.addr);
+                self.on_differing_probe(cx, from.addr, fingerprint);
             }
         }
     }
@@ -354,6 +397,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
         if !cx.config.kv.enabled {
             return;
         }
+        self.expire(cx);
         let is_known_sender = from.is_known();
         if let Some(state) = self.catching_up.as_ref().filter(|_| is_known_sender) {
             (state.track)(self, cx, from, &section);
@@ -396,11 +440,16 @@ impl<P: Peer> Protocol<P> for KvState<P> {
         self.compare_if_due(cx);
         self.fetch_if_due(cx);
         self.ask_if_due(cx);
-        self.remove_expired(cx);
+        self.expire(cx);
+        self.forget_old_remains(cx);
+        self.serving.encodings.drop_idle(cx.now);
+        #[cfg(feature = "broadcast")]
+        self.early_changes.trim(cx);
     }
 
     fn settle(&mut self, cx: &mut Cx<'_, P>, from: Option<&Source<'_, P>>) {
         if let Some(from) = from {
+            self.inquirer.sender_doubts = false;
             self.request_priority_keys(cx, from);
         }
         #[cfg(not(feature = "broadcast"))]
@@ -416,6 +465,9 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             self.awaiting.poll_timeout(),
             self.store.poll_timeout(),
             self.own.poll_timeout(),
+            self.run_keys.poll_timeout(),
+            #[cfg(feature = "values")]
+            self.purger.poll_timeout(),
             self.retiring.roll_call.round_at,
         ])
     }
@@ -440,6 +492,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             }
             Intent::Fetch(fetch) => _ = packet.section(tag::KV_FETCH, |section| fetch.write(section)),
             Intent::Parts => self.write_parts(cx, packet),
+            Intent::Inquiry(intent) => self.write_inquiry(&intent, packet),
             Intent::Delta(delta) => self.write_delta(cx, to, delta, packet),
             #[cfg(feature = "reports")]
             Intent::RequestAck(member) => self.write_question(cx, member, packet),
@@ -465,6 +518,10 @@ impl<P: Peer> Protocol<P> for KvState<P> {
         if cx.config.kv.enabled {
             if self.is_joining {
                 _ = packet.short_section(tag::KV_JOINING, []);
+            }
+            // The summary is longer, so it never goes without this section.
+            if self.has_doubts() {
+                _ = packet.short_section(tag::KV_DOUBTING, []);
             }
             _ = packet.short_section(tag::KV_SUMMARY, self.fingerprint().to_be_bytes());
         }

@@ -23,7 +23,9 @@ use super::data::context::max_writers_for_local_write;
 use super::data::item::{Held, Item, counted_size};
 use super::data::join::Visibility;
 use super::data::key::Key;
-use super::data::room::Claim;
+use super::data::lifetime::{THIS_RUN, ends_with_run, is_hidden, is_shown};
+use super::data::store::Size;
+use super::forget::room::Claim;
 #[cfg(feature = "broadcast")]
 use super::sending::pending::MIN_LARGE_ITEM_SIZE;
 use super::version::generation_of;
@@ -34,7 +36,7 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol as _};
 use crate::wire::kv::MAX_KEY;
 
-/// The most that the store counts for setting or deleting an own key, besides the key and the value.
+/// The most that the store counts for setting an own key, besides the key and the value.
 const MAX_WRITE_OVERHEAD: usize = 1536;
 
 /// The precondition of a conditional write: the state in which the key must be.
@@ -56,13 +58,21 @@ pub struct WriteOptions {
     pub expect: Option<Expect>,
 }
 
+impl WriteOptions {
+    /// A value for [`Self::expires`]: the own key ends with this run of its member. The member deletes it when it leaves,
+    /// or in its next run. Other members drop it a minute after they have declared its owner down. They get it back if
+    /// that run goes on.
+    pub const THIS_RUN: Duration = THIS_RUN;
+}
+
 /// Write access to the key-value store, from [`crate::Node::kv_mut`].
 #[derive(Debug)]
 pub struct KvMut<'a, P: Peer> {
     pub(super) state: &'a mut KvState<P>,
     pub(super) membership: &'a mut Membership<P>,
     pub(super) cx: Cx<'a, P>,
-    /// Whether the writes retire writers. They make room, so the limits on writers and on sizes do not stop them.
+    /// Whether the writes retire writers or purge counters. They make room, so the limits on writers and on sizes do not
+    /// stop them.
     pub(super) is_upkeep: bool,
 }
 
@@ -89,10 +99,18 @@ struct PreparedWrite<R> {
 }
 
 impl<'a, P: Peer> KvMut<'a, P> {
-    /// Retires writers first, if that is due.
+    /// Does the upkeep first that is due.
     pub(crate) fn new(state: &'a mut KvState<P>, membership: &'a mut Membership<P>, cx: Cx<'a, P>) -> Self {
         let mut kv = Self { state, membership, cx, is_upkeep: false };
         // A short-lived node may write before its first timeout.
+        kv.state.expire(&mut kv.cx);
+        if kv.state.run_keys.is_due(kv.cx.now) {
+            kv.tend_run_keys();
+        }
+        #[cfg(feature = "values")]
+        if kv.state.purger.is_due(kv.cx.now) {
+            kv.purge_counters();
+        }
         if kv.state.is_retirement_due(kv.cx.now) {
             kv.retire_writers();
         }
@@ -182,7 +200,9 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
         let stamp = state.clock.stamp(self.cx.unix_ms());
         state.emit_key_event(&mut self.cx, &key, version, Visibility::SET);
-        state.store.put_plain(place, key, version.dot(), stamp, value);
+        if let Some(replaced) = state.store.put_plain(place, key, version.dot(), stamp, value) {
+            state.doubts.remove(&replaced);
+        }
         state.on_local_write(&mut self.cx, previous_counter, version);
         Some(version)
     }
@@ -314,19 +334,17 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let scope = Scope::Own(self.cx.me.id);
 
         // Validate all writes before the first one is made.
-        let mut new_keys = 0;
-        for (key, value) in writes {
-            self.check(scope, key, value.map_or(0, <[u8]>::len))?;
-            new_keys += usize::from(!self.state.store.contains(&Key::new(scope, key)));
+        let mut growth = Size::default();
+        let mut unknown_keys = 0;
+        for (name, value) in writes {
+            self.check(scope, name, value.map_or(0, <[u8]>::len))?;
+            let Some(value) = value else { continue };
+            let key = Key::new(scope, name);
+            growth.keys += usize::from(self.state.store.get(&key).is_none());
+            growth.bytes += 2 * name.len() + value.len() + MAX_WRITE_OVERHEAD;
+            unknown_keys += usize::from(!self.state.store.contains(&key));
         }
-        let max_entries = self.cx.config.kv.max_entries;
-        if self.state.store.len() + new_keys > max_entries {
-            return Err(KvError::Full { max: max_entries });
-        }
-
-        let most_bytes =
-            writes.iter().map(|(key, value)| 2 * key.len() + value.map_or(0, <[u8]>::len) + MAX_WRITE_OVERHEAD);
-        self.claim_room(Claim::LocalWrite, most_bytes.sum())?;
+        self.state.claim_growth(&self.cx, Claim::Local, growth, unknown_keys)?;
 
         let mut last_version = None;
         for (key, value) in writes {
@@ -429,15 +447,23 @@ impl<'a, P: Peer> KvMut<'a, P> {
         *self.cx.me = prepared.local_identity;
         self.membership.settle(&mut self.cx, None);
 
-        let visibility = Visibility { before: prepared.was_visible, after: item.is_visible() };
+        let visibility = Visibility { before: prepared.was_visible, after: is_shown(&item, self.cx.now) };
         self.state.emit_key_event(&mut self.cx, &key, version, visibility);
         #[cfg(feature = "broadcast")]
         if let Some(previous_item) = prepared.previous_large_item {
             self.state.track_large_change(&self.cx, &key, previous_counter, &previous_item, &item);
         }
 
+        if ends_with_run(&item, self.cx.now) {
+            self.state.note_run_writer(version.writer());
+        }
+        // Upkeep passes the remaining lifetime on, which may still rest on the date.
+        if !self.is_upkeep {
+            self.state.expiring_by_date.remove(&key);
+        }
         self.state.store_item(&self.cx, &key, item);
         self.state.on_local_write(&mut self.cx, previous_counter, version);
+        self.state.trim_remains(&self.cx, 0);
         Ok((version, prepared.change_result))
     }
 
@@ -452,11 +478,16 @@ impl<'a, P: Peer> KvMut<'a, P> {
         options: &WriteOptions,
         change: impl FnOnce(&mut Content, &mut Pen<'_>, Stamp, SignFn<'_>) -> R,
     ) -> Result<PreparedWrite<R>, KvError> {
-        let mut item = self.copy_item_for_write(key)?;
-        Self::check_precondition(&item, options)?;
+        if options.expires == Some(THIS_RUN) && key.owner().is_none() {
+            return Err(KvError::NotOwnKey);
+        }
+        let mut item = self.state.store.open(key).unwrap_or_default();
+        let was_hidden = is_hidden(&item, self.cx.now);
+        let nothing = Item::default();
+        Self::check_precondition(if was_hidden { &nothing } else { &item }, options)?;
         self.state.prune(&mut item);
 
-        let was_visible = item.is_visible();
+        let was_visible = item.is_visible() && !was_hidden;
         #[cfg(feature = "broadcast")]
         let previous_large_item = (item.size() >= MIN_LARGE_ITEM_SIZE).then(|| item.clone());
 
@@ -468,14 +499,13 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
         let first_dot = Dot::new(writer, previous_counter.saturating_add(1));
         let sign = |value| self.state.own.sign(self.cx.hashes, key, &first_dot, value);
-        let (change_result, last_counter) = item
-            .write(writer, previous_counter, |content, pen| change(content, pen, stamp, &sign))
+        let (change_result, last_counter) = self
+            .change_item(&mut item, writer, previous_counter, |content, pen| change(content, pen, stamp, &sign))
             .ok_or(KvError::Exhausted)?;
         item.expires = options.expires.map(|ttl| self.cx.now + ttl);
         self.check_room_for_writer(writer, was_visible && !item.is_visible())?;
         self.check_item_limits(&item)?;
-        let claim = if item.is_deletion() { Claim::LocalDeletion } else { Claim::LocalWrite };
-        self.claim_room(claim, self.state.store.growth(key, &item))?;
+        self.state.claim_room(&self.cx, Claim::Local, key, &item)?;
 
         Ok(PreparedWrite {
             item,
@@ -489,6 +519,35 @@ impl<'a, P: Peer> KvMut<'a, P> {
         })
     }
 
+    /// Applies `change` as a write of `writer`. Returns its result and the last counter that it has used.
+    fn change_item<R>(
+        &self,
+        item: &mut Item,
+        writer: Identity,
+        previous_counter: u64,
+        change: impl FnOnce(&mut Content, &mut Pen<'_>) -> R,
+    ) -> Option<(R, u64)> {
+        #[cfg(feature = "values")]
+        let was_hidden = is_hidden(item, self.cx.now);
+        let first_value = |content: &Content| content.siblings()?.values().next().map(|(dot, ..)| *dot);
+        let expiring_value = item.expires.and(item.content().as_register()).and_then(|_| first_value(item.content()));
+
+        item.write(writer, previous_counter, |content, pen| {
+            #[cfg(feature = "values")]
+            if was_hidden {
+                content.delete_expired(pen);
+            }
+            let result = change(content, pen);
+            // A member that misses this write takes the old plain value for gone when it expires.
+            if expiring_value.is_some() && first_value(content) == expiring_value {
+                content.register().renew(pen);
+            }
+            #[cfg(feature = "values")]
+            self.purge_unwitnessed(content);
+            result
+        })
+    }
+
     /// A deletion makes room, and so does a ledger. A write may then use half of the places that the other members keep
     /// beyond the limit.
     fn check_room_for_writer(&self, writer: Identity, is_deletion: bool) -> Result<(), KvError> {
@@ -499,22 +558,6 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let reserve = if expects_room { self.cx.config.membership.max_members / 2 } else { 0 };
         let has_room = self.is_upkeep || self.state.context.has_room_for_writer(max.saturating_add(reserve), writer);
         if has_room { Ok(()) } else { Err(KvError::TooManyWriters { max }) }
-    }
-
-    /// Fails unless the memory budget lets the store grow by `bytes`.
-    fn claim_room(&mut self, claim: Claim, bytes: usize) -> Result<(), KvError> {
-        let has_room = self.state.make_room(&self.cx, claim, bytes);
-        if has_room { Ok(()) } else { Err(KvError::OverBudget { max: self.cx.budget.keys }) }
-    }
-
-    /// Returns a copy of the key's item, or an empty item for a new key. Fails if the store has no room for a new key.
-    fn copy_item_for_write(&self, key: &Key) -> Result<Item, KvError> {
-        let max_entries = self.cx.config.kv.max_entries;
-        match self.state.store.open(key) {
-            Some(item) => Ok(item),
-            None if self.state.store.len() >= max_entries => Err(KvError::Full { max: max_entries }),
-            None => Ok(Item::default()),
-        }
     }
 
     /// Returns the identity under which this node must write the key. Usually that is its current identity.
@@ -544,7 +587,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         };
         #[cfg(feature = "values")]
         let len = if len > max_value { len.saturating_sub(self.state.reserve_bytes(&self.cx, item)) } else { len };
-        if len > max_value && !item.is_deletion() && !self.is_upkeep {
+        if len > max_value && item.is_visible() && !self.is_upkeep {
             return Err(KvError::TooLarge { max: max_value });
         }
         Ok(())

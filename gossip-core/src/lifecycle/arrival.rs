@@ -238,7 +238,7 @@ pub(super) fn pause_after<P: Peer>(node: &Node<P>, waited: Duration) -> Duration
 
 /// A full store takes no more keys. That is a problem of its own.
 pub(super) fn is_full<P: Peer>(node: &Node<P>) -> bool {
-    node.lacks_memory_for_keys() || node.kv().len() + node.kv().tombstones() >= node.config().kv.max_entries
+    node.lacks_memory_for_keys() || node.kv().len() + node.kv().deleted_counters() >= node.config().kv.max_entries
 }
 
 /// Milliseconds by which a member has started before this one.

@@ -97,7 +97,10 @@ impl<P: Peer> Node<P> {
             return;
         }
         #[cfg(feature = "kv")]
-        self.kv.leave();
+        {
+            self.kv_mut(now).end_run();
+            self.kv.leave();
+        }
         #[cfg(any(feature = "broadcast", feature = "kv"))]
         self.hand_over(now);
         self.membership.leave(&self.shared.cx(now));
@@ -318,7 +321,7 @@ impl<P: Peer> Node<P> {
     /// Read access to the key-value map.
     #[cfg(feature = "kv")]
     pub fn kv(&self) -> Kv<'_> {
-        self.kv.facade(self.shared.now)
+        self.kv.facade(self.shared.now).with_date(self.date())
     }
 
     /// The room for writers in the key-value map, and the state of their retirement.
@@ -374,6 +377,12 @@ impl<P: Peer> Node<P> {
     #[cfg(feature = "kv")]
     pub(crate) fn unix_ms(&self) -> u64 {
         self.wall_clock(self.shared.now)
+    }
+
+    /// The current Unix time in milliseconds, if the caller has told it.
+    #[cfg(feature = "kv")]
+    pub(super) fn date(&self) -> Option<u64> {
+        (self.shared.wall.1 > 0).then(|| self.unix_ms())
     }
 
     /// The Unix time in milliseconds at `now`, extrapolated from the last call of [`Node::handle_wall_clock`].

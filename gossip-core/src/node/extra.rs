@@ -56,10 +56,11 @@ impl<P: Peer> Node<P> {
         self.shared.budget.is_set() || self.shared.table.len() > 1
     }
 
-    /// Whether the node has a memory budget, and has refused a key of another member.
+    /// Whether the node has refused keys of other members for one of its limits, and still lacks them. A key that is
+    /// missing here may then exist.
     #[cfg(feature = "kv")]
-    fn has_refused_keys(&self) -> bool {
-        self.shared.budget.is_set() && self.shared.stats.kv_dropped > 0
+    pub fn has_refused_keys(&self) -> bool {
+        self.kv.has_refused_keys()
     }
 
     /// Whether the node has refused keys, and still has no room for one of the longest values.
@@ -70,11 +71,11 @@ impl<P: Peer> Node<P> {
         self.has_refused_keys() && !self.kv.has_room_for_remote(&self.shared.budget, longest)
     }
 
-    /// The bytes of the key-value store, and its share of the memory budget. `None` without a budget.
+    /// The bytes of the keys with content, and their share of the memory budget. `None` without a budget.
     #[cfg(feature = "kv")]
     #[doc(hidden)]
     pub fn memory_of_keys(&self) -> Option<(usize, usize)> {
-        self.shared.budget.is_set().then(|| (self.kv.store.bytes(), self.shared.budget.keys))
+        self.shared.budget.is_set().then(|| (self.kv.store.size().bytes, self.shared.budget.keys))
     }
 
     /// The limits of the event queue, for the queues of a driver.

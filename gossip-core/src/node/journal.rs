@@ -75,8 +75,7 @@ impl<P: Peer> Node<P> {
             tracking.members = (revision, checksum(&members));
             out.extend_from_slice(&members);
         }
-        let has_date = self.shared.wall.1 > 0;
-        self.kv.put_changes(now, has_date.then(|| self.wall_clock(now)), &mut out);
+        self.kv.put_changes(now, self.date(), &mut out);
         seal(out)
     }
 

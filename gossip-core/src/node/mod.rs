@@ -277,12 +277,16 @@ impl<P: Peer> Node<P> {
             membership: &self.membership,
             #[cfg(feature = "kv")]
             kv: (&self.kv, self.shared.now),
+            #[cfg(feature = "kv")]
+            date: self.date().filter(|_| self.kv.store.has_expiring()),
         }
     }
 
     /// Restores the state of an earlier run of this node, or of another node. The key-value store is taken over as it
     /// was. The members become contacts to try, since it is not known which of them are still alive. Those that do not
     /// answer are tried now and then for `membership.forget_after`, so that a partition still heals.
+    ///
+    /// The lifetimes of keys include the time since the snapshot, if both nodes [know the date](Self::handle_wall_clock).
     ///
     /// # Errors
     /// A snapshot that is damaged, cut short or of another version is refused as a whole.
@@ -342,12 +346,12 @@ impl<P: Peer> Node<P> {
             if let Some(hooks) = self.aggregate_hooks {
                 (hooks.handle_timeout)(self, now);
             }
-            #[cfg(feature = "identities")]
-            self.repair_own_keys(now);
-            if self.kv.is_retirement_due(self.shared.now) {
+            if self.kv.is_upkeep_due(self.shared.now) {
                 // Write access begins with that.
                 _ = self.kv_mut(now);
             }
+            #[cfg(feature = "identities")]
+            self.repair_own_keys(now);
         }
         #[cfg(any(feature = "broadcast", feature = "kv"))]
         if let Some(hand_over) = &self.hand_over {

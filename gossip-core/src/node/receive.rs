@@ -330,6 +330,10 @@ impl<P: Peer> Node<P> {
             #[cfg(feature = "kv")]
             Section::Unknown(tag::KV_JOINING, _) if trust.is_from_member => self.kv.hear_joining(cx, source),
             #[cfg(feature = "kv")]
+            Section::Unknown(tag::KV_DOUBTING, _) => self.kv.hear_doubting(),
+            #[cfg(feature = "kv")]
+            Section::Unknown(tag::KV_INQUIRY, body) => self.kv.handle_inquiry(cx, source, body),
+            #[cfg(feature = "kv")]
             Section::Unknown(tag::PROGRESS, body) if trust.is_from_member => {
                 self.monitor.handle(cx, &self.kv, source, body);
             }

@@ -1,6 +1,7 @@
 //! Sections of the key-value map.
 
 mod delta;
+pub mod inquiry;
 
 pub use delta::{Delta, Previous};
 

@@ -183,6 +183,10 @@ pub mod tag {
     pub const AVERAGE_ANSWER: u8 = 58;
     /// Empty. It comes before `KV_SUMMARY` while the sender joins, and may lack the keys of its cluster.
     pub const KV_JOINING: u8 = 59;
+    /// Empty. It comes before `KV_SUMMARY` while the sender has seen writes whose end it cannot prove.
+    pub const KV_DOUBTING: u8 = 60;
+    /// A question before a member forgets something, or its answer: [`super::kv::inquiry::Inquiry`].
+    pub const KV_INQUIRY: u8 = 61;
     /// Short ids of the bodies that the sender wants. The answer is `BODY_HAVE`, repeated for a while on changes.
     pub const BODY_WANT: u8 = 40;
     /// Parts of a body that the sender has: [`super::bulk::Have`].

@@ -41,7 +41,7 @@ pub(crate) struct Context {
     /// Number of runs of all writers.
     runs: usize,
     /// A memory budget's limit on that number. It holds wherever the number of writers is limited.
-    pub(super) max_runs: Option<usize>,
+    pub(in crate::kv) max_runs: Option<usize>,
     /// Number of writes, modulo 2^64.
     writes: u64,
     /// The writers whose runs changed since they were last taken, if that is tracked.
@@ -49,11 +49,6 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// Returns the active writers in the form that replicated values use.
-    pub(crate) fn active(&self) -> &gossip_crdt::Context<Identity> {
-        &self.dots
-    }
-
     /// Returns the runs of a writer, also if it is retired.
     pub(crate) fn seen(&self, writer: Identity) -> SmallVec<[(u64, u64); 4]> {
         match self.runs(writer) {
@@ -170,14 +165,6 @@ impl Context {
             self.was_offered_retired |= self.add_retired(key, writer);
         }
         true
-    }
-
-    /// Marks a write as unseen again.
-    pub(crate) fn forget(&mut self, key: &ClusterKey, dot: &Dot<Identity>) {
-        self.change(key, dot.writer, &|dots| dots.remove(dot));
-        if !self.records.all.is_empty() {
-            self.add_retired(key, dot.writer);
-        }
     }
 
     /// Replaces all runs of a writer.

@@ -39,15 +39,15 @@ pub(crate) const fn ledger_bytes(_: &Item) -> usize {
     0
 }
 
-/// Returns the size of the content, as far as `max_value` limits it. A reset keeps each total that it removes, and a copy of
-/// it. Those have room of their own, so that a full counter can be deleted or replaced.
+/// Returns the size of the content, as far as `max_value` limits it. A reset records each total that it removes. Up to
+/// 0.1.4 it also kept that total. Both have room of their own, so that a full counter can be deleted or replaced.
 #[cfg_attr(not(feature = "values"), expect(unused_variables, reason = "there are no counters"))]
 pub(crate) fn counted_size(item: &Item, max_value: usize) -> usize {
     let size = item.content().size();
     #[cfg(feature = "values")]
     if let Some(head) = item.heads().first() {
         let census = item.content().census(&head.writer, &|_| false);
-        return size.saturating_sub(census.ledger_bytes + 2 * census.removed_bytes.min(max_value));
+        return size.saturating_sub(census.ledger_bytes + census.start_bytes + 2 * census.removed_bytes.min(max_value));
     }
     size
 }

@@ -9,20 +9,23 @@
 
 use core::time::Duration;
 
-use gossip_crdt::{Codec as _, Dot, Stamp};
+use gossip_crdt::{Codec as _, Context, Dot, Stamp};
 
 use super::context::max_writers;
 use super::item::{Item, ledger_bytes};
 use super::key::Key;
-use super::room::Claim;
+use super::lifetime::{is_hidden, is_shown, start_age};
 use crate::config::{Config, Safeguard};
 use crate::event::Event;
 use crate::identity::Identity;
+use crate::kv::forget::room::Claim;
+use crate::kv::own::run::keep_last_run;
 use crate::kv::repair::futile::Limit;
 use crate::kv::retire::max_ledger_bytes;
 use crate::kv::{KvEvent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
+use crate::time::Instant;
 use crate::wire::kv::{Entry, State};
 
 /// Minimum time between two `ClockSkew` events.
@@ -51,6 +54,13 @@ impl JoinOutcome {
     }
 }
 
+/// The source of an incoming item.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Member,
+    Snapshot,
+}
+
 /// Whether a key had a value that readers can see, before a change and after it.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::kv) struct Visibility {
@@ -66,14 +76,30 @@ impl Visibility {
 impl<P: Peer> KvState<P> {
     /// Merges an item that came from another member, after checking its signatures and the limits of the store.
     pub(in crate::kv) fn join_remote(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
+        let outcome = self.check_and_merge(cx, key, incoming);
+        if outcome == JoinOutcome::Changed {
+            #[cfg(feature = "broadcast")]
+            while let Some(changed) = self.next_early_change(key) {
+                self.check_and_merge(cx, key, &changed);
+            }
+            self.trim_remains(cx, 0);
+        }
+        outcome
+    }
+
+    fn check_and_merge(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
         if !self.is_by_owner(cx, key, incoming) {
             return JoinOutcome::Rejected;
         }
 
-        let outcome =
-            self.refusal(cx, key, incoming).unwrap_or_else(|| self.merge(cx, key, incoming, Some(Claim::Remote)));
+        let outcome = self.refusal(cx, incoming).unwrap_or_else(|| self.merge(cx, key, incoming, Origin::Member));
         if matches!(outcome, JoinOutcome::Exceeds(_)) {
             cx.stats.kv_dropped += 1;
+            for head in incoming.heads() {
+                if !self.context.contains(head) {
+                    self.note_refusal(cx.now, *head);
+                }
+            }
         }
         outcome
     }
@@ -92,94 +118,136 @@ impl<P: Peer> KvState<P> {
         let stamp = Stamp::from_u64(stamp);
         self.advance_clock(cx, stamp);
         self.emit_key_event(cx, &key, version, Visibility::SET);
-        self.store.put_plain(place, key, version.dot(), stamp, value);
+        if let Some(replaced) = self.store.put_plain(place, key, version.dot(), stamp, value) {
+            self.doubts.remove(&replaced);
+        }
         true
     }
 
     /// Merges an item from a snapshot, whatever the memory budget is. The snapshot's context has its writes, so other
     /// members would take a key that is left out for deleted.
     pub(in crate::kv) fn join(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
-        self.merge(cx, key, incoming, None)
+        self.merge(cx, key, incoming, Origin::Snapshot)
     }
 
-    /// Merges an item into the local one, if there is room for `claim`. Emits an event if the key changes.
+    /// Merges an item into the local one. Emits an event if the key changes.
     #[inline(never)]
-    fn merge(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item, claim: Option<Claim>) -> JoinOutcome {
-        let stored = self.store.open(key);
-        let was_stored = stored.is_some();
-        let mut before = stored.unwrap_or_default();
+    fn merge(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item, origin: Origin) -> JoinOutcome {
+        self.expire(cx);
+        let mut before = self.store.open(key).unwrap_or_default();
+
+        // Expired content must not flow into a key that was written anew. A renewal brings its content itself.
+        let mut expired = Item::default();
+        if is_outrun(&before, incoming, cx.now) {
+            self.drop_and_doubt(cx, key);
+            expired = core::mem::take(&mut before);
+        } else if is_outrun(incoming, &before, cx.now) || self.is_of_ended_run(cx, key, incoming) {
+            self.pass_over(cx, incoming);
+            return JoinOutcome::Unchanged;
+        }
         // If this node has deleted a signed key that it owns, writes of its earlier runs must not bring the key back.
         self.own.keep_deleted(cx.me.id, key, &mut before, incoming);
 
         for stamp in incoming.stamps() {
             self.advance_clock(cx, stamp);
         }
-        // An incoming write that the local item has already superseded will not be stored, but it counts as seen.
-        for dot in incoming.dots().iter().filter(|dot| before.covers(dot)) {
-            self.mark_seen(cx, dot);
-        }
+        self.mark_covered(cx, incoming, &before);
 
-        let mut after = before.clone();
-        // `prune` makes the item forget the writers whose writes are all overwritten. It does so only while all heads
-        // are stable, and an incoming head is not stable yet. So prune before the join as well as after it. Otherwise a
-        // busy key would remember every generation that ever wrote it.
-        after.prune(|dot| self.stability.is_stable(dot));
-        // The context keeps a deleted key from coming back. Simulations can turn that safeguard off to show its effect.
-        let should_use_context = was_stored || cx.config.keeps(Safeguard::Covering);
-        if should_use_context {
-            self.join_unseen(&mut after, incoming);
-        } else {
-            after.join(&gossip_crdt::Context::new(), incoming);
+        let mut after = self.joined(cx, &before, incoming);
+        if origin == Origin::Member && key.owner().is_some() {
+            keep_last_run(&mut after, [&before, incoming]);
         }
-        self.prune(&mut after);
-
         if is_too_large(&after, cx.config) && after.size() > before.size() {
             return JoinOutcome::Exceeds(Limit::Size);
         }
-        let has_room = claim.is_none_or(|claim| self.make_room(cx, claim, self.store.growth(key, &after)));
-        let is_new_deletion = after.is_deletion() && !(was_stored && before.is_deletion());
-        if !has_room && !is_new_deletion {
+        if origin == Origin::Member && self.claim_room(cx, Claim::Remote, key, &after).is_err() {
             return JoinOutcome::Exceeds(Limit::Entries);
         }
 
         if after.heads().is_empty() {
             // The join left no head: each was overwritten by a newer write that this node has not received yet. The
             // item may still hold older values, and without the newer write this node cannot know which of them were
-            // removed. So empty the item, and remove its dots from the context. The values that still exist will arrive
-            // again together with the newer write.
+            // removed. So empty the item. The values that still exist will arrive again with the newer write.
+            let outcome = self.commit(cx, key, &before, Item::default());
             for dot in &after.dots() {
-                self.context.forget(cx.hashes, dot);
+                self.doubt_skipped((dot.writer, dot.counter, dot.counter));
             }
-            after = Item::default();
+            return outcome;
         }
-        for dot in &after.dots() {
-            self.mark_seen(cx, dot);
-        }
+        self.mark_covered(cx, incoming, &after);
+        self.mark_covered(cx, &expired, &after);
+        self.commit(cx, key, &before, after)
+    }
 
+    /// Returns the join of two states of a key.
+    fn joined(&self, cx: &Cx<'_, P>, local: &Item, incoming: &Item) -> Item {
+        let mut item = local.clone();
+        // `prune` makes the item forget the writers whose writes are all overwritten. It does so only while all heads
+        // are stable, and an incoming head is not stable yet. So prune before the join as well as after it. Otherwise a
+        // busy key would remember every generation that ever wrote it.
+        item.prune(|dot| self.stability.is_stable(dot));
+        // The context keeps a deleted key from coming back. Simulations can turn that safeguard off to show its effect.
+        let should_use_context = !local.is_nothing() || cx.config.keeps(Safeguard::Covering);
+        let judged = if should_use_context { self.judged(local, incoming) } else { Context::new() };
+        item.join(&judged, incoming);
+        self.prune(&mut item);
+
+        // The same writes have the same lifetime. This node's clock may have stood still.
+        if is_hidden(incoming, cx.now) && item.heads() == incoming.heads() {
+            item.expires = Some(item.expires.map_or(cx.now, |at| at.min(cx.now)));
+        }
+        start_age(&mut item, cx.now);
+        item
+    }
+
+    /// Returns the writes of an incoming item that this node does not take. They are gone, unless `local` holds them.
+    pub(in crate::kv) fn judged(&self, local: &Item, incoming: &Item) -> Context<Identity> {
+        let dots = incoming.dots().into_iter().filter(|dot| local.covers(dot) || self.is_sure(dot));
+        #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
+        let mut judged: Context<Identity> = dots.collect();
+        // A later total includes the one that it replaces, and may have expired here. Only a deletion ends their start.
+        #[cfg(feature = "values")]
+        incoming.content().each_total(&mut |total, start| {
+            if !local.covers(total) && start.is_some_and(|start| !self.is_sure(start) || self.store.holds(start)) {
+                judged.remove(total);
+            }
+        });
+        judged
+    }
+
+    /// Marks those writes of `item` as seen that `newer` covers. Those that it does not show are sure to be gone.
+    fn mark_covered(&mut self, cx: &Cx<'_, P>, item: &Item, newer: &Item) {
+        let mut covered = item.dots();
+        covered.retain(|dot| newer.covers(dot));
+        covered.iter().for_each(|dot| self.mark_seen(cx, dot));
+        self.end_doubts(&covered, newer);
+    }
+
+    /// Makes those of these writes sure that `newer` has replaced.
+    fn end_doubts(&mut self, dots: &[Dot<Identity>], newer: &Item) {
+        if dots.iter().any(|dot| self.doubts.contains(dot)) {
+            let shown: Context<Identity> = newer.dots().into_iter().collect();
+            dots.iter().filter(|dot| !shown.contains(dot)).for_each(|dot| self.doubts.remove(dot));
+        }
+    }
+
+    /// Stores the result of a join, if it differs.
+    fn commit(&mut self, cx: &mut Cx<'_, P>, key: &Key, before: &Item, after: Item) -> JoinOutcome {
         // If the join has changed a signed key that this node owns, the node will write its own value again.
-        self.own.schedule_rewrite_if_changed((cx.now, cx.me.id), key, &before, &after);
-        if after == before || (!was_stored && after.is_nothing()) {
+        self.own.schedule_rewrite_if_changed((cx.now, cx.me.id), key, before, &after);
+        if after == *before {
             return JoinOutcome::Unchanged;
         }
 
+        if after.expires != before.expires {
+            self.expiring_by_date.remove(key);
+        }
         #[cfg(feature = "values")]
-        self.compare_totals(cx, &before, &after);
-        self.emit_join_event(cx, key, &before, &after);
-        // Without room for its tombstone, the context alone keeps a deleted value from coming back.
-        self.store_item(cx, key, if has_room { after } else { Item::default() });
+        self.compare_totals(cx, before, &after);
+        self.watch_run(cx, key, before, &after);
+        self.emit_join_event(cx, key, before, &after);
+        self.store_item(cx, key, after);
         JoinOutcome::Changed
-    }
-
-    /// Joins another state of a key, without its writes that were seen here and are gone.
-    fn join_unseen(&self, item: &mut Item, incoming: &Item) {
-        if self.context.records.all.is_empty() {
-            return item.join(self.context.active(), incoming);
-        }
-        let mut seen = gossip_crdt::Context::new();
-        for dot in incoming.dots().iter().filter(|dot| self.context.contains(dot)) {
-            seen.insert(dot);
-        }
-        item.join(&seen, incoming);
     }
 
     /// Drops an item's record of overwritten writes, as far as they are stable or retired.
@@ -192,25 +260,40 @@ impl<P: Peer> KvState<P> {
 
     /// Emits the event for a join that turned `before` into `after`, unless heads and content are both unchanged.
     fn emit_join_event(&self, cx: &mut Cx<'_, P>, key: &Key, before: &Item, after: &Item) {
-        if before.heads() == after.heads() && before.content() == after.content() {
+        let visibility = Visibility { before: is_shown(before, cx.now), after: is_shown(after, cx.now) };
+        if visibility.before == visibility.after
+            && before.heads() == after.heads()
+            && before.content() == after.content()
+        {
             return;
         }
 
         // The event names the write that caused the change. If the join added no head, it names the key's last write.
         let new_head = after.heads().iter().find(|head| before.heads().binary_search(head).is_err());
         let Some(head) = new_head.or(before.heads().last()).or(after.heads().last()) else { return };
-        let visibility = Visibility { before: before.is_visible(), after: after.is_visible() };
         self.emit_key_event(cx, key, Version::from(head), visibility);
     }
 
-    /// Replaces the key's item. If the item is a deletion, its tombstone stays for at least `kv.tombstone_ttl`.
-    pub(in crate::kv) fn store_item(&mut self, cx: &Cx<'_, P>, key: &Key, item: Item) {
+    /// Replaces the key's item. The writes that the key no longer shows are sure to be gone.
+    pub(in crate::kv) fn store_item(&mut self, cx: &Cx<'_, P>, key: &Key, mut item: Item) {
+        start_age(&mut item, cx.now);
+        if !self.doubts.is_empty() {
+            self.end_doubts(&self.store.dots(key), &item);
+        }
         if key.is_record() {
             self.note_record(cx, key, &item);
         }
         #[cfg(feature = "values")]
-        self.watch_totals(cx, key, &item);
-        self.store.put(key, item, cx.now + cx.config.kv.tombstone_ttl);
+        {
+            self.watch_totals(cx, key, &item);
+            self.purger.watch(cx, key, &item);
+        }
+
+        let check_at = Self::first_check(cx, &item);
+        if check_at.is_some() {
+            self.expiring_by_date.remove(key);
+        }
+        self.store.put(key, item, check_at);
     }
 
     /// Adds a write to the context, even if the context already tracks the maximum number of writers.
@@ -250,16 +333,12 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Returns a refusal unless the store has room for the key, and the context has room for all dots of the item.
+    /// Returns a refusal unless the context has room for all dots of the item.
     ///
     /// An item must not be stored unless its writes fit into the context. If the key is deleted later and its tombstone
     /// expires, only the context keeps those writes from coming back.
-    fn refusal(&self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> Option<JoinOutcome> {
+    fn refusal(&self, cx: &mut Cx<'_, P>, item: &Item) -> Option<JoinOutcome> {
         let max_writers = max_writers(cx.config, cx.budget);
-        let is_store_full = self.store.len() >= cx.config.kv.max_entries && !self.store.contains(key);
-        if is_store_full {
-            return Some(JoinOutcome::Exceeds(Limit::Entries));
-        }
         if item.dots().iter().any(|dot| !self.context.has_room_for_writer(max_writers, dot.writer)) {
             return Some(JoinOutcome::Exceeds(Limit::Writers));
         }
@@ -275,6 +354,11 @@ impl<P: Peer> KvState<P> {
         }
         (!fits_context).then_some(JoinOutcome::Rejected)
     }
+}
+
+/// Whether `expired` is hidden, and `other` is a live state with writes that `expired` does not know.
+fn is_outrun(expired: &Item, other: &Item, now: Instant) -> bool {
+    is_hidden(expired, now) && !is_hidden(other, now) && !other.heads().iter().all(|head| expired.covers(head))
 }
 
 /// Whether a merged item is larger than this node accepts.

@@ -8,6 +8,7 @@ use gossip_reconcile::KeyRange;
 
 use crate::identity::NodeId;
 use crate::kv::Scope;
+use crate::reserved::key::{CARD, COMMITTEE, OPINIONS, WORK};
 
 const SHARED: u8 = 0;
 const OWN: u8 = 1;
@@ -60,6 +61,14 @@ impl Key {
         matches!(self, Self::Short { len, bytes } if usize::from(*len) == RECORD_KEY_LEN && bytes.starts_with(RECORD_PREFIX))
     }
 
+    /// Whether the committee or the tasks depend on the key. Such keys have room of their own.
+    pub(crate) fn is_reserved(&self) -> bool {
+        match self.owner() {
+            Some(_) => matches!(self.name(), WORK | CARD | OPINIONS),
+            None => self.name() == COMMITTEE,
+        }
+    }
+
     fn bytes(&self) -> &[u8] {
         match self {
             Self::Short { len, bytes } => &bytes[..usize::from(*len)],
@@ -67,13 +76,13 @@ impl Key {
         }
     }
 
-    fn owner(&self) -> Option<[u8; 16]> {
+    pub(crate) fn owner(&self) -> Option<NodeId> {
         let (first, rest) = self.bytes().split_first()?;
-        rest.first_chunk().filter(|_| *first == OWN).copied()
+        rest.first_chunk().filter(|_| *first == OWN).copied().map(NodeId::from_bytes)
     }
 
     pub(crate) fn scope(&self) -> Scope {
-        self.owner().map_or(Scope::Shared, |owner| Scope::Own(NodeId::from_bytes(owner)))
+        self.owner().map_or(Scope::Shared, Scope::Own)
     }
 
     /// Returns the key as the application knows it.

@@ -12,13 +12,13 @@ use crate::identity::Identity;
 /// Number of counters in a chunk, one bit for each.
 const CHUNK: u64 = 64;
 /// Memory of a writer with the first node of its tree.
-const WRITER_BYTES: usize = if cfg!(feature = "fast") { 700 } else { 256 };
+pub(super) const WRITER_BYTES: usize = if cfg!(feature = "fast") { 700 } else { 256 };
 
 /// Location of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::kv) enum EntryPlace {
     Live(Slot),
-    /// Number of a tombstone.
+    /// Number of a tombstone or a hidden key.
     Deleted(u32),
 }
 
@@ -40,18 +40,13 @@ struct Writes {
 struct Chunk {
     /// Counters that are present.
     shown: u64,
-    /// Those of them that belong to tombstones.
+    /// Those of them that belong to remains.
     deleted: u64,
-    /// Slots or tombstone numbers of the present counters, in their order.
+    /// Slots, or numbers of remains, of the present counters, in their order.
     places: SmallVec<[u32; 4]>,
 }
 
 impl Shown {
-    /// Approximate memory of the writers. Each has a tree of its own.
-    pub(in crate::kv) fn bytes(&self) -> usize {
-        self.writers.len() * WRITER_BYTES
-    }
-
     pub(in crate::kv) fn writers(&self) -> usize {
         self.writers.len()
     }

@@ -9,18 +9,16 @@ use core::time::Duration;
 use gossip_collections::{BTreeMap, VecDeque};
 use gossip_crdt::Dot;
 
-use crate::config::Safeguard;
 use crate::identity::Identity;
 use crate::kv::KvState;
 use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
+use crate::wire::kv::ContextPage;
 
 /// Minimum time between two checks of all members.
 const PERIOD: Duration = Duration::from_secs(1);
-/// Interval at which a tombstone whose time is over is checked until all members have seen it.
-const GRAVE_PERIOD: Duration = Duration::from_secs(10);
 /// Number of former fingerprints that are remembered.
 const MAX_FORMER: usize = 64;
 
@@ -36,8 +34,9 @@ pub(in crate::kv) struct Stability {
     /// The counter seen of each writer in the last state that all members have reached, which is number `reached`.
     stable: BTreeMap<Identity, u64>,
     reached: u64,
-    /// When `next` began.
+    /// When `next` began, and when the state `reached` did.
     began: Instant,
+    reached_began: Instant,
     /// The members that `next` was still waiting for after `membership.forget_after`. It waits for no later ones, or
     /// members that come and go would hold it up for ever.
     awaited: Option<BTreeMap<Identity, u64>>,
@@ -52,6 +51,29 @@ impl Stability {
     /// Returns the counter up to which every member has seen all writes of a writer.
     pub(in crate::kv) fn through(&self, writer: Identity) -> u64 {
         self.stable.get(&writer).copied().unwrap_or(0)
+    }
+
+    /// Whether all members have reached a state that this node had after this time.
+    pub(in crate::kv) fn has_heard_all_since(&self, time: Instant) -> bool {
+        self.reached_began > time || self.reached == self.number
+    }
+
+    /// Whether this node has had a fingerprint lately.
+    pub(in crate::kv) fn has_had(&self, summary: u64) -> bool {
+        self.former.iter().any(|(former, _)| *former == summary)
+    }
+
+    /// Notes a member whose page covers the awaited state. Under constant writes its fingerprint may never show that.
+    pub(in crate::kv) fn has_page(&mut self, member: Identity, page: &ContextPage<'_>) {
+        let Some((number, awaited)) = &self.next else { return };
+        let mut listed = page.writers.iter();
+        let is_covered = |(writer, through): (&Identity, &u64)| {
+            listed.find(|seen| seen.writer >= *writer).is_some_and(|it| it.writer == *writer && it.through >= *through)
+        };
+        if awaited.iter().all(is_covered) {
+            let seen = self.seen.entry(member).or_default();
+            *seen = (*seen).max(*number);
+        }
     }
 
     /// Notes that a member has seen all that this node has.
@@ -94,7 +116,9 @@ impl<P: Peer> KvState<P> {
 
     /// Checks how far all members have come. Those that left or were forgotten hold nothing up.
     pub(in crate::kv) fn update_stability(&mut self, cx: &Cx<'_, P>) {
-        let (me, stability) = (cx.me.id, &mut self.stability);
+        self.record_fingerprint();
+        let me = cx.me.id;
+        let stability = &mut self.stability;
         if cx.now < stability.tended + PERIOD {
             return;
         }
@@ -130,24 +154,13 @@ impl<P: Peer> KvState<P> {
         }
         if is_reached {
             if let Some((number, stable)) = stability.next.take() {
-                (stability.reached, stability.stable) = (number, stable);
+                stability.reached = number;
+                stability.reached_began = stability.began;
+                stability.stable = stable;
             }
             if stability.reached == stability.number {
                 stability.seen = BTreeMap::new();
             }
         }
-    }
-
-    /// Removes entries that have expired, and tombstones whose time is over and that all members have seen.
-    pub(in crate::kv) fn remove_expired(&mut self, cx: &mut Cx<'_, P>) {
-        self.expire(cx);
-        if self.store.next_tombstone().is_some_and(|at| at <= cx.now) {
-            self.update_stability(cx);
-        }
-        let (later, stability) = (cx.now + GRAVE_PERIOD, &self.stability);
-        let by_time_alone = !cx.config.keeps(Safeguard::Stability);
-        self.store.forget(cx.now, later, |head| {
-            by_time_alone || stability.is_stable(head) || self.context.runs(head.writer).is_empty()
-        });
     }
 }

@@ -1,20 +1,23 @@
-//! Storage of the key-value store: keys with content, in an index that can be compared with another member's, and
-//! tombstones of deleted keys, which some members may not have seen yet.
+//! Storage of the key-value store: keys with content, in an index that can be compared with another member's, and the
+//! remains of deleted and expired keys.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
-use gossip_collections::{BTreeMap, BTreeSet, SmallVec, VecDeque};
+use gossip_collections::{BTreeSet, SmallVec};
 use gossip_crdt::{Codec as _, Dot, Stamp};
 use gossip_reconcile::{HashKey, Index, KeyRange, Slot};
 
 use super::item::{Held, Item};
 use super::key::Key;
-use super::shown::{EntryPlace, Shown};
+use super::remains::{Remains, Remnant};
+use super::shown::{EntryPlace, Shown, WRITER_BYTES};
 use crate::budget::KEY_SLOT_BYTES;
 use crate::identity::Identity;
 use crate::kv::{Scope, Version};
 use crate::time::Instant;
 use crate::wire::ClusterKey;
+use crate::wire::kv::inquiry::Fate;
 use crate::wire::kv::{Entry, State};
 
 /// Memory of a write that a set, a map or a counter holds, beyond its encoding.
@@ -27,6 +30,13 @@ pub(crate) enum PlainPlace {
     Replaces(Slot),
 }
 
+/// The room that keys with content take. The bytes are 0 unless the store counts them.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Size {
+    pub(crate) keys: usize,
+    pub(crate) bytes: usize,
+}
+
 /// All that is known of every key.
 #[derive(Debug)]
 pub(crate) struct Store {
@@ -35,26 +45,27 @@ pub(crate) struct Store {
     index: Index<Key>,
     /// State of the keys in `index`, by slot.
     items: Vec<Option<Held>>,
-    /// Tombstones by number. `deleted` has their numbers by key.
-    deletions: BTreeMap<u32, (Key, Item)>,
-    deleted: BTreeMap<Key, u32>,
-    next_deletion: u32,
+    remains: Remains,
     /// Location of every write that a key shows. Nothing is left of any other write.
     shown: Shown,
-    /// Numbers of tombstones, and when each may be forgotten.
-    tombstones: VecDeque<(Instant, u32)>,
+    /// The number of writes that keys in `index` show, and that hidden keys show.
+    indexed_writes: usize,
+    hidden_writes: usize,
     expiring: BTreeSet<(Instant, Key)>,
     /// Sum of the hashes of all writes that keys in `index` show. `deleted_sum` is the same sum for tombstones.
     fingerprint: u64,
     deleted_sum: u64,
     /// Number of keys that the application sees.
     live: usize,
+    /// Number of keys in `index` without a value.
+    deleted_counters: usize,
+    reserved: Size,
     revision: u64,
     /// The keys that changed since they were last taken, if that is tracked. A key may be there several times.
     changed: Option<Vec<Key>>,
     /// Adds a key to them. It is a pointer, so that a program without a journal does not link that code.
     push_changed: fn(&mut Vec<Key>, &Key),
-    /// The sum of [`heap_bytes`] over all keys, if bytes are counted.
+    /// The sum of [`memory_of`] over the keys in `index`, if bytes are counted.
     content_bytes: Option<usize>,
 }
 
@@ -67,15 +78,16 @@ impl Store {
             hashes: hashes.clone(),
             index: Index::with_cells(HashKey::new(hashes.index()), cells),
             items: Vec::new(),
-            deletions: BTreeMap::new(),
-            deleted: BTreeMap::new(),
-            next_deletion: 0,
+            remains: Remains::default(),
             shown: Shown::default(),
-            tombstones: VecDeque::new(),
+            indexed_writes: 0,
+            hidden_writes: 0,
             expiring: BTreeSet::new(),
             fingerprint: 0,
             deleted_sum: 0,
             live: 0,
+            deleted_counters: 0,
+            reserved: Size::default(),
             revision: 0,
             changed: None,
             push_changed: |_, _| (),
@@ -88,22 +100,51 @@ impl Store {
         self.content_bytes = Some(0);
     }
 
-    /// Approximate memory of the store, or 0 if bytes are not counted. The slot of a removed key stays allocated.
-    pub(crate) fn bytes(&self) -> usize {
-        self.content_bytes.map_or(0, |bytes| bytes + self.items.len() * KEY_SLOT_BYTES + self.shown.bytes())
+    /// Returns the room that the keys with content take, with their writers.
+    pub(crate) fn size(&self) -> Size {
+        let writers = self.shown.writers().min(self.indexed_writes);
+        Size { keys: self.index.len(), bytes: self.content_bytes.map_or(0, |bytes| bytes + writers * WRITER_BYTES) }
     }
 
-    /// Returns about how much [`Self::bytes`] would grow with this state of a key.
-    pub(crate) fn growth(&self, key: &Key, item: &Item) -> usize {
-        if self.content_bytes.is_none() {
-            return 0;
+    /// Returns the part of that room that reserved keys take.
+    pub(crate) fn reserved(&self) -> Size {
+        self.reserved
+    }
+
+    /// Approximate memory with the remains, or 0 if bytes are not counted. The slot of a removed key stays allocated.
+    pub(crate) fn memory(&self) -> usize {
+        let free_slots = self.items.len() - self.index.len();
+        let rest = self.remains.bytes() + free_slots * KEY_SLOT_BYTES + self.shown.writers() * WRITER_BYTES;
+        self.content_bytes.map_or(0, |bytes| bytes + rest)
+    }
+
+    /// Returns about how much [`Self::size`] would grow with this content of a key.
+    pub(crate) fn growth(&self, key: &Key, item: &Item) -> Size {
+        let held = self.get(key);
+        let bytes_before = held.map_or(0, |held| self.bytes_held(key, held));
+        let bytes = self.content_bytes.map_or(0, |_| memory_of(key, item).saturating_sub(bytes_before));
+        Size { keys: usize::from(held.is_none()), bytes }
+    }
+
+    fn bytes_held(&self, key: &Key, held: &Held) -> usize {
+        match held {
+            _ if self.content_bytes.is_none() => 0,
+            Held::Rich(item) => memory_of(key, item),
+            Held::Plain { .. } => memory_of(key, &held.open()),
         }
-        let needs_slot = self.index.len() == self.items.len() && self.get(key).is_none();
-        (heap_bytes(key, item) + usize::from(needs_slot) * KEY_SLOT_BYTES).saturating_sub(self.bytes_of(key))
     }
 
-    fn bytes_of(&self, key: &Key) -> usize {
-        self.open(key).map_or(0, |item| heap_bytes(key, &item))
+    pub(crate) fn remains(&self) -> &Remains {
+        &self.remains
+    }
+
+    /// Puts off the next check of remains.
+    pub(crate) fn postpone_check(&mut self, until: Instant) {
+        self.remains.postpone(until);
+    }
+
+    pub(crate) fn is_hidden(&self, key: &Key) -> bool {
+        self.remains.hidden() > 0 && self.remains.get(key).is_some_and(|remnant| remnant.is_hidden)
     }
 
     pub(crate) fn index(&self) -> &Index<Key> {
@@ -119,27 +160,49 @@ impl Store {
         self.items.get(slot.index())?.as_ref()
     }
 
-    /// Whether anything is known of a key. A tombstone counts.
+    /// Whether anything is known of a key. Its remains count.
     pub(crate) fn contains(&self, key: &Key) -> bool {
-        self.index.slot(key.as_ref()).is_some() || self.deleted.contains_key(key)
+        self.index.slot(key.as_ref()).is_some() || self.remains.get(key).is_some()
     }
 
-    /// Returns all that is known of a key, or its tombstone.
+    /// Returns all that is known of a key, or its remains.
     pub(crate) fn open(&self, key: &Key) -> Option<Item> {
         match self.get(key) {
             Some(held) => Some(held.open()),
-            None => self.deletions.get(self.deleted.get(key)?).map(|(_, item)| item.clone()),
+            None => self.remains.get(key).map(Remnant::open),
         }
     }
 
-    /// Returns the heads of the key that shows this write.
-    pub(crate) fn heads(&self, version: &Version) -> Option<SmallVec<[Dot<Identity>; 2]>> {
-        match self.shown.get(&version.dot())? {
-            EntryPlace::Live(slot) => self.at(slot).map(Held::heads),
-            EntryPlace::Deleted(number) => {
-                self.deletions.get(&number).map(|(_, item)| SmallVec::from_slice(item.heads()))
-            }
-        }
+    /// Returns the same, but nothing of a hidden key.
+    pub(crate) fn open_unless_hidden(&self, key: &Key) -> Option<Item> {
+        if self.is_hidden(key) { None } else { self.open(key) }
+    }
+
+    /// Returns the writes that a key or its remains show.
+    pub(crate) fn dots(&self, key: &Key) -> SmallVec<[Dot<Identity>; 2]> {
+        self.get(key).map_or_else(|| self.open(key).unwrap_or_default().dots(), Held::dots)
+    }
+
+    /// Whether a key or its remains show this write.
+    pub(crate) fn holds(&self, dot: &Dot<Identity>) -> bool {
+        self.shown.get(dot).is_some()
+    }
+
+    /// Whether that holds for all writes from `first` to `last`.
+    pub(crate) fn holds_all(&self, writer: Identity, first: u64, last: u64) -> bool {
+        self.shown.range(writer, first, last).count() as u64 > last - first
+    }
+
+    /// Returns the first such write from `first` on.
+    pub(crate) fn next_shown(&self, writer: Identity, first: u64) -> Option<(u64, Fate)> {
+        let (counter, place) = self.shown.range(writer, first, u64::MAX).next()?;
+        let EntryPlace::Deleted(number) = place else { return Some((counter, Fate::Held)) };
+        Some((counter, if self.remains.at(number)?.is_hidden { Fate::Dropped } else { Fate::Gone }))
+    }
+
+    /// The number of writes that keys show, without tombstones.
+    pub(crate) fn shown_writes(&self) -> usize {
+        self.indexed_writes + self.hidden_writes
     }
 
     /// Returns the key that shows this write, and what is known of it.
@@ -147,7 +210,7 @@ impl Store {
         self.show(self.shown.get(&version.dot())?)
     }
 
-    /// Whether a key or a tombstone shows any write of this writer.
+    /// Whether a key or its remains show any write of this writer.
     pub(crate) fn shows(&self, writer: Identity) -> bool {
         self.shown.has(writer)
     }
@@ -160,7 +223,7 @@ impl Store {
     fn show(&self, place: EntryPlace) -> Option<(&Key, Item)> {
         match place {
             EntryPlace::Live(slot) => Some((self.index.key(slot)?, self.at(slot)?.open())),
-            EntryPlace::Deleted(number) => self.deletions.get(&number).map(|(key, item)| (key, item.clone())),
+            EntryPlace::Deleted(number) => self.remains.at(number).map(|remnant| (&remnant.key, remnant.open())),
         }
     }
 
@@ -188,60 +251,99 @@ impl Store {
         })
     }
 
-    /// Replaces what is known of a key. A tombstone is kept at least until `forget_at`.
-    pub(crate) fn put(&mut self, key: &Key, item: Item, forget_at: Instant) {
-        self.content_bytes = self.content_bytes.map(|bytes| bytes + heap_bytes(key, &item) - self.bytes_of(key));
-        let slot = self.take_out(key, &item);
+    /// Replaces what is known of a key. Remains come with the time of their first check.
+    pub(crate) fn put(&mut self, key: &Key, item: Item, check_at: Option<Instant>) {
+        let slot = self.take_out(key);
         self.revision += 1;
         self.note_changed(key);
-        let (heads, dots) = (item.heads().len(), item.dots());
-        let place = if item.is_deletion() {
-            slot.and_then(|slot| self.index.remove(key.as_ref()).map(|_| self.items[slot.index()] = None));
+        let dots = item.dots();
+        let place = if let Some(check_at) = check_at {
+            if slot.is_some() {
+                self.index.remove(key.as_ref());
+            }
             if item.is_nothing() {
                 return;
             }
-            EntryPlace::Deleted(self.insert_tombstone(key, item, forget_at))
+            if item.is_deletion() {
+                self.deleted_sum = self.deleted_sum.wrapping_add(self.sum(&dots));
+            } else {
+                self.hidden_writes += dots.len();
+            }
+            EntryPlace::Deleted(self.remains.insert(key, &item, check_at))
         } else {
-            let version = self.version_of(&dots, heads);
+            let version = self.version_of(&dots, item.heads().len());
             let slot = match slot {
                 Some(slot) => self.index.set_version(slot, &version).then_some(slot),
                 None => self.index.insert(key.clone(), &version),
             };
             let Some(slot) = slot else { return };
-            self.live += usize::from(item.is_visible() && !key.is_record());
             self.fingerprint = self.fingerprint.wrapping_add(self.sum(&dots));
-            if let Some(at) = item.expires {
+            if let Some(at) = item.expires.filter(|_| item.is_visible()) {
                 self.expiring.insert((at, key.clone()));
             }
-            *self.held_mut(slot) = Some(Held::new(item, |writer| self.shown.name(writer)));
+            let held = Held::new(item, |writer| self.shown.name(writer));
+            self.count(key, &held, dots.len(), |sum, part| *sum += part);
+            *self.held_mut(slot) = Some(held);
             EntryPlace::Live(slot)
         };
         dots.iter().for_each(|dot| self.shown.insert(dot, place));
     }
 
+    /// Adds a key with content to the sums, or subtracts it.
+    fn count(&mut self, key: &Key, held: &Held, writes: usize, apply: fn(&mut usize, usize)) {
+        let bytes = self.bytes_held(key, held);
+        let is_visible = held.is_visible();
+        apply(&mut self.live, usize::from(is_visible && !key.is_record()));
+        apply(&mut self.deleted_counters, usize::from(!is_visible));
+        apply(&mut self.indexed_writes, writes);
+        if let Some(content_bytes) = &mut self.content_bytes {
+            apply(content_bytes, bytes);
+        }
+        if key.is_reserved() {
+            apply(&mut self.reserved.keys, 1);
+            apply(&mut self.reserved.bytes, bytes);
+        }
+    }
+
+    /// Lets a key expire sooner, but not before `now`. Returns false unless it has a value that expires.
+    pub(crate) fn shorten_lifetime(&mut self, key: &Key, time: Duration, now: Instant) -> bool {
+        let item = self.get(key).map(Held::open).filter(|item| item.is_visible() && item.expires.is_some());
+        let Some(mut item) = item else { return false };
+        item.expires = item.expires.map(|at| now + at.since(now).saturating_sub(time));
+        self.put(key, item, None);
+        true
+    }
+
     /// Returns the place for a plain value, if its key is unknown or holds only an earlier plain value of its writer.
     /// `None` also if bytes are counted, which only [`Self::put`] does.
     pub(crate) fn plain_place(&self, key: &Key, write: &Dot<Identity>, max_entries: usize) -> Option<PlainPlace> {
-        if self.content_bytes.is_some() || key.is_record() {
+        if self.content_bytes.is_some() || key.is_record() || key.is_reserved() {
             return None;
         }
         let Some(slot) = self.index.slot(key.as_ref()) else {
-            return (self.len() < max_entries && !self.deleted.contains_key(key)).then_some(PlainPlace::New);
+            return (self.len() < max_entries && self.remains.get(key).is_none()).then_some(PlainPlace::New);
         };
         let Held::Plain { writer, counter, .. } = self.at(slot)? else { return None };
         (**writer == write.writer && *counter < write.counter).then_some(PlainPlace::Replaces(slot))
     }
 
-    /// Stores a plain value at its place. The effect is that of [`Self::put`], with less work.
-    pub(crate) fn put_plain(&mut self, place: PlainPlace, key: Key, write: Dot<Identity>, stamp: Stamp, value: &[u8]) {
+    /// Stores a plain value at its place. The effect is that of [`Self::put`], with less work. Returns the write
+    /// that the value replaces.
+    pub(crate) fn put_plain(
+        &mut self,
+        place: PlainPlace,
+        key: Key,
+        write: Dot<Identity>,
+        stamp: Stamp,
+        value: &[u8],
+    ) -> Option<Dot<Identity>> {
         self.revision += 1;
         self.note_changed(&key);
         let version = self.version_of(&[write], 1);
         let slot = match place {
             PlainPlace::New => self.index.insert(key, &version),
             PlainPlace::Replaces(slot) => self.index.set_version(slot, &version).then_some(slot),
-        };
-        let Some(slot) = slot else { return };
+        }?;
         self.shown.insert(&write, EntryPlace::Live(slot));
         self.fingerprint = self.fingerprint.wrapping_add(self.sum(&[write]));
 
@@ -251,10 +353,13 @@ impl Store {
             held_value.set(value);
             self.shown.remove(&replaced);
             self.fingerprint = self.fingerprint.wrapping_sub(self.sum(&[replaced]));
+            Some(replaced)
         } else {
             let writer = self.shown.name(write.writer);
             *self.held_mut(slot) = Some(Held::Plain { writer, counter: write.counter, stamp, value: value.into() });
             self.live += 1;
+            self.indexed_writes += 1;
+            None
         }
     }
 
@@ -292,68 +397,43 @@ impl Store {
         !self.expiring.is_empty()
     }
 
-    pub(crate) fn last_expiry(&self) -> Option<Instant> {
-        self.expiring.iter().last().map(|(at, _)| *at)
-    }
-
     /// Returns the keys that will expire.
     pub(crate) fn expiring_keys(&self) -> Vec<Key> {
         self.expiring.iter().map(|(_, key)| key.clone()).collect()
     }
 
     /// Removes what is known of a key, but keeps its slot in the index.
-    fn take_out(&mut self, key: &Key, new: &Item) -> Option<Slot> {
+    fn take_out(&mut self, key: &Key) -> Option<Slot> {
         let slot = self.index.slot(key.as_ref());
-        let before: SmallVec<[Dot<Identity>; 2]> = match slot {
-            Some(slot) => {
-                let held = self.items[slot.index()].as_ref()?;
-                let dots = held.dots();
-                if let Held::Rich(item) = held {
-                    if let Some(at) = item.expires.filter(|at| new.is_deletion() || Some(*at) != new.expires) {
-                        self.expiring.remove(&(at, key.clone()));
-                    }
+        let dots = if let Some(slot) = slot {
+            let held = self.items[slot.index()].take()?;
+            let dots = held.dots();
+            if let Held::Rich(item) = &held {
+                if let Some(at) = item.expires {
+                    self.expiring.remove(&(at, key.clone()));
                 }
-                self.live -= usize::from(held.is_visible() && !key.is_record());
-                self.fingerprint = self.fingerprint.wrapping_sub(self.sum(&dots));
-                dots
             }
-            None => {
-                let item = self.deleted.remove(key).and_then(|number| self.deletions.remove(&number));
-                let heads: SmallVec<_> = SmallVec::from_slice(item.as_ref().map_or(&[], |(_, item)| item.heads()));
-                self.deleted_sum = self.deleted_sum.wrapping_sub(self.sum(&heads));
-                heads
+            self.count(key, &held, dots.len(), |sum, part| *sum -= part);
+            self.fingerprint = self.fingerprint.wrapping_sub(self.sum(&dots));
+            dots
+        } else {
+            let item = self.remains.remove(key)?;
+            let dots = item.dots();
+            if item.is_deletion() {
+                self.deleted_sum = self.deleted_sum.wrapping_sub(self.sum(&dots));
+            } else {
+                self.hidden_writes -= dots.len();
             }
+            dots
         };
-        before.iter().for_each(|dot| self.shown.remove(dot));
+        dots.iter().for_each(|dot| self.shown.remove(dot));
         slot
     }
 
-    fn insert_tombstone(&mut self, key: &Key, item: Item, forget_at: Instant) -> u32 {
-        while self.deletions.contains_key(&self.next_deletion) {
-            self.next_deletion = self.next_deletion.wrapping_add(1);
-        }
-        let number = self.next_deletion;
-        self.next_deletion = number.wrapping_add(1);
-        self.deleted_sum = self.deleted_sum.wrapping_add(self.sum(item.heads()));
-        self.deletions.insert(number, (key.clone(), item));
-        self.deleted.insert(key.clone(), number);
-        self.tombstones.push_back((forget_at, number));
-        // Deleting one key again and again leaves numbers without a tombstone.
-        if self.tombstones.len() > 2 * self.deletions.len() + 16 {
-            self.tombstones.retain(|(_, number)| self.deletions.contains_key(number));
-        }
-        number
-    }
-
-    /// Returns when the next tombstone may be forgotten.
-    pub(crate) fn next_tombstone(&self) -> Option<Instant> {
-        self.tombstones.front().map(|(at, _)| *at)
-    }
-
-    /// Returns when the next entry expires or the next tombstone may be forgotten.
+    /// Returns when the next entry expires or the next remains may be forgotten.
     #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        crate::time::earliest([self.next_tombstone(), self.expiring.first().map(|(at, _)| *at)])
+        crate::time::earliest([self.remains.next_check(), self.expiring.first().map(|(at, _)| *at)])
     }
 
     /// Returns a key that has expired.
@@ -361,39 +441,15 @@ impl Store {
         self.expiring.first().filter(|(at, _)| *at <= now).map(|(_, key)| key.clone())
     }
 
-    /// Forgets tombstones whose time is over and that all members have seen. The others are checked again at `later`.
-    pub(crate) fn forget(&mut self, now: Instant, later: Instant, is_stable: impl Fn(&Dot<Identity>) -> bool) {
-        for _ in 0..self.tombstones.len() {
-            if self.next_tombstone().is_none_or(|at| at > now) {
-                return;
-            }
-            self.forget_oldest(later, &is_stable);
-        }
-    }
-
-    /// Forgets the first tombstone of the queue if `may_go` accepts its heads, and returns true. Otherwise the tombstone
-    /// moves to the end, and stays at least until `later`.
-    pub(crate) fn forget_oldest(&mut self, later: Instant, may_go: &dyn Fn(&Dot<Identity>) -> bool) -> bool {
-        let Some((at, number)) = self.tombstones.pop_front() else { return false };
-        if let Some((key, item)) = self.deletions.get(&number) {
-            if !item.heads().iter().all(may_go) {
-                self.tombstones.push_back((at.max(later), number));
-                return false;
-            }
-            self.put(&key.clone(), Item::default(), at);
-        }
-        true
-    }
-
     /// Returns the keys of a range that have content, ascending.
     pub(crate) fn range(&self, range: &KeyRange) -> impl Iterator<Item = (&Key, &Held)> + use<'_> {
         self.index.range(range).filter_map(|slot| Some((self.index.key(slot)?, self.at(slot)?)))
     }
 
-    /// Returns all keys with what is known of them, tombstones included.
+    /// Returns all keys with what is known of them, remains included.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Key, Item)> {
         let live = self.range(&KeyRange::all()).map(|(key, held)| (key, held.open()));
-        live.chain(self.deletions.values().map(|(key, item)| (key, item.clone())))
+        live.chain(self.remains.from(0).map(|(_, remnant)| (&remnant.key, remnant.open())))
     }
 
     /// Returns the keys after `last` that have content, ascending.
@@ -402,22 +458,17 @@ impl Store {
         self.range(&KeyRange { low, high: None })
     }
 
-    /// Returns the tombstones from `number` on, each with its own number.
-    pub(crate) fn deletions_from(&self, number: u32) -> impl Iterator<Item = (u32, &Key, &Item)> {
-        self.deletions.range(number..).map(|(number, (key, item))| (*number, key, item))
-    }
-
     pub(crate) fn live(&self) -> usize {
         self.live
     }
 
-    /// Number of keys, tombstones included.
+    /// Number of keys, remains included.
     pub(crate) fn len(&self) -> usize {
-        self.index.len() + self.deletions.len()
+        self.index.len() + self.remains.len()
     }
 
-    pub(crate) fn deletions(&self) -> usize {
-        self.deletions.len()
+    pub(crate) fn deleted_counters(&self) -> usize {
+        self.deleted_counters
     }
 
     pub(crate) fn revision(&self) -> u64 {
@@ -454,15 +505,24 @@ impl Store {
     }
 }
 
-/// Approximate memory of a key besides its slot.
-fn heap_bytes(key: &Key, item: &Item) -> usize {
-    match item.as_plain() {
-        _ if item.is_nothing() => 0,
+/// Approximate memory of a key with content.
+fn memory_of(key: &Key, item: &Item) -> usize {
+    let heap = match item.as_plain() {
         Some((_, Some((_, value)))) if key.is_record() => 2 * (size_of::<Item>() + DOT_BYTES + value.len()),
         Some((_, Some((_, value)))) if item.expires.is_none() => key.as_ref().len() + value.len(),
-        // Tombstones and expiring keys are in two trees, whose nodes may be half empty.
-        _ => 2 * (key.as_ref().len() + size_of::<Item>()) + item.size() + item.dots().len() * DOT_BYTES,
-    }
+        // Expiring keys are in a further tree, whose nodes may be half empty.
+        _ => 2 * (key.as_ref().len() + size_of::<Item>()) + item.size() + counted_writes(item) * DOT_BYTES,
+    };
+    KEY_SLOT_BYTES + heap
+}
+
+/// Returns the number of writes that an item shows. A total and its start record count as one.
+fn counted_writes(item: &Item) -> usize {
+    #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
+    let mut writes = item.dots().len();
+    #[cfg(feature = "values")]
+    item.content().each_total(&mut |_, start| writes = writes.saturating_sub(usize::from(start.is_some())));
+    writes
 }
 
 /// Adds a key to the changed ones. Repeated keys are dropped before the list grows.

@@ -38,6 +38,8 @@ const MAX_DOUBLINGS: u32 = 4;
 const MAX_WAITING: usize = 64;
 /// Maximum number of bytes for what is known of a key besides its values.
 const HEAD: usize = 1 << 16;
+/// Under a budget, a key with its ledgers may take one in so many bytes of the store.
+const LEDGER_SHARE: usize = 4;
 
 /// The keys to fetch.
 #[derive(Debug)]
@@ -173,7 +175,7 @@ impl<P: Peer> KvState<P> {
         let is_named = |wanted: &Wanted<P>| wanted.dot == dot && wanted.with == *from.addr;
         if part.total > max_len(cx) {
             cx.stats.kv_dropped += 1;
-            return;
+            return self.note_refusal(cx.now, dot);
         }
         if part.total == 0 {
             // The other member has replaced this write. Anti-entropy finds the one that did.
@@ -186,7 +188,7 @@ impl<P: Peer> KvState<P> {
         }
         self.note_announced(from.addr, dot);
         if self.is_refused(cx, &part) {
-            return;
+            return self.note_refusal(cx.now, dot);
         }
         // The key has changed, and may no longer have the requested parts. Nobody would ever answer, so begin again.
         self.fetching.open.retain(|open| !(open.is_stalled() && open.wanted.dot == dot && open.wanted.sum != part.sum));
@@ -212,7 +214,7 @@ impl<P: Peer> KvState<P> {
     fn is_refused(&self, cx: &Cx<'_, P>, part: &Part<'_>) -> bool {
         let needs_names = self.comparison.running.as_ref().is_some_and(|running| running.report.is_some());
         let lacks_bytes = !self.has_room_for_remote(cx.budget, part.total);
-        let is_full = lacks_bytes || self.store.len() >= cx.config.kv.max_entries;
+        let is_full = lacks_bytes || self.store.size().keys >= cx.config.kv.max_entries;
         let refusals = &self.fetching.refusals;
         // A refusal that cannot be remembered would be repeated without end.
         !needs_names
@@ -223,7 +225,7 @@ impl<P: Peer> KvState<P> {
     /// once no writes are missing any more, the encodings must be equal as well.
     fn has_whole(&self, cx: &Cx<'_, P>, wanted: &Wanted<P>) -> bool {
         if !self.pull.is_idle() {
-            return self.context.contains(&wanted.dot);
+            return self.is_sure(&wanted.dot);
         }
         let found = self.store.find(&Version::from(&wanted.dot));
         found.is_some_and(|(key, item)| cx.hashes.body(&encode(key, &item, &wanted.dot)) == wanted.sum)
@@ -384,5 +386,5 @@ fn max_len<P>(cx: &Cx<'_, P>) -> usize {
     let ledgers = max_ledger_bytes(cx.config).saturating_mul(2);
     (MAX_ITEM_SIZE_FACTOR * cx.config.kv.max_value + HEAD)
         .saturating_add(ledgers)
-        .min(cx.budget.value.saturating_add(PART))
+        .min(cx.budget.value.saturating_add(PART).max(cx.budget.keys / LEDGER_SHARE))
 }

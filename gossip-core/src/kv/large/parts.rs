@@ -2,9 +2,10 @@
 
 use alloc::vec::Vec;
 
-use gossip_collections::{SmallVec, VecDeque};
+use gossip_collections::VecDeque;
 use gossip_crdt::{Codec as _, Dot};
 
+use super::encodings::{Encoding, Encodings};
 use crate::identity::Identity;
 use crate::kv::data::item::{Item, expires_in};
 use crate::kv::data::key::Key;
@@ -20,8 +21,6 @@ use crate::wire::{Item as _, NoSpace, Writer, tag};
 pub(in crate::kv) const PART: usize = 400;
 /// Size of a key in bytes above which its siblings are sent one by one. Shorter keys take one round trip.
 const LONG: usize = 32 * PART;
-/// Maximum number of encodings that are kept.
-const MAX_ENCODED: usize = 8;
 
 /// Maximum number of requests that wait for their parts.
 const MAX_FETCHES: usize = 256;
@@ -32,41 +31,32 @@ pub(in crate::kv) struct Serving<P> {
     /// Requests in their order. Each is answered whole before the next, so that its sender soon has parts for others.
     /// An intent for the first one is queued.
     fetches: VecDeque<(Target<P>, Fetch)>,
-    encoded: VecDeque<Encoded>,
-}
-
-#[derive(Debug)]
-struct Encoded {
-    /// The write by which the key was requested.
-    dot: Dot<Identity>,
-    /// Heads of the key when it was encoded. The next encoding has what a repair changes under equal heads.
-    heads: SmallVec<[Dot<Identity>; 1]>,
-    bytes: Vec<u8>,
-    sum: u64,
-    expires: Option<Instant>,
+    pub(in crate::kv) encodings: Encodings,
 }
 
 impl<P> Default for Serving<P> {
     fn default() -> Self {
-        Self { fetches: VecDeque::new(), encoded: VecDeque::new() }
+        Self { fetches: VecDeque::new(), encodings: Encodings::default() }
     }
 }
 
 impl<P: Peer> KvState<P> {
     /// Announces a key that does not fit into the packet, so that the receiver can ask for its parts.
     pub(in crate::kv) fn announce_parts(
-        &self,
+        &mut self,
         cx: &Cx<'_, P>,
         key: &Key,
         item: &Item,
         dot: &Dot<Identity>,
         packet: &mut Writer<'_>,
     ) -> Result<(), NoSpace> {
-        let bytes = encode(key, item, dot);
+        let encoding = encoding_of(cx, key, item, *dot);
         let expires = expires_in(item.expires, cx.now);
-        let (total, sum) = (bytes.len(), cx.hashes.body(&bytes));
-        let part = Part { expires, total, sum, ..nothing(dot.writer, dot.counter) };
-        packet.section(tag::KV_PART, |w| part.write(w))
+        let part = Part { expires, total: encoding.bytes.len(), sum: encoding.sum, ..nothing(dot.writer, dot.counter) };
+        packet.section(tag::KV_PART, |w| part.write(w))?;
+        // The write may be replaced before the first request arrives.
+        self.serving.encodings.insert(encoding, cx.budget);
+        Ok(())
     }
 
     /// Queues the answer to a request, without parts that are queued already.
@@ -116,14 +106,17 @@ impl<P: Peer> KvState<P> {
 
     /// Writes as many of the requested parts as fit, and returns the others.
     fn write_requested(&mut self, cx: &Cx<'_, P>, mut fetch: Fetch, packet: &mut Writer<'_>) -> Option<Fetch> {
-        let Some(at) = self.encoded(cx, &Version::new(fetch.writer, fetch.counter)) else {
+        let Some(encoding) = self.encoding(cx, Dot::new(fetch.writer, fetch.counter)) else {
             // A later write has replaced this one. The receiver need not wait.
             _ = packet.section(tag::KV_PART, |w| nothing(fetch.writer, fetch.counter).write(w));
             return None;
         };
-        let Encoded { bytes, sum, expires, .. } = &self.serving.encoded[at];
+        encoding.used_at = cx.now;
+        encoding.is_in_transfer |= fetch.first == 0;
+        let Encoding { bytes, sum, expires, is_in_transfer, .. } = encoding;
         let expires = expires_in(*expires, cx.now);
-        let (total, sum, mut is_last) = (bytes.len(), *sum, false);
+        let total = bytes.len();
+        let sum = *sum;
         while fetch.mask != 0 {
             let number = fetch.first.saturating_add(fetch.mask.trailing_zeros() as usize);
             let Some(part) = bytes.chunks(PART).nth(number) else { break };
@@ -131,33 +124,27 @@ impl<P: Peer> KvState<P> {
             if packet.section(tag::KV_PART, |w| part.write(w)).is_err() {
                 return Some(fetch);
             }
-            is_last |= number == (total - 1) / PART;
+            *is_in_transfer &= number != (total - 1) / PART;
             fetch.mask &= fetch.mask - 1;
-        }
-        if is_last {
-            self.serving.encoded.remove(at);
         }
         None
     }
 
-    /// Returns the index of the encoding of the key that shows a write, or none if no key does.
-    fn encoded(&mut self, cx: &Cx<'_, P>, version: &Version) -> Option<usize> {
-        let (dot, heads) = (version.dot(), self.store.heads(version)?);
-        let encoded = &mut self.serving.encoded;
-        if let Some(at) = encoded.iter().position(|encoded| encoded.dot == dot && *encoded.heads == *heads) {
-            return Some(at);
+    /// Returns the encoding that a write names. None if there is none, and no key shows that write.
+    fn encoding(&mut self, cx: &Cx<'_, P>, dot: Dot<Identity>) -> Option<&mut Encoding> {
+        if self.serving.encodings.get(&dot).is_none() {
+            let (key, item) = self.store.find(&Version::from(&dot))?;
+            let encoding = Encoding { is_in_transfer: true, ..encoding_of(cx, key, &item, dot) };
+            self.serving.encodings.insert(encoding, cx.budget);
         }
-        let (key, item) = self.store.find(version)?;
-        let bytes = encode(key, &item, &dot);
-        let mut held: usize = encoded.iter().map(|encoded| encoded.bytes.len()).sum();
-        while encoded.len() == MAX_ENCODED || held + bytes.len() > cx.budget.value {
-            let Some(oldest) = encoded.pop_front() else { break };
-            held -= oldest.bytes.len();
-        }
-        let (heads, sum) = (SmallVec::from_slice(item.heads()), cx.hashes.body(&bytes));
-        encoded.push_back(Encoded { dot, heads, bytes, sum, expires: item.expires });
-        Some(encoded.len() - 1)
+        self.serving.encodings.get(&dot)
     }
+}
+
+fn encoding_of<P>(cx: &Cx<'_, P>, key: &Key, item: &Item, dot: Dot<Identity>) -> Encoding {
+    let bytes = encode(key, item, &dot);
+    let sum = cx.hashes.body(&bytes);
+    Encoding { dot, bytes, sum, expires: item.expires, used_at: cx.now, is_in_transfer: false }
 }
 
 /// Returns the requested parts as a mask that begins with the part `first`.

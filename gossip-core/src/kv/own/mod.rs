@@ -2,6 +2,7 @@
 //! signature and a mark. So all paths of the key-value store carry the signature, snapshots too, and readers see the
 //! value alone.
 
+pub(super) mod run;
 #[cfg(feature = "identities")]
 pub(super) mod signed;
 #[cfg(not(feature = "identities"))]

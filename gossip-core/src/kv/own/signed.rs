@@ -195,7 +195,7 @@ impl<P: Peer> KvState<P> {
             return true;
         }
         let Some(register) = item.content().as_register() else { return false };
-        let new = register.values().filter(|(dot, ..)| !self.context.contains(dot));
+        let new = register.values().filter(|(dot, ..)| !self.is_sure(dot)).collect::<Vec<_>>();
         for (dot, _, value) in new {
             let second = cx.now.as_micros() / 1_000_000;
             if self.own.checks.0 != second {

@@ -9,11 +9,13 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::annex::Annex;
 use super::{identity, item, put_identity, put_item, skip_item, u64};
 use crate::identity::{Identity, NodeId};
 use crate::kv::data::item::Item;
 use crate::kv::data::join::Visibility;
 use crate::kv::data::key::Key;
+use crate::kv::data::lifetime::{is_hidden, is_shown, start_age};
 use crate::kv::{KvState, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -116,7 +118,8 @@ impl Replay {
 
 impl<P: Peer> KvState<P> {
     pub(crate) fn has_changes(&self) -> bool {
-        self.store.changed() > 0 || self.context.has_changed()
+        let has_changed_doubts = self.doubts.lists().iter().flat_map(|list| &list.changed).any(|it| !it.is_empty());
+        self.store.changed() > 0 || self.context.has_changed() || has_changed_doubts
     }
 
     /// Adds the changed writers and keys to a record, and begins the next one.
@@ -131,7 +134,11 @@ impl<P: Peer> KvState<P> {
             });
         });
         let keys = self.store.take_changed();
-        list(out, keys.iter(), |out, key| put_item(out, now, key, &self.store.open(key).unwrap_or_default()));
+        let mut annex = Vec::new();
+        let count = keys.len() as u32 + Annex::of_changes(&mut self.doubts).put(&mut annex);
+        out.extend_from_slice(&count.to_be_bytes());
+        keys.iter().for_each(|key| put_item(out, now, key, &self.store.open(key).unwrap_or_default()));
+        out.extend_from_slice(&annex);
         self.end_record();
     }
 
@@ -139,7 +146,7 @@ impl<P: Peer> KvState<P> {
     pub(crate) fn shed_changes(&mut self, max_entries: usize) -> bool {
         let is_full = self.store.changed() > max_entries;
         if is_full {
-            drop((self.context.take_changed(), self.store.take_changed()));
+            drop((self.context.take_changed(), self.store.take_changed(), Annex::of_changes(&mut self.doubts)));
             self.end_record();
         }
         is_full
@@ -190,10 +197,19 @@ impl<P: Peer> KvState<P> {
             return Ok(false);
         }
         let (key, mut item, ttl) = item(reader).ok_or(SnapshotError::Damaged)?;
+        if let Some(annex) = Annex::read(&key, &item) {
+            replay.date = annex.unix_ms.map(|unix_ms| (replay.position.running_ms, unix_ms)).or(replay.date);
+            self.restore_doubts(&annex);
+            return Ok(true);
+        }
         if item.heads().is_empty() {
             item = Item::default();
         }
-        item.expires = ttl.map(|ttl| cx.now + ttl.saturating_add(replay.passed()));
+        item.expires = ttl.map(|ttl| cx.now + ttl);
+        start_age(&mut item, cx.now);
+        if !is_hidden(&item, cx.now) {
+            item.expires = item.expires.map(|at| at + replay.passed());
+        }
         for stamp in item.stamps() {
             // Stored stamps say nothing about the clocks of other members.
             _ = self.clock.observe(cx.unix_ms(), stamp);
@@ -202,7 +218,9 @@ impl<P: Peer> KvState<P> {
             replay.ahead.push(key.clone());
         }
         let live = self.store.live();
-        let (head, is_visible) = (item.heads().last().map(Version::from), item.is_visible());
+        let head = item.heads().last().map(Version::from);
+        let is_visible = is_shown(&item, cx.now);
+        self.watch_run(cx, &key, &Item::default(), &item);
         self.store_item(cx, &key, item);
         if let Some(head) = head {
             let visibility = Visibility { before: self.store.live() < live, after: is_visible };
@@ -222,21 +240,42 @@ impl<P: Peer> KvState<P> {
         }
     }
 
+    /// Lets the time pass that the records have covered: lifetimes get shorter, and deletions older.
+    fn count_replayed_time(&mut self, cx: &Cx<'_, P>, time: Duration) {
+        if time.is_zero() {
+            return;
+        }
+        for key in self.store.expiring_keys() {
+            self.store.shorten_lifetime(&key, time, cx.now);
+        }
+        let counters = self.store.live_after(None).filter(|(_, held)| !held.is_visible()).map(|(key, _)| key);
+        let tombstones = self.store.remains().oldest_first().filter(|it| !it.is_hidden).map(|it| &it.key);
+        for key in counters.chain(tombstones).cloned().collect::<Vec<_>>() {
+            let mut item = self.store.open(&key).unwrap_or_default();
+            item.expires = item.expires.map(|at| at.saturating_sub(time));
+            self.store_item(cx, &key, item);
+        }
+    }
+
     /// Ends a replay. Changes are tracked from now on.
     pub(crate) fn end_replay(&mut self, cx: &mut Cx<'_, P>, mut replay: Replay, members: (u64, [u8; 8])) {
-        for key in self.store.expiring_keys() {
-            let Some(mut item) = self.store.open(&key) else { continue };
-            item.expires = item.expires.map(|at| cx.now + at.since(cx.now).saturating_sub(replay.passed()));
-            self.store_item(cx, &key, item);
+        self.count_replayed_time(cx, replay.passed());
+        for list in self.doubts.lists_mut() {
+            list.changed = Some(gossip_crdt::Context::new());
         }
         self.store.track_changes();
         self.context.track_changes();
         self.note_ahead(cx, &mut replay);
         self.trusting(cx, |state, cx| state.pass_former_lives(cx));
         self.sample_records(cx);
-        if cx.wall.1 > 0 {
-            self.count_absence(cx, replay.absence(cx.unix_ms()));
+        let absence = if cx.wall.1 > 0 { replay.absence(cx.unix_ms()) } else { Duration::ZERO };
+        for key in self.store.expiring_keys() {
+            // A record of single writes has counted that time itself.
+            if !self.expiring_by_date.contains(&key) {
+                self.count_absence(cx, key, absence);
+            }
         }
+        self.expire(cx);
         self.tracking = Some(Tracking { position: replay.position, began: cx.now, members });
     }
 }

@@ -1,6 +1,7 @@
 //! The key-value store in a snapshot: the causal context and the keys. Single writes have the same form, for a journal
 //! beside it.
 
+mod annex;
 mod changes;
 
 use alloc::vec::Vec;
@@ -8,9 +9,11 @@ use core::time::Duration;
 
 use gossip_crdt::Codec as _;
 
+use self::annex::Annex;
 pub(crate) use self::changes::{Position, Replay, Tracking};
 use super::data::item::{Item, expires_in, is_of};
 use super::data::key::Key;
+use super::data::lifetime::encoded_expiry;
 use super::repair::sync::Range;
 use super::version::generation_of;
 use super::{Kv, KvState, Scope, Version};
@@ -27,17 +30,20 @@ pub(crate) struct Persisted {
     runs: Vec<Range>,
     /// Keys with their remaining lifetime.
     items: Vec<(Key, Item, Option<Duration>)>,
+    annex: Annex,
 }
 
 impl Persisted {
     /// Reads a map that fills all of the bytes. Without any bytes the store is empty.
     pub(crate) fn read(mut reader: Reader<'_>) -> Option<Self> {
         if reader.rest().is_empty() {
-            return Some(Self { runs: Vec::new(), items: Vec::new() });
+            return Some(Self { runs: Vec::new(), items: Vec::new(), annex: Annex::default() });
         }
         let runs = reader.list(|r| Some((identity(r)?, u64(r)?, u64(r)?)))?;
-        let items = reader.list(item)?;
-        reader.rest().is_empty().then_some(Self { runs, items })
+        let mut items = reader.list(item)?;
+        let annex = items.last().and_then(|(key, item, _)| Annex::read(key, item));
+        items.truncate(items.len() - usize::from(annex.is_some()));
+        reader.rest().is_empty().then_some(Self { runs, items, annex: annex.unwrap_or_default() })
     }
 }
 
@@ -46,8 +52,8 @@ impl Persisted {
 pub(crate) enum SnapshotCursor {
     /// After this key, among those with content.
     Live(Option<Key>),
-    /// At the tombstone with this number.
-    Deletions(u32),
+    /// At the remains with this number.
+    Remains(u32),
     End,
 }
 
@@ -63,8 +69,16 @@ impl<P: Peer> KvState<P> {
     ///
     /// The context was read before these keys, and that is safe. If a key holds a write that this context lacks,
     /// restoring adds both. If a deleted key was set again before its tombstone was read, it is missing. Restoring then
-    /// takes its old writes for deleted, and the new write comes from the journal or from other members.
-    pub(crate) fn persist_keys(&self, now: Instant, place: &mut SnapshotCursor, end: usize, out: &mut Vec<u8>) -> u32 {
+    /// takes its old writes for deleted, and the new write comes from the journal or from other members. The doubts
+    /// come last, so they include the keys that were dropped meanwhile.
+    pub(crate) fn persist_keys(
+        &self,
+        now: Instant,
+        date: Option<u64>,
+        place: &mut SnapshotCursor,
+        end: usize,
+        out: &mut Vec<u8>,
+    ) -> u32 {
         let mut count = 0;
         if let SnapshotCursor::Live(last) = place {
             let mut next = None;
@@ -76,29 +90,37 @@ impl<P: Peer> KvState<P> {
                     break;
                 }
             }
-            *place = next.map_or(SnapshotCursor::Deletions(0), |last| SnapshotCursor::Live(Some(last)));
+            *place = next.map_or(SnapshotCursor::Remains(0), |last| SnapshotCursor::Live(Some(last)));
         }
-        if let SnapshotCursor::Deletions(first) = *place {
-            *place = SnapshotCursor::End;
-            for (number, key, item) in self.store.deletions_from(first) {
+        if let SnapshotCursor::Remains(first) = *place {
+            for (number, remnant) in self.store.remains().from(first) {
                 if out.len() >= end {
-                    *place = SnapshotCursor::Deletions(number);
-                    break;
+                    *place = SnapshotCursor::Remains(number);
+                    return count;
                 }
-                put_item(out, now, key, item);
+                let mut item = remnant.open();
+                // The key may have expired since the first piece.
+                item.expires = if remnant.is_hidden { Some(now) } else { item.expires };
+                put_item(out, now, &remnant.key, &item);
                 count += 1;
             }
+            *place = SnapshotCursor::End;
+            count += Annex::of_date(date).with_all(&self.doubts).put(out);
         }
         count
     }
 
     /// Adds the whole map to a snapshot.
-    pub(crate) fn persist(&self, now: Instant, out: &mut Vec<u8>) {
+    pub(crate) fn persist(&self, now: Instant, date: Option<u64>, out: &mut Vec<u8>) {
         self.persist_runs(out);
+        let mut annex = Vec::new();
+        let count = self.store.len() as u32 + Annex::of_date(date).with_all(&self.doubts).put(&mut annex);
         // Reserve all space now. A large map would be copied, and held twice, each time the vector grows.
         let size = |(key, item): (&Key, Item)| 26 + key.as_ref().len() + item.size();
-        out.reserve_exact(self.store.iter().map(size).sum::<usize>() + 16);
-        list(out, self.store.iter(), |out, (key, item)| put_item(out, now, key, &item));
+        out.reserve_exact(self.store.iter().map(size).sum::<usize>() + annex.len() + 16);
+        out.extend_from_slice(&count.to_be_bytes());
+        self.store.iter().for_each(|(key, item)| put_item(out, now, key, &item));
+        out.extend_from_slice(&annex);
     }
 
     /// Restores the store of a snapshot. The limits do not apply, because anything left out would count as deleted.
@@ -110,16 +132,26 @@ impl<P: Peer> KvState<P> {
         self.sample_records(cx);
     }
 
-    fn merge_persisted(&mut self, cx: &mut Cx<'_, P>, map: Persisted) {
+    fn merge_persisted(&mut self, cx: &mut Cx<'_, P>, mut map: Persisted) {
+        self.keep_own_judgement(&mut map.annex);
+        let saved_at = map.annex.unix_ms.filter(|_| cx.wall.1 > 0);
+        let absence = Duration::from_millis(saved_at.map_or(0, |then| cx.unix_ms().saturating_sub(then)));
+        let mut dated = Vec::new();
         for (key, mut item, ttl) in map.items {
             item.expires = ttl.map(|ttl| cx.now + ttl);
             self.join(cx, &key, &item);
+            if ttl.is_some() && self.store.open(&key).is_some_and(|stored| stored.expires == item.expires) {
+                dated.push(key);
+            }
         }
         for (writer, first, last) in map.runs {
             if !self.context.add(cx.hashes, usize::MAX, writer, first, last) {
                 cx.stats.kv_dropped += 1;
             }
         }
+        self.restore_doubts(&map.annex);
+        dated.into_iter().for_each(|key| self.count_absence(cx, key, absence));
+        self.expire(cx);
         self.pass_former_lives(cx);
     }
 
@@ -140,12 +172,14 @@ pub struct Writes {
     count: u32,
     /// The last write that was added, even if it was taken since.
     last: (Identity, u64),
+    /// The Unix time in milliseconds of the last write with a lifetime.
+    date: Option<u64>,
 }
 
 impl Default for Writes {
     fn default() -> Self {
         let nobody = Identity::new(NodeId::from_bytes([0; 16]), 0);
-        Self { runs: Vec::new(), items: Vec::new(), count: 0, last: (nobody, 0) }
+        Self { runs: Vec::new(), items: Vec::new(), count: 0, last: (nobody, 0), date: None }
     }
 }
 
@@ -162,6 +196,9 @@ impl Writes {
         for (_, key, item) in kv.store.written(writer, first, last) {
             put_item(&mut self.items, kv.now, key, &item);
             self.count += 1;
+            if item.is_visible() && item.expires.is_some() {
+                self.date = kv.date;
+            }
         }
         match self.runs.last_mut() {
             Some(run) if run.0 == writer && run.2.checked_add(1) == Some(first) => run.2 = last,
@@ -183,7 +220,9 @@ impl Writes {
 
     /// Takes the writes as a snapshot that contains nothing else.
     pub fn take(&mut self) -> Vec<u8> {
-        let Self { runs, items, count, .. } = core::mem::replace(self, Self { last: self.last, ..Self::default() });
+        let Self { runs, mut items, mut count, date, .. } =
+            core::mem::replace(self, Self { last: self.last, ..Self::default() });
+        count += Annex::of_date(date).put(&mut items);
         let mut out = begin();
         list(&mut out, core::iter::empty::<()>(), |_, ()| ());
         list(&mut out, runs.into_iter(), put_run);
@@ -208,7 +247,7 @@ pub(super) fn put_item(out: &mut Vec<u8>, now: Instant, key: &Key, item: &Item) 
         }
     }
     put_blob(out, key.name());
-    let left = expires_in(item.expires, now).unwrap_or(u64::MAX);
+    let left = expires_in(encoded_expiry(item, now), now).unwrap_or(u64::MAX);
     out.extend_from_slice(&left.to_be_bytes());
     let len = item.size();
     out.reserve(size_of::<u32>() + len);

@@ -33,10 +33,23 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn handle_delta(&mut self, cx: &mut Cx<'_, P>, delta: Delta<'_>) -> bool {
         let writer = delta.writer;
         self.check_identity_conflict(cx, writer, delta.through);
-        if !self.admits_writer(cx, writer) {
+        if !self.admits_writer(cx, Dot::new(writer, delta.through)) {
             return false;
         }
 
+        let unseen = self.unseen((writer, delta.after + 1, delta.through));
+        let depends_on_missing_writes = self.merge_delta(cx, delta);
+        // The writes that replaced the skipped ones may never arrive.
+        for (first, last) in unseen {
+            if !self.store.holds_all(writer, first, last) && *self.unseen((writer, first, last)) != [(first, last)] {
+                self.doubt_skipped((writer, first, last));
+            }
+        }
+        depends_on_missing_writes
+    }
+
+    fn merge_delta(&mut self, cx: &mut Cx<'_, P>, delta: Delta<'_>) -> bool {
+        let writer = delta.writer;
         let mut first_unmarked = delta.after + 1;
         let mut were_all_readable = true;
         let mut depends_on_missing_writes = false;
@@ -95,10 +108,13 @@ impl<P: Peer> KvState<P> {
             && self.try_join_plain(cx, key_of(entry), entry)
     }
 
-    /// Whether the context has room for a writer. Counts a refusal.
-    pub(super) fn admits_writer(&self, cx: &mut Cx<'_, P>, writer: Identity) -> bool {
-        let has_room = self.context.has_room_for_writer(max_writers(cx.config, cx.budget), writer);
-        cx.stats.kv_dropped += u64::from(!has_room);
+    /// Whether the context has room for the writer of a write. Counts a refusal.
+    pub(super) fn admits_writer(&mut self, cx: &mut Cx<'_, P>, write: Dot<Identity>) -> bool {
+        let has_room = self.context.has_room_for_writer(max_writers(cx.config, cx.budget), write.writer);
+        if !has_room {
+            cx.stats.kv_dropped += 1;
+            self.note_refusal(cx.now, write);
+        }
         has_room
     }
 

@@ -5,17 +5,15 @@
 //!
 //! A node with older state may then still hold a value that one of these writes has replaced. So it also compares entries.
 
-use alloc::vec::Vec;
-
+use super::coverage::Coverage;
 use crate::identity::Identity;
 use crate::kv::KvState;
-use crate::kv::data::context::{max_writers, missing};
+use crate::kv::data::context::max_writers;
+use crate::kv::forget::inquiry::Intent;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source};
-use crate::wire::kv::{ContextPage, Section};
+use crate::wire::kv::Section;
 
-/// Maximum number of runs that are awaited for one writer. A writer that was killed may leave gaps between its writes.
-const MAX_RUNS: usize = 8;
 /// Number of round trips for the exchange of differing entries. One that fits no packet is announced, and then fetched.
 const EXCHANGE_ROUNDS: u8 = 3;
 /// Nothing acknowledges that exchange, so a further comparison checks it. Under constant writes each one finds more.
@@ -33,13 +31,6 @@ pub enum CatchUp {
     Done,
     /// The same, but that member is still joining, and may lack writes itself.
     Joining,
-}
-
-/// The part of the source's writers that its pages have listed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Listed {
-    Through(Option<Identity>),
-    All,
 }
 
 /// The progress of the comparison of entries.
@@ -62,31 +53,9 @@ pub(in crate::kv) struct CatchingUp<P> {
     has_answered: bool,
     /// Whether the source is joining. `None` before its first fingerprint, which tells that.
     is_joining: Option<bool>,
-    listed: Listed,
-    /// Listed writers, each with the first and the last counter of a run of writes that the source has.
-    awaited: Vec<(Identity, (u64, u64))>,
+    coverage: Coverage,
     entries: Entries,
     comparisons: u8,
-}
-
-impl<P> CatchingUp<P> {
-    fn has_seen_all(&self) -> bool {
-        self.listed == Listed::All && self.awaited.is_empty()
-    }
-
-    fn note_page(&mut self, page: &ContextPage<'_>, max_writers: usize) {
-        let listed = self.listed;
-        if Listed::Through(page.after) > listed {
-            return;
-        }
-        let new = page.writers.iter().filter(|seen| Listed::Through(Some(seen.writer)) > listed);
-        let room = max_writers.saturating_mul(MAX_RUNS).saturating_sub(self.awaited.len());
-        let runs = new.flat_map(|seen| seen.runs().take(MAX_RUNS).map(move |run| (seen.writer, run)));
-        self.awaited.extend(runs.take(room));
-
-        let last = page.writers.iter().last().map(|seen| seen.writer);
-        self.listed = listed.max(if page.cut { Listed::Through(last) } else { Listed::All });
-    }
 }
 
 impl<P: Peer> KvState<P> {
@@ -96,13 +65,12 @@ impl<P: Peer> KvState<P> {
             source,
             has_answered: false,
             is_joining: None,
-            listed: Listed::Through(None),
-            awaited: Vec::new(),
+            coverage: Coverage::new(),
             entries: if self.context.writers() > 0 { Entries::Unchecked } else { Entries::Checked },
             comparisons: 0,
         });
-        state.awaited.retain(|(writer, run)| !missing(&[*run], self.context.seen(*writer).into_iter()).is_empty());
-        if state.has_seen_all() && state.entries == Entries::Checked {
+        state.coverage.update(&self.context);
+        if state.coverage.is_complete() && state.entries == Entries::Checked {
             return if state.is_joining == Some(true) { CatchUp::Joining } else { CatchUp::Done };
         }
         let has_answered = core::mem::take(&mut state.has_answered);
@@ -110,8 +78,8 @@ impl<P: Peer> KvState<P> {
         if has_answered { CatchUp::Behind } else { CatchUp::Silent }
     }
 
-    #[cfg_attr(not(feature = "values"), expect(unused_variables, reason = "there are no ledgers"))]
     pub(crate) fn hear_joining(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+        self.steady_writes.note_joiner(cx.now);
         #[cfg(feature = "values")]
         self.greet_joiner(cx, from);
         if let Some(state) = self.catching_up.as_mut().filter(|state| state.source == from.sender) {
@@ -130,14 +98,20 @@ impl<P: Peer> KvState<P> {
         }
         match section {
             Section::Summary(fingerprint) if *fingerprint == own_fingerprint => {
-                state.listed = Listed::All;
-                state.awaited.clear();
+                state.coverage.complete();
                 state.entries = Entries::Checked;
             }
-            Section::Summary(_) if is_first_answer && state.has_seen_all() => self.check_entries(cx, from),
-            Section::Summary(_) if is_first_answer => self.pull_at_once(cx.now, from.addr),
+            Section::Summary(_) if is_first_answer && state.coverage.is_complete() => self.check_entries(cx, from),
+            Section::Summary(_) if is_first_answer => {
+                // Under steady writes, only a joining member gets pages without asking.
+                if let Some(span) = state.coverage.unlisted().filter(|_| !self.is_joining) {
+                    self.send_inquiry(cx, from.addr, Intent::AskPage(span.after));
+                }
+                self.steady_writes.note_joiner(cx.now);
+                self.pull_at_once(cx.now, from.addr);
+            }
             Section::Context(page) if state.is_joining.is_some() => {
-                state.note_page(page, max_writers(cx.config, cx.budget));
+                state.coverage.note_page(page, max_writers(cx.config, cx.budget));
             }
             _ => (),
         }

@@ -258,6 +258,7 @@ impl<P: Peer> KvState<P> {
     /// Takes what another member knows of keys that differ, and reports which of its writes are gone here.
     pub(in crate::kv) fn handle_states(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, states: States<'_>) {
         let mut told = Vec::new();
+        let mut offered_again = Vec::new();
         self.note_received(from.addr, states.entries.bytes() + 1);
         for entry in states.entries.iter() {
             let Some((key, item)) = read_entry(&entry, cx.now) else {
@@ -265,8 +266,14 @@ impl<P: Peer> KvState<P> {
                 continue;
             };
             self.note_theirs(cx, from.addr, &key, &item);
-            self.take_state(cx, &key, &item, states.wants_answer, &mut told);
+            let outcome = self.take_state(cx, &key, &item, states.wants_answer, &mut told);
+            // The sender tells which writes are gone once it sees that its state has arrived.
+            let is_taken = !states.wants_answer && outcome == JoinOutcome::Changed && !item.is_deletion();
+            if is_taken && !self.store.dots(&key).iter().all(|dot| item.covers(dot)) {
+                offered_again.extend(self.store.index().slot(key.as_ref()));
+            }
         }
+        self.tell_states(cx, from.addr.clone(), offered_again);
         self.end_diff_if_named(cx);
         self.answer_states(cx, from.addr.clone(), told);
     }
@@ -289,22 +296,23 @@ impl<P: Peer> KvState<P> {
         for dot in item.dots() {
             self.check_identity_conflict(cx, dot.writer, dot.counter);
         }
-        let seen: SmallVec<[_; 2]> = item.dots().into_iter().filter(|dot| self.context.contains(dot)).collect();
         let outcome = self.join_remote(cx, key, item);
-        if outcome.is_rejected() || !wants_answer || told.len() >= cx.budget.cap_small(usize::MAX) {
+        if outcome.is_rejected() || told.len() >= cx.budget.cap_small(usize::MAX) {
             return outcome;
         }
         let known = self.store.open(key).unwrap_or_default();
-        let shown = known.dots();
-        // If the key's current state replaced a write, send that state. After a mere "gone" the other may lose the key.
-        let (outlived, gone): (SmallVec<[_; 2]>, SmallVec<[_; 2]>) =
-            seen.into_iter().filter(|dot| !shown.contains(dot)).partition(|dot| known.covers(dot));
-        told.extend((!outlived.is_empty()).then(|| State::Of(key.clone())));
-        #[cfg(feature = "values")]
-        if self.lacks_ledger(cx, item, &known) {
-            return outcome;
+        let judged = self.judged(&known, item);
+        let replaced = item.dots().into_iter().filter(|dot| judged.contains(dot) && !self.store.holds(dot));
+        let (outlived, gone): (SmallVec<[_; 2]>, SmallVec<[_; 2]>) = replaced.partition(|dot| known.covers(dot));
+
+        // "Gone" follows this node's state of the key. Without that state the other member might be left with nothing.
+        // An answer shows that the member has been given it.
+        let lacks_state = wants_answer && !known.is_deletion() && !known.heads().iter().all(|head| item.covers(head));
+        let is_behind = !outlived.is_empty() || lacks_state && !gone.is_empty() || self.store.is_hidden(key);
+        told.extend((wants_answer && is_behind).then(|| State::Of(key.clone())));
+        if !lacks_state && !item.is_deletion() {
+            told.extend(gone.into_iter().map(|dot| State::Gone(key.clone(), dot)));
         }
-        told.extend(gone.into_iter().map(|dot| State::Gone(key.clone(), dot)));
         outcome
     }
 
@@ -352,7 +360,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Writes as many entries as fit. An entry that fits no empty packet is announced, to be sent in parts.
-    fn write_states(&self, cx: &mut Cx<'_, P>, told: &mut Vec<State>, wants_answer: bool, packet: &mut Writer<'_>) {
+    fn write_states(&mut self, cx: &mut Cx<'_, P>, told: &mut Vec<State>, wants_answer: bool, packet: &mut Writer<'_>) {
         let (mut written, mut too_long) = (false, None);
         _ = packet.section(tag::KV_STATES, |w| {
             w.u8(u8::from(wants_answer))?;
@@ -377,6 +385,7 @@ impl<P: Peer> KvState<P> {
             if written { Ok(()) } else { Err(NoSpace) }
         });
         if let Some((key, item, dot)) = too_long.as_ref().and_then(|told| self.known(told)) {
+            let key = &key.clone();
             // Not all siblings may fit, so the first one is drawn.
             let count = sibling(&item, &dot).map_or(1, |_| item.heads().len());
             let heads = item.heads().iter().cycle().skip(cx.rng.below(count));

@@ -24,13 +24,12 @@ pub(in crate::kv) enum Refused {
 impl<P: Peer> KvState<P> {
     /// Reads an entry. Returns none if all writes that it shows were seen.
     pub(in crate::kv) fn read_unseen_entry(
-        &self,
+        &mut self,
         cx: &mut Cx<'_, P>,
         entry: &Entry<'_>,
     ) -> Result<Option<(Key, Item)>, Refused> {
-        let is_seen = |dot: &Dot<Identity>| self.context.contains(dot);
         let is_full = matches!(entry.state, State::Full(_));
-        if !is_full && is_seen(&Dot::new(entry.writer, entry.counter)) {
+        if !is_full && self.context.contains(&Dot::new(entry.writer, entry.counter)) {
             cx.stats.kv_duplicates += 1;
             return Ok(None);
         }
@@ -43,7 +42,7 @@ impl<P: Peer> KvState<P> {
             return Err(Refused::Unreadable);
         };
         // The entry may show later writes than the one that names it.
-        if is_full && item.dots().iter().all(is_seen) {
+        if is_full && item.dots().iter().all(|dot| self.context.contains(dot)) {
             cx.stats.kv_duplicates += 1;
             return Ok(None);
         }
@@ -51,16 +50,25 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Completes a change with what this node knows of the key. Returns none if the change cannot be read.
-    fn read_change(&self, cx: &Cx<'_, P>, entry: &Entry<'_>, bytes: &[u8]) -> Result<Option<(Key, Item)>, Refused> {
-        let Some(change) = Change::<_, Blob>::from_bytes(bytes).ok().filter(|change| {
+    fn read_change(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        entry: &Entry<'_>,
+        bytes: &[u8],
+    ) -> Result<Option<(Key, Item)>, Refused> {
+        let Some(change) = Change::<Identity, Blob>::from_bytes(bytes).ok().filter(|change| {
             *change.writer() == entry.writer && change.counters().any(|counter| counter == entry.counter)
         }) else {
             return Ok(None);
         };
-        let known = self.store.open(&key_of(entry)).unwrap_or_default();
-        match change.complete(&known) {
-            Some(item) => Ok(finish_decoded_item(entry, item, cx.now)),
-            None => Err(Refused::Ahead(change.counters().collect())),
+        self.expire(cx);
+        let known = self.store.open_unless_hidden(&key_of(entry)).unwrap_or_default();
+        if let Some(item) = change.complete(&known) {
+            return Ok(finish_decoded_item(entry, item, cx.now));
         }
+        let counters = change.counters().collect();
+        #[cfg(feature = "broadcast")]
+        self.early_changes.push(cx, key_of(entry), change, entry.expires);
+        Err(Refused::Ahead(counters))
     }
 }

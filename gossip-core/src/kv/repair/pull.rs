@@ -56,6 +56,8 @@ impl Span {
 enum Why {
     /// A fingerprint differs.
     Summary,
+    /// This fingerprint differs under steady writes. The writes in flight may lead to it.
+    Steady(u64),
     /// A write of this writer is here, but earlier ones are missing.
     Gap(Identity),
     /// The last page showed no difference, but did not list all writers.
@@ -194,8 +196,27 @@ impl<P: Peer> KvState<P> {
 
     /// Plans a request that waits only for the open one. A transfer that is under way goes on instead.
     pub(in crate::kv) fn pull_at_once(&mut self, now: Instant, with: &P) {
-        if self.pull.next.as_ref().is_none_or(|next| matches!(next.why, Why::Summary | Why::Gap(_))) {
+        if self.pull.next.as_ref().is_none_or(|next| matches!(next.why, Why::Summary | Why::Steady(_) | Why::Gap(_))) {
             self.pull.next = Some(Next { with: with.clone(), at: now, why: Why::News });
+        }
+    }
+
+    /// Whether requests are costly, and most differences are writes in flight.
+    pub(super) fn is_pull_paced(&self, now: Instant) -> bool {
+        self.steady_writes.are_on(now) && self.context.size() > LARGE && !self.pull.is_leaving && !self.is_joining
+    }
+
+    pub(super) fn is_pull_paused(&self, now: Instant) -> bool {
+        self.is_pull_paced(now) && self.steady_writes.is_paused(now)
+    }
+
+    /// Plans a request because of the fingerprint in a probe.
+    pub(in crate::kv) fn on_differing_probe(&mut self, cx: &mut Cx<'_, P>, with: &P, fingerprint: u64) {
+        if !self.is_pull_paced(cx.now) {
+            self.on_fingerprint_mismatch(cx, with);
+        } else if self.pull.next.is_none() && !self.is_pull_paused(cx.now) && !self.stability.has_had(fingerprint) {
+            let at = cx.now + self.pull.pace(cx) + patience(cx, with);
+            self.pull.next = Some(Next { with: with.clone(), at, why: Why::Steady(fingerprint) });
         }
     }
 
@@ -203,7 +224,7 @@ impl<P: Peer> KvState<P> {
     /// request waits a little. The wait is random, so that not both ends ask.
     pub(in crate::kv) fn on_fingerprint_mismatch(&mut self, cx: &mut Cx<'_, P>, with: &P) {
         match &mut self.pull.next {
-            Some(Next { why: why @ (Why::Gap(_) | Why::Page), .. }) => *why = Why::Summary,
+            Some(Next { why: why @ (Why::Gap(_) | Why::Page | Why::Steady(_)), .. }) => *why = Why::Summary,
             Some(_) => (),
             None => self.pull_later(cx, with, Why::Summary),
         }
@@ -227,7 +248,7 @@ impl<P: Peer> KvState<P> {
     /// Plans a request because a push shows that earlier writes are missing. They are usually on their way as well. If
     /// they are not here soon, this request asks for them before the next probe shows a difference.
     pub(in crate::kv) fn on_missing_writes(&mut self, cx: &mut Cx<'_, P>, with: &P, writer: Identity) {
-        if self.pull.next.is_none() {
+        if self.pull.next.as_ref().is_none_or(|next| matches!(next.why, Why::Steady(_))) {
             self.pull_later(cx, with, Why::Gap(writer));
         }
     }
@@ -274,7 +295,9 @@ impl<P: Peer> KvState<P> {
         let had_news = self.pull.close();
         let pace = self.pull.pace(cx);
         let wait = match why {
-            Why::Summary => pace * (1 << self.pull.idle),
+            Why::Steady(fingerprint) if self.stability.has_had(fingerprint) => return,
+            Why::News if self.is_pull_paused(cx.now) => return,
+            Why::Summary | Why::Steady(_) => pace * (1 << self.pull.idle),
             Why::Gap(writer) if self.context.has_gap(writer) => pace,
             Why::Page if !had_news => Duration::ZERO,
             Why::More | Why::News => Duration::ZERO,
@@ -288,11 +311,15 @@ impl<P: Peer> KvState<P> {
         if self.yields_to_broadcast(cx, &with) {
             return;
         }
-        if let Why::Gap(writer) = why {
-            self.pull.after = Span::of(writer, writer).after;
-        }
         cx.stats.kv_syncs += 1;
-        let span = Span { after: self.pull.after.take(), through: None };
+        let span = match why {
+            Why::Gap(writer) if self.is_pull_paced(cx.now) => Span::of(writer, writer),
+            Why::Gap(writer) => {
+                self.pull.after = None;
+                Span { through: None, ..Span::of(writer, writer) }
+            }
+            _ => Span { after: self.pull.after.take(), through: None },
+        };
         self.ask(cx, with, span, false, (why == Why::More).then_some(Owed::Answer));
     }
 

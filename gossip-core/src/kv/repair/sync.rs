@@ -99,6 +99,7 @@ impl<P: Peer> KvState<P> {
             Ok(())
         });
         drop(writers);
+        self.steady_writes.note_page(cx.now, packet.len());
         if let Some(last) = last.filter(|_| is_cut && written.is_ok() && span.through.is_none()) {
             self.note_cut(cx, to, last, reply);
         }
@@ -106,6 +107,7 @@ impl<P: Peer> KvState<P> {
 
     pub(in crate::kv) fn handle_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         self.note_page(cx, from.addr);
+        self.note_inquired_page(cx, from.addr, &page);
         if page.fingerprints.1 == self.store.fingerprint_of_all() {
             self.take_context(cx, from, page);
             return;
@@ -154,22 +156,26 @@ impl<P: Peer> KvState<P> {
         if lacking.max(versions) <= MANY_VERSIONS {
             self.mismatched_pages = self.mismatched_pages.wrapping_add(1);
             // The difference is in other pages, of which there may be many.
-            let is_elsewhere = lacking + versions == 0 && (page.cut || page.after.is_some());
+            let is_elsewhere =
+                lacking + versions == 0 && (page.cut || page.after.is_some()) && !self.is_pull_paced(cx.now);
             let is_same = page.fingerprints.0 == self.context.fingerprint();
             if is_same || is_elsewhere || self.mismatched_pages % LOOK_CLOSER == 0 {
                 self.compare(cx, from);
             }
         }
         self.hear(cx, from, page);
-        // A node at its memory budget lacks writes for good.
-        let has_all_that_fits = lacking == 0 || cx.budget.is_set() && cx.stats.kv_dropped > 0;
-        if has_all_that_fits && ranges.is_empty() && page.after.is_none() && !page.cut {
+        self.repair_partial_view(cx, from, lacking);
+        if lacking == 0 && ranges.is_empty() && page.after.is_none() && !page.cut {
             self.stability.has_all(from.sender);
+        } else if lacking <= MANY_VERSIONS || self.has_refused_keys() {
+            self.stability.has_page(from.sender, &page);
         }
         if !ranges.is_empty() {
             self.answer_page(cx, from, page, ranges, more);
         }
         let fingerprint = page.fingerprints.0 ^ page.fingerprints.1.rotate_left(32);
+        let may_be_in_flight = lacking <= MANY_VERSIONS && self.is_pull_paused(cx.now);
+        let lacks = lacks.filter(|(first, last)| first == last || !may_be_in_flight);
         if let Some((first, last)) = lacks.filter(|_| !page.reply && self.try_repair(cx, fingerprint)) {
             self.pull_from(cx, from, Span::of(first, last));
         }
@@ -224,12 +230,19 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Takes over the context of a member that holds the same entries and tombstones. Nothing is left there of the
-    /// writes that only that member has seen, so nothing is left of them here either.
+    /// writes that only that member has seen. It may have dropped them, so they are doubted here.
     fn take_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         self.hear(cx, from, page);
         for seen in page.writers.iter() {
-            if self.admits_writer(cx, seen.writer) {
-                seen.runs().for_each(|(first, last)| self.mark_range_seen(cx, (seen.writer, first, last), &[]));
+            let Some((_, last)) = seen.runs().last() else { continue };
+            if !self.admits_writer(cx, Dot::new(seen.writer, last)) {
+                continue;
+            }
+            for (first, last) in seen.runs() {
+                for (first, last) in self.unseen((seen.writer, first, last)) {
+                    self.doubt_skipped((seen.writer, first, last));
+                }
+                self.mark_range_seen(cx, (seen.writer, first, last), &[]);
             }
         }
         if page.fingerprints.0 == self.context.fingerprint() {
@@ -274,6 +287,7 @@ impl<P: Peer> KvState<P> {
                 None if packet.len() == empty && passed_over < MAX_RANGES => {
                     passed_over += 1;
                     let entry = self.store.written(writer, first, last).next();
+                    let entry = entry.map(|(counter, key, item)| (counter, key.clone(), item));
                     if let Some((counter, key, item)) = &entry {
                         if self.announce_parts(cx, key, item, &Dot::new(writer, *counter), packet).is_ok() {
                             empty = packet.len();

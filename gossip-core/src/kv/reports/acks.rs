@@ -126,6 +126,11 @@ impl Awaiting {
         self.writes.get(&version).map(Acks)
     }
 
+    /// Whether the application still waits for acks of this write.
+    pub(in crate::kv) fn has(&self, write: &gossip_crdt::Dot<Identity>) -> bool {
+        self.acks(Version::from(write)).is_some_and(|acks| !acks.is_enough())
+    }
+
     pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
         let (left, until) = self.pace;
         self.due.first().map(|(at, _)| if left == 0 { until.max(*at) } else { *at })

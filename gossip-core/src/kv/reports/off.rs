@@ -23,6 +23,10 @@ pub(in crate::kv) enum Report {}
 pub(in crate::kv) struct Awaiting(());
 
 impl Awaiting {
+    pub(in crate::kv) fn has(&self, _: &Dot<Identity>) -> bool {
+        false
+    }
+
     pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
         None
     }

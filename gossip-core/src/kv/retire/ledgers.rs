@@ -6,13 +6,15 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_crdt::{Census, Codec as _, Retirement};
+use gossip_crdt::{Census, Codec as _, Dot, Retirement};
 
 use super::roll_call::RESTART_TIME;
 use super::upkeep::{MAX_WRITES, is_gone, room};
 use super::{HORIZON, Watched, max_ledger_bytes};
+use crate::identity::Identity;
 use crate::kv::data::item::{Held, Item};
 use crate::kv::data::key::Key;
+use crate::kv::data::lifetime::is_hidden;
 use crate::kv::{KvMut, KvState, Scope, WriteOptions};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -38,6 +40,14 @@ fn is_tight<P>(cx: &Cx<'_, P>, watched: &Watched) -> bool {
 /// Returns the bytes of totals that are worth a write of the whole ledger.
 fn batch_bytes<P>(cx: &Cx<'_, P>) -> usize {
     (max_value(cx) / 4).min(2048).min(max_ledger_bytes(cx.config) / 4)
+}
+
+/// Returns the writes that hold a writer's totals, ascending.
+fn totals_of(item: &Item, writer: Identity) -> Vec<Dot<Identity>> {
+    let mut totals = Vec::new();
+    item.content().each_total(&mut |total, _| totals.extend(Some(*total).filter(|total| total.writer == writer)));
+    totals.sort_unstable();
+    totals
 }
 
 impl<P: Peer> KvState<P> {
@@ -66,7 +76,7 @@ impl<P: Peer> KvState<P> {
             self.salts.advance();
         }
         self.retiring.has_had_ledger |= census.ledger_bytes > 0;
-        if census.ledger_bytes == 0 && census.selected_bytes < batch_bytes(cx) {
+        if census.ledger_bytes == 0 && census.selected_bytes < batch_bytes(cx) || is_hidden(item, cx.now) {
             self.retiring.watched.remove(key);
             return;
         }
@@ -103,7 +113,7 @@ impl<P: Peer> KvState<P> {
             since: unchanged.filter(|_| census.ledger_bytes > 0).map_or(cx.now, |watched| watched.since),
             ledger_bytes: census.ledger_bytes,
             is_open: census.selected_bytes > 0 || census.has_siblings,
-            value_bytes: item.content().size() - census.ledger_bytes,
+            value_bytes: item.content().size() - census.ledger_bytes - census.start_bytes,
             reserve_bytes: 0,
         };
         if is_tight(cx, &watched) {
@@ -114,26 +124,22 @@ impl<P: Peer> KvState<P> {
 
     /// Notes what another member's state has done to the totals of a key.
     pub(in crate::kv) fn compare_totals(&mut self, cx: &Cx<'_, P>, before: &Item, after: &Item) {
-        let before = self.census(cx, before);
-        if before.selected_bytes + before.ledger_bytes == 0 {
-            return;
-        }
-        let after = self.census(cx, after);
-        // This writer's total may be in a ledger that has not arrived yet. A total that began at zero would replace it.
-        if after.writer_totals < before.writer_totals {
+        let me = self.writer_identity(*cx.me);
+        let totals_before = totals_of(before, me);
+        let totals_after = totals_of(after, me);
+        // A lost total may be in a ledger that has not arrived yet. A total that began at zero would replace it.
+        let is_lost = |total| totals_after.binary_search(total).is_err() && !after.content().has_removed(total);
+        // This writer may have counted beyond a total that has come back. Its next total would contradict that one.
+        let is_back = |total| totals_before.binary_search(total).is_err();
+        if totals_before.iter().any(is_lost) || totals_after.iter().any(is_back) {
             self.salts.advance();
         }
-        if after.folded_until > before.age && self.retiring.known_record.is_some() {
+
+        let before = self.census(cx, before);
+        let had_totals = before.selected_bytes + before.ledger_bytes > 0;
+        if had_totals && self.census(cx, after).folded_until > before.age && self.retiring.known_record.is_some() {
             self.retiring.missed_horizon_at = Some(cx.now);
         }
-    }
-
-    /// Whether another member's state of a key lacks the ledger of the local one. Its retired totals must stay until that
-    /// ledger arrives, or its count would fall meanwhile.
-    pub(in crate::kv) fn lacks_ledger(&self, cx: &Cx<'_, P>, theirs: &Item, ours: &Item) -> bool {
-        let theirs = self.census(cx, theirs);
-        let ours = self.census(cx, ours);
-        theirs.age < ours.age || theirs.ledger_bytes < ours.ledger_bytes
     }
 
     /// A ledger may take seconds to spread. So each member draws its own threshold, or many would write the same one.

@@ -29,7 +29,7 @@ use crate::identity::NodeId;
 use crate::time::Instant;
 
 /// The time within which each write has to reach each member that is to return.
-const HORIZON: Duration = Duration::from_secs(30 * 24 * 3600);
+pub(super) const HORIZON: Duration = Duration::from_secs(30 * 24 * 3600);
 /// Bytes that the ledgers of a key may take for each of `kv.max_writers`. An entry of a counter takes about 14.
 const LEDGER_BYTES_PER_WRITER: usize = if cfg!(feature = "values") { 32 } else { 0 };
 

@@ -23,6 +23,8 @@ const QUESTION_INTERVAL: Duration = Duration::from_secs(10);
 const SAMPLE_PROBES: u32 = 600;
 /// About eight members of a large cluster have their turns within this time.
 const EARLY_TURN_MS: u64 = 8192;
+/// Maximum number of writers that stay active because this node doubts their writes.
+const MAX_DOUBTED_WRITERS: usize = 1024;
 /// Maximum number of records, and of keys with ledgers, that one turn writes.
 pub(super) const MAX_WRITES: usize = 16;
 
@@ -103,7 +105,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Whether more than three quarters of the room for writers are used.
-    pub(super) fn is_crowded(&self, cx: &Cx<'_, P>) -> bool {
+    pub(in crate::kv) fn is_crowded(&self, cx: &Cx<'_, P>) -> bool {
         self.context.writers() > room(cx) / 4 * 3
     }
 
@@ -120,12 +122,8 @@ impl<P: Peer> KvState<P> {
         if self.is_crowded(cx) {
             #[cfg(feature = "values")]
             self.watch_small_totals(cx);
-            // A tombstone holds its writer, and each start begins its time anew. The context does its job as well.
             let me = self.writer_identity(*cx.me);
-            for _ in 0..self.store.deletions().min(MAX_WRITES * MAX_RUNS) {
-                self.store
-                    .forget_oldest(cx.now, &|head| is_gone(cx, me, head.writer) && self.stability.is_stable(head));
-            }
+            self.forget_oldest(cx, MAX_WRITES * MAX_RUNS, &|head| is_gone(cx, me, head.writer));
         }
         if self.waits_for_older(cx) {
             return false;
@@ -158,9 +156,11 @@ impl<P: Peer> KvState<P> {
 
         let me = self.writer_identity(*cx.me);
         let max_len = cx.config.kv.max_value.min(cx.budget.value);
+        // A new member is sure of all writes in a record. So doubted ones stay out of it while there is room.
+        let keeps_doubted = !self.is_crowded(cx) && self.context.writers() < shown + MAX_DOUBTED_WRITERS;
         let mut draft = Draft::default();
         for (writer, runs) in self.context.writers_after(None) {
-            if self.store.shows(writer) || !is_gone(cx, me, writer) {
+            if self.store.shows(writer) || !is_gone(cx, me, writer) || keeps_doubted && self.doubts.names(writer) {
                 continue;
             }
             needed = needed.saturating_sub(1);

@@ -12,6 +12,8 @@ use crate::identity::Identity;
 use crate::kv::Blob;
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
+use crate::kv::data::lifetime::is_hidden;
+use crate::time::Instant;
 
 /// Size in bytes from which an item counts as large, so that its changes are tracked.
 pub(in crate::kv) const MIN_LARGE_ITEM_SIZE: usize = 256;
@@ -45,6 +47,7 @@ impl PendingChanges {
     /// If the write cannot be sent as a change, the tracking of the key ends, and the whole key will be sent.
     pub(in crate::kv) fn record_write(
         &mut self,
+        now: Instant,
         key: &Key,
         write: Dot<Identity>,
         sent_through: u64,
@@ -67,7 +70,10 @@ impl PendingChanges {
 
         // An unsent write of this node cannot be a base, because no other member has it.
         let is_unsent = |dot: &Dot<Identity>| dot.writer == write.writer && dot.counter >= change.first_counter;
-        if after.is_deletion() || self.by_key.len() == MAX_TRACKED_KEYS || change.base.iter().any(is_unsent) {
+        // Receivers may have dropped a hidden key. They must see a deletion as such, so that it has no say in the expiry.
+        let needs_whole_key =
+            is_hidden(before, now) || after.is_deletion() || !after.is_visible() && before.expires.is_some();
+        if needs_whole_key || self.by_key.len() == MAX_TRACKED_KEYS || change.base.iter().any(is_unsent) {
             return;
         }
 

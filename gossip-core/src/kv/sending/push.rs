@@ -13,6 +13,7 @@ use crate::identity::Identity;
 use crate::kv::data::item::{Item, expires_in, is_of};
 use crate::kv::data::join::JoinOutcome;
 use crate::kv::data::key::Key;
+use crate::kv::data::lifetime::encoded_expiry;
 use crate::kv::data::store::Store;
 use crate::kv::{Blob, Intent, KvState, Scope, Version};
 use crate::peer::Peer;
@@ -91,6 +92,7 @@ impl RumourQueue {
 impl<P: Peer> KvState<P> {
     /// Schedules a write that is new to this node for sending, as a broadcast message or as a rumour.
     pub(in crate::kv) fn schedule_push(&mut self, cx: &mut Cx<'_, P>, version: Version) {
+        self.steady_writes.note_push(cx.now);
         #[cfg(feature = "broadcast")]
         if Self::uses_broadcast(cx) {
             // A broadcast reaches all members, so only the member that made the write sends it.
@@ -104,6 +106,18 @@ impl<P: Peer> KvState<P> {
         let has_dropped_rumour = self.rumours.add(version, cx.config.kv.fanout.min(other_members), cx.budget);
         cx.stats.kv_unpushed += u64::from(has_dropped_rumour);
         self.push_at.get_or_insert(cx.now + cx.config.kv.push_interval);
+    }
+
+    /// Whether a write of this node still waits to go to the live members.
+    pub(in crate::kv) fn is_unsent(&self, cx: &Cx<'_, P>, write: &Dot<Identity>) -> bool {
+        if write.writer != self.last_write.writer || cx.table.live().len() <= 1 {
+            return false;
+        }
+        #[cfg(feature = "broadcast")]
+        if Self::uses_broadcast(cx) {
+            return self.broadcast_progress.is_unsent(write);
+        }
+        self.rumours.queue.iter().any(|rumour| rumour.version.dot() == *write)
     }
 
     /// Merges the entries that another member has pushed, and passes on those that changed a key.
@@ -190,7 +204,7 @@ pub(crate) fn with_entry<R>(
             State::Full(&encoded_item)
         }
     };
-    let expires = expires_in(item.expires, now);
+    let expires = expires_in(encoded_expiry(item, now), now);
     let is_own_key = matches!(key.scope(), Scope::Own(_));
     use_entry(&Entry { writer: dot.writer, counter: dot.counter, own: is_own_key, expires, key: key.name(), state })
 }

@@ -108,6 +108,10 @@ impl BroadcastProgress {
         now.max(self.bucket_empty_at.saturating_sub(interval * (MAX_FLUSH_BURST - 1)))
     }
 
+    pub(super) fn is_unsent(&self, write: &Dot<Identity>) -> bool {
+        write.writer == self.writer && write.counter > self.sent_through
+    }
+
     /// Starts over if this node now writes under another identity, `writer`. Its writes up to `previous_counter` then
     /// count as sent. Unsent writes of the old identity are left to anti-entropy.
     pub(in crate::kv) fn reset_if_new_writer(&mut self, writer: Identity, previous_counter: u64) {
@@ -181,6 +185,7 @@ impl<P: Peer> KvState<P> {
     /// Broadcasts unsent writes, as one bulk message or as several ordinary ones. Sets the send timer if unsent writes
     /// may remain.
     fn flush_unsent_writes(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>) {
+        self.record_fingerprint();
         let interval = cx.config.kv.push_interval;
         self.broadcast_progress.bucket_empty_at = self.broadcast_progress.bucket_empty_at.max(cx.now) + interval;
 
@@ -311,7 +316,7 @@ impl<P: Peer> KvState<P> {
 
         let progress = &mut self.broadcast_progress;
         progress.reset_if_new_writer(new_write.writer, previous_counter);
-        progress.pending_changes.record_write(key, *new_write, progress.sent_through, before, after);
+        progress.pending_changes.record_write(cx.now, key, *new_write, progress.sent_through, before, after);
     }
 
     /// Applies the writes in another member's broadcast message. Schedules anti-entropy with that member if the message
@@ -331,6 +336,8 @@ impl<P: Peer> KvState<P> {
                 continue;
             };
             let depends_on_missing_writes = self.handle_delta(cx, delta);
+            self.steady_writes.note_push(cx.now);
+            self.record_fingerprint();
 
             // A new member's first writes may arrive before this node learns of the member. This node then has no
             // address at which to ask for missing writes.

@@ -1,0 +1,78 @@
+//! The counters and sketches of a key, also within maps, for a store that forgets deleted and expired ones.
+//!
+//! A replica that has forgotten a counter begins at zero, while others may still hold a record of its earlier total. So
+//! each count in a store comes with a *start record*: a reset record that names only its own writer.
+
+use alloc::vec::Vec;
+use core::fmt::Debug;
+
+use crate::{Codec, Content, Context, Dot, Pen, Typed, Value as _, Writer};
+
+/// A counter or sketch of which only the record of its deletion is left.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct DeletedCount<W: Writer> {
+    /// The writes that it holds.
+    pub dots: Context<W>,
+    /// The writers whose totals it records, outside of a ledger.
+    pub writers: Vec<W>,
+    pub has_ledger: bool,
+    pub bytes: usize,
+}
+
+/// The questions that counters and sketches both answer.
+pub(crate) trait Counts<W: Writer> {
+    fn deleted(&self) -> Option<DeletedCount<W>>;
+
+    /// Calls `show` with the dot of each total, and with that of its start record.
+    fn each_total(&self, show: &mut dyn FnMut(&Dot<W>, Option<&Dot<W>>));
+
+    /// Whether a reset has recorded just this total.
+    fn has_removed(&self, total: &Dot<W>) -> bool;
+}
+
+#[doc(hidden)]
+impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
+    pub fn deleted_counts(&self) -> Vec<DeletedCount<W>> {
+        let mut deleted = Vec::new();
+        self.each_count(&mut |counts| deleted.extend(counts.deleted()));
+        deleted
+    }
+
+    /// Calls `show` with the dot of each total, and with that of its start record.
+    pub fn each_total(&self, show: &mut dyn FnMut(&Dot<W>, Option<&Dot<W>>)) {
+        self.each_count(&mut |counts| counts.each_total(show));
+    }
+
+    /// Whether a reset has recorded just this total.
+    pub fn has_removed(&self, total: &Dot<W>) -> bool {
+        let mut is_removed = false;
+        self.each_count(&mut |counts| is_removed = is_removed || counts.has_removed(total));
+        is_removed
+    }
+
+    /// Deletes content that has expired. Unlike a reset, it keeps no earlier records and no ledgers.
+    pub fn delete_expired(&mut self, pen: &mut Pen<'_, W>) {
+        for typed in &mut self.kinds {
+            match typed {
+                Typed::Counter(counter) => counter.totals.delete_expired(pen),
+                Typed::Sketch(sketch) => sketch.totals.delete_expired(pen),
+                Typed::Map(map) => map.values.values_mut().for_each(|inner| inner.delete_expired(pen)),
+                _ => (),
+            }
+        }
+        self.reset(pen);
+    }
+
+    fn each_count(&self, show: &mut dyn FnMut(&dyn Counts<W>)) {
+        for typed in &self.kinds {
+            match typed {
+                Typed::Counter(counter) => show(&counter.totals),
+                Typed::Sketch(sketch) => show(&sketch.totals),
+                Typed::Map(map) => map.values.values().for_each(|inner| inner.each_count(show)),
+                _ => (),
+            }
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Storage of *remains*: tombstones, and typed keys that expiry has hidden. They are rarely read, so they stay encoded.
+
+use alloc::boxed::Box;
+
+use gossip_collections::{BTreeMap, BTreeSet};
+use gossip_crdt::Codec as _;
+
+use super::item::Item;
+use super::key::Key;
+use crate::budget::KEY_SLOT_BYTES;
+use crate::time::Instant;
+
+/// The remains of one key.
+#[derive(Debug)]
+pub(crate) struct Remnant {
+    pub(in crate::kv) key: Key,
+    encoded: Box<[u8]>,
+    expires: Instant,
+    /// The time of the next check whether it may be forgotten.
+    check_at: Instant,
+    pub(in crate::kv) is_hidden: bool,
+}
+
+impl Remnant {
+    pub(in crate::kv) fn open(&self) -> Item {
+        let decoded = Item::from_bytes(&self.encoded);
+        debug_assert!(decoded.is_ok(), "a stored item can be decoded");
+        let mut item = decoded.unwrap_or_default();
+        item.expires = Some(self.expires);
+        item
+    }
+
+    fn bytes(&self) -> usize {
+        KEY_SLOT_BYTES + 2 * self.key.as_ref().len() + self.encoded.len()
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Remains {
+    /// The numbers rise with each insertion, and wrap around.
+    by_number: BTreeMap<u32, Remnant>,
+    numbers: BTreeMap<Key, u32>,
+    checks: BTreeSet<(Instant, u32)>,
+    next_number: u32,
+    hidden: usize,
+    bytes: usize,
+}
+
+impl Remains {
+    pub(in crate::kv) fn len(&self) -> usize {
+        self.by_number.len()
+    }
+
+    /// The number of hidden keys.
+    pub(in crate::kv) fn hidden(&self) -> usize {
+        self.hidden
+    }
+
+    /// Approximate memory.
+    pub(in crate::kv) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(in crate::kv) fn get(&self, key: &Key) -> Option<&Remnant> {
+        self.at(*self.numbers.get(key)?)
+    }
+
+    pub(super) fn at(&self, number: u32) -> Option<&Remnant> {
+        self.by_number.get(&number)
+    }
+
+    /// Returns the remains from `number` on, each with its own number.
+    pub(in crate::kv) fn from(&self, number: u32) -> impl Iterator<Item = (u32, &Remnant)> {
+        self.by_number.range(number..).map(|(number, remnant)| (*number, remnant))
+    }
+
+    pub(in crate::kv) fn oldest_first(&self) -> impl Iterator<Item = &Remnant> {
+        self.from(self.next_number).chain(self.from(0)).map(|(_, remnant)| remnant).take(self.len())
+    }
+
+    pub(in crate::kv) fn next_check(&self) -> Option<Instant> {
+        self.checks.first().map(|(at, _)| *at)
+    }
+
+    /// Returns the remnant whose check is next, if that is due.
+    pub(in crate::kv) fn due(&self, now: Instant) -> Option<&Remnant> {
+        self.checks.first().filter(|(at, _)| *at <= now).and_then(|(_, number)| self.at(*number))
+    }
+
+    /// Puts the next check off.
+    pub(super) fn postpone(&mut self, until: Instant) {
+        let Some((at, number)) = self.checks.first().copied() else { return };
+        self.checks.remove(&(at, number));
+        if let Some(remnant) = self.by_number.get_mut(&number) {
+            remnant.check_at = until;
+            self.checks.insert((until, number));
+        }
+    }
+
+    /// Adds the remains of a key that has none, and returns their number.
+    pub(super) fn insert(&mut self, key: &Key, item: &Item, check_at: Instant) -> u32 {
+        while self.by_number.contains_key(&self.next_number) {
+            self.next_number = self.next_number.wrapping_add(1);
+        }
+        let number = self.next_number;
+        self.next_number = number.wrapping_add(1);
+
+        let remnant = Remnant {
+            key: key.clone(),
+            encoded: item.to_bytes().into(),
+            expires: item.expires.unwrap_or(check_at),
+            check_at,
+            is_hidden: !item.is_deletion(),
+        };
+        self.hidden += usize::from(remnant.is_hidden);
+        self.bytes += remnant.bytes();
+        self.by_number.insert(number, remnant);
+        self.numbers.insert(key.clone(), number);
+        self.checks.insert((check_at, number));
+        number
+    }
+
+    pub(super) fn remove(&mut self, key: &Key) -> Option<Item> {
+        let number = self.numbers.remove(key)?;
+        let remnant = self.by_number.remove(&number)?;
+        self.checks.remove(&(remnant.check_at, number));
+        self.hidden -= usize::from(remnant.is_hidden);
+        self.bytes -= remnant.bytes();
+        Some(remnant.open())
+    }
+}

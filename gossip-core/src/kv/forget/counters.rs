@@ -1,0 +1,367 @@
+//! Frees the room of deleted counters and sketches.
+//!
+//! Their deletion leaves a record of the totals. Its writer shows the key's heads to the [witnesses](super::witnesses), and
+//! each answers with its own. Once each side has merged the other's, no count builds on the record. A further write, the
+//! *purge*, then removes it at all members. Other members take that work over now and then.
+
+use alloc::vec::Vec;
+use core::ops::Bound;
+use core::time::Duration;
+
+use gossip_collections::{BTreeMap, BTreeSet};
+use gossip_crdt::{Codec, Context, Dot, Reader, Value as _};
+
+use super::inquiry::Intent;
+use super::witnesses::{Witnesses, is_cluttered};
+use crate::identity::{Identity, NodeId};
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
+use crate::kv::data::lifetime::{age, is_hidden};
+use crate::kv::repair::pull::patience;
+use crate::kv::{Content, KvMut, KvState, Scope, WriteOptions};
+use crate::membership::Status;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source};
+use crate::time::Instant;
+use crate::wire::kv::inquiry::{Inquiry, KeyHeads};
+use crate::wire::{List, NoSpace, Writer};
+
+/// The pause between two searches, and between two questions to one witness.
+const INTERVAL: Duration = Duration::from_millis(500);
+/// The age from which a deletion is checked while there is room.
+const MIN_AGE: Duration = Duration::from_secs(10);
+/// The mean time between two searches of any member for the deletions of others.
+const TAKEOVER_INTERVAL: Duration = Duration::from_secs(10);
+/// A witness that has not answered so many questions is left alone for `SILENCE`. Versions up to 0.1.4 never answer.
+const TRIES: u8 = 6;
+const SILENCE: Duration = Duration::from_secs(60);
+/// Maximum number of keys in one search, and of witnesses that are asked at once.
+const MAX_SEARCHED: usize = 256;
+const MAX_ASKED: usize = 64;
+/// Bytes of a key in a question, besides its name and for each head.
+const KEY_BYTES: usize = 4;
+const HEAD_BYTES: usize = 32;
+
+#[derive(Debug, Default)]
+pub(in crate::kv) struct Purger {
+    /// The deleted counters, and the maps that are cluttered with them.
+    keys: BTreeSet<Key>,
+    /// The last key that the present search has passed.
+    searched: Option<Key>,
+    /// Whether that search includes the deletions of other members, and when the next such search begins.
+    takes_over: bool,
+    takeover_at: Instant,
+    due: Instant,
+    /// The number of the open question, and its keys.
+    number: u32,
+    checks: Vec<Check>,
+    /// The witnesses that have not answered it, each with the number of tries.
+    unanswered: Vec<(NodeId, u8)>,
+    /// The number of other members that had not left when it began.
+    members: usize,
+    silent_until: BTreeMap<Identity, Instant>,
+}
+
+/// A key of the open question.
+#[derive(Debug)]
+struct Check {
+    key: Key,
+    heads: Vec<Dot<Identity>>,
+    /// The writes of each deleted counter, with its witnesses.
+    counts: Vec<(Context<Identity>, Witnesses)>,
+    confirmed_by: BTreeSet<NodeId>,
+    /// The heads at those members.
+    their_heads: BTreeSet<Dot<Identity>>,
+}
+
+impl Purger {
+    pub(in crate::kv) fn is_due(&self, now: Instant) -> bool {
+        now >= self.due && !(self.keys.is_empty() && self.checks.is_empty())
+    }
+
+    /// A search sets no timer. It runs with the node's other timeouts, and before writes.
+    pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
+        (!self.checks.is_empty()).then_some(self.due)
+    }
+
+    /// Notes the new state of a key.
+    pub(in crate::kv) fn watch<P>(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
+        let deleted = item.content().deleted_counts();
+        if !deleted.is_empty() && (!item.is_visible() || is_cluttered(cx, &deleted) && !is_hidden(item, cx.now)) {
+            self.keys.insert(key.clone());
+        } else {
+            self.keys.remove(key);
+        }
+    }
+}
+
+/// Removes these writes.
+fn purge(content: &mut Content, dots: &Context<Identity>) {
+    if !dots.is_empty() {
+        content.join(&Context::new(), &Content::default(), dots);
+    }
+}
+
+fn key_of(listed: &KeyHeads<'_>) -> Key {
+    Key::new(listed.owner.map_or(Scope::Shared, Scope::Own), listed.key)
+}
+
+fn heads_of(listed: &KeyHeads<'_>) -> Option<Vec<Dot<Identity>>> {
+    let mut reader = Reader::new(listed.heads);
+    let mut heads = Vec::new();
+    while !reader.rest().is_empty() {
+        heads.push(Dot::new(Identity::decode(&mut reader).ok()?, <u64 as Codec>::decode(&mut reader).ok()?));
+    }
+    Some(heads)
+}
+
+fn write_heads(key: &Key, heads: &[Dot<Identity>], list: &mut Writer<'_>) -> Result<bool, NoSpace> {
+    let heads: Vec<u8> =
+        heads.iter().flat_map(|head| [head.writer.to_bytes(), head.counter.to_bytes()].concat()).collect();
+    list.item(&KeyHeads { owner: key.owner(), key: key.name(), heads: &heads }).map(|()| true)
+}
+
+impl<P: Peer> KvState<P> {
+    pub(super) fn write_checked_heads(&self, section: &mut Writer<'_>) -> Result<(), NoSpace> {
+        section.u8(Inquiry::ASK_HEADS)?;
+        section.u32(self.purger.number)?;
+        let mut checks = self.purger.checks.iter();
+        section.items(|list| checks.next().map_or(Ok(false), |check| write_heads(&check.key, &check.heads, list)));
+        Ok(())
+    }
+
+    /// Answers as a witness.
+    pub(super) fn confirm_heads(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        number: u32,
+        keys: List<'_, KeyHeads<'_>>,
+    ) {
+        let has_merged = |listed: &KeyHeads<'_>| {
+            let item = self.store.open(&key_of(listed)).unwrap_or_default();
+            heads_of(listed).is_some_and(|heads| item.is_deletion() || heads.iter().all(|head| item.covers(head)))
+        };
+        let keys = keys.iter().take(MAX_ASKED).filter(has_merged).map(|listed| key_of(&listed)).collect();
+        self.send_inquiry(cx, from.addr, Intent::Heads { number, keys });
+    }
+
+    pub(super) fn write_confirmed_heads(
+        &self,
+        number: u32,
+        keys: &[Key],
+        section: &mut Writer<'_>,
+    ) -> Result<(), NoSpace> {
+        section.u8(Inquiry::HEADS)?;
+        section.u32(number)?;
+        let mut keys = keys.iter();
+        section.items(|list| {
+            let Some(key) = keys.next() else { return Ok(false) };
+            write_heads(key, self.store.open(key).unwrap_or_default().heads(), list)
+        });
+        Ok(())
+    }
+
+    /// Takes the answer of a witness.
+    pub(super) fn take_heads(
+        &mut self,
+        cx: &Cx<'_, P>,
+        from: &Source<'_, P>,
+        number: u32,
+        keys: List<'_, KeyHeads<'_>>,
+    ) {
+        let purger = &mut self.purger;
+        let asked = purger.unanswered.iter().rposition(|(witness, _)| *witness == from.sender.id);
+        let Some(index) = asked.filter(|_| number == purger.number) else { return };
+        purger.unanswered.swap_remove(index);
+
+        for listed in keys.iter().take(MAX_ASKED) {
+            let key = key_of(&listed);
+            let Some(check) = purger.checks.iter_mut().find(|check| check.key == key) else { continue };
+            if let Some(heads) = heads_of(&listed).filter(|heads| check.their_heads.len() + heads.len() <= MAX_SEARCHED)
+            {
+                check.confirmed_by.insert(from.sender.id);
+                check.their_heads.extend(heads);
+            }
+        }
+        // The newest heads of a busy map may still be in flight.
+        let has_all = |check: &Check| check.their_heads.iter().all(|head| self.context.contains(head));
+        if purger.unanswered.is_empty() && purger.checks.iter().all(has_all) {
+            purger.due = cx.now;
+        }
+    }
+}
+
+impl<P: Peer> KvMut<'_, P> {
+    /// Removes the deleted counters of a key that must make room, and need no witness.
+    pub(in crate::kv) fn purge_unwitnessed(&self, content: &mut Content) {
+        let deleted = content.deleted_counts();
+        let situation = (!deleted.is_empty()).then(|| self.situation(content, &deleted, None));
+        let Some(situation) = situation.filter(|situation| situation.is_room_short) else { return };
+        let mut dots = Context::new();
+        for count in &deleted {
+            match self.witnesses(count, situation) {
+                Some(Witnesses::Writers(writers)) if writers.is_empty() => dots.join(&count.dots),
+                Some(Witnesses::All) if self.cx.table.len() == 1 => dots.join(&count.dots),
+                _ => (),
+            }
+        }
+        purge(content, &dots);
+    }
+
+    /// Purges the keys whose witnesses have answered, and asks the next ones.
+    pub(in crate::kv) fn purge_counters(&mut self) {
+        self.state.purger.due = self.cx.now + INTERVAL;
+        if self.check_running().is_err() {
+            return self.state.purger.checks.clear();
+        }
+        if self.state.purger.unanswered.is_empty() {
+            let has_asked = !self.state.purger.checks.is_empty();
+            self.purge_confirmed();
+            if !has_asked || self.state.purger.searched.is_some() {
+                self.search();
+            }
+        }
+        self.ask_witnesses();
+        if self.state.purger.unanswered.is_empty() {
+            self.purge_confirmed();
+        }
+    }
+
+    /// Fills the next question.
+    fn search(&mut self) {
+        let Self { state, cx, .. } = self;
+        let purger = &mut state.purger;
+        if purger.searched.is_none() {
+            purger.takes_over = cx.now >= purger.takeover_at;
+            if purger.takes_over {
+                purger.takeover_at = cx.now + TAKEOVER_INTERVAL * (1 + cx.rng.below(2 * cx.table.live().len()) as u32);
+            }
+        }
+        purger.silent_until.retain(|_, until| *until > cx.now);
+        let members = cx.table.rows().filter(|row| row.member.id != cx.me.id && row.status != Status::Left);
+        let answers: BTreeMap<NodeId, bool> = members
+            .map(|row| (row.member.id, row.status.is_live() && !purger.silent_until.contains_key(&row.member)))
+            .collect();
+        purger.members = answers.len();
+        purger.number = purger.number.wrapping_add(1);
+
+        let mut room = cx.config.transport.datagram_mtu * 3 / 4;
+        let mut asked = BTreeSet::new();
+        for _ in 0..self.cx.budget.cap(MAX_SEARCHED) {
+            let purger = &mut self.state.purger;
+            let after = purger.searched.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+            purger.searched = purger.keys.range::<Key, _>((after, Bound::Unbounded)).next().cloned();
+            let Some(key) = purger.searched.clone() else { break };
+            let Some(check) = self.check_of(key, &answers) else { continue };
+            for (_, witnesses) in &check.counts {
+                match witnesses {
+                    Witnesses::Writers(writers) => asked.extend(writers.iter().copied()),
+                    Witnesses::All if asked.len() < answers.len() => asked.extend(answers.keys().copied()),
+                    Witnesses::All => (),
+                }
+            }
+            room = room.saturating_sub(KEY_BYTES + check.key.as_ref().len() + HEAD_BYTES * check.heads.len());
+            self.state.purger.checks.push(check);
+            if room == 0 && !asked.is_empty() {
+                break;
+            }
+        }
+        self.state.purger.unanswered = asked.iter().map(|witness| (*witness, 0)).collect();
+    }
+
+    /// Returns the check of a key, if it is due at this node. `answers` tells which members are worth a question.
+    fn check_of(&self, key: Key, answers: &BTreeMap<NodeId, bool>) -> Option<Check> {
+        let last_writer = self.state.store.get(&key)?.heads().last()?.writer.id;
+        let is_own_deletion = last_writer == self.cx.me.id;
+        if !is_own_deletion && !self.state.purger.takes_over {
+            return None;
+        }
+        let item = self.state.store.open(&key)?;
+        let is_foreign = key.owner().is_some_and(|owner| owner != self.cx.me.id);
+        if is_foreign && (item.is_visible() || answers.contains_key(&last_writer)) {
+            return None;
+        }
+
+        let deleted = item.content().deleted_counts();
+        let age = age(&item, self.cx.now);
+        let situation = self.situation(item.content(), &deleted, age);
+        // A live writer has the first turn.
+        let turns = u32::from(!situation.is_room_short) + u32::from(answers.get(&last_writer) == Some(&true));
+        if age.is_some_and(|age| age < MIN_AGE * turns) {
+            return None;
+        }
+
+        let all_answer = answers.values().all(|answers| *answers);
+        let can_answer = |witnesses: &Witnesses| match witnesses {
+            Witnesses::Writers(writers) => writers.iter().all(|writer| answers.get(writer) == Some(&true)),
+            Witnesses::All => all_answer,
+        };
+        let mut counts = Vec::new();
+        for count in deleted {
+            counts.extend(self.witnesses(&count, situation).filter(can_answer).map(|it| (count.dots, it)));
+        }
+        let heads = item.heads().to_vec();
+        let check = Check { key, heads, counts, confirmed_by: BTreeSet::new(), their_heads: BTreeSet::new() };
+        (!check.counts.is_empty()).then_some(check)
+    }
+
+    fn ask_witnesses(&mut self) {
+        let Self { state, cx, .. } = self;
+        for index in (0..state.purger.unanswered.len()).rev().take(cx.budget.cap(MAX_ASKED)) {
+            let (witness, tries) = &mut state.purger.unanswered[index];
+            *tries += 1;
+            let row = cx.table.find(*witness).map(|index| cx.table.row(index));
+            if let Some(addr) = row.filter(|_| *tries <= TRIES).map(|row| row.addr.clone()) {
+                state.purger.due = state.purger.due.max(cx.now + patience(cx, &addr));
+                state.send_inquiry(cx, &addr, Intent::AskHeads);
+            } else {
+                state.purger.silent_until.extend(row.map(|row| (row.member, cx.now + SILENCE)));
+                state.purger.unanswered.swap_remove(index);
+            }
+        }
+    }
+
+    fn purge_confirmed(&mut self) {
+        for check in core::mem::take(&mut self.state.purger.checks) {
+            let Some(item) = self.state.store.get(&check.key).map(|held| held.open()) else { continue };
+            let dots = self.confirmed(&check, &item);
+            if dots.is_empty() {
+                continue;
+            }
+            if check.key.owner().is_some_and(|owner| owner != self.cx.me.id) {
+                // Only its owner may write the key, and that member is gone.
+                if item.content().covered_by(&dots) {
+                    self.state.store_item(&self.cx, &check.key, Item::default());
+                }
+                continue;
+            }
+
+            let expires = item.expires.filter(|_| item.is_visible()).map(|at| at.since(self.cx.now));
+            let options = WriteOptions { expires, expect: None };
+            self.is_upkeep = true;
+            // After a failure the key stays, and `Kv::deleted_counters` shows it.
+            _ = self.update_with(check.key.scope(), check.key.name(), &options, |content, _| purge(content, &dots));
+            self.is_upkeep = false;
+        }
+    }
+
+    /// Returns the writes of the counters that all their witnesses have confirmed, and that are unchanged since.
+    fn confirmed(&self, check: &Check, item: &Item) -> Context<Identity> {
+        let mut unchanged = Context::new();
+        if !check.their_heads.iter().all(|head| item.covers(head) || self.state.is_sure(head)) {
+            return unchanged;
+        }
+        let is_complete = |witnesses: &Witnesses| match witnesses {
+            Witnesses::Writers(writers) => writers.iter().all(|writer| check.confirmed_by.contains(writer)),
+            Witnesses::All => check.confirmed_by.len() == self.state.purger.members,
+        };
+        let mut confirmed = Context::new();
+        check.counts.iter().filter(|(_, witnesses)| is_complete(witnesses)).for_each(|(dots, _)| confirmed.join(dots));
+
+        for count in item.content().deleted_counts().iter().filter(|count| confirmed.covers(&count.dots)) {
+            unchanged.join(&count.dots);
+        }
+        unchanged
+    }
+}

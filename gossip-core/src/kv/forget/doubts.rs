@@ -1,0 +1,242 @@
+//! The writes that this node has seen, and whose end it cannot prove.
+//!
+//! A seen write is *sure* if this node holds it, or knows that a write has replaced it. Otherwise it is *doubted*. A doubted
+//! write is not requested, but it is accepted again, and this node never reports it as gone.
+//!
+//! The lists may also name held and unseen writes, which keeps their runs long. Those entries have no effect.
+
+use gossip_crdt::{Context, Dot};
+
+use crate::identity::Identity;
+use crate::kv::KvState;
+use crate::kv::data::context::missing;
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
+use crate::kv::repair::sync::Range;
+use crate::peer::Peer;
+use crate::protocol::Cx;
+
+/// The number of runs that a list keeps at least, unless a budget lowers it.
+pub(super) const MIN_CAPACITY: usize = 16_384;
+/// The memory of a writer in a list, counted in runs.
+const RUNS_PER_WRITER: usize = 4;
+
+#[derive(Debug)]
+pub(in crate::kv) struct Doubts {
+    /// The writes that a delta has left out. The writes that replaced them may not have arrived.
+    pub(in crate::kv) skipped: DoubtList,
+    /// The writes that a member has dropped by its own clock. Another member may have renewed their keys.
+    pub(in crate::kv) dropped: DoubtList,
+}
+
+impl Doubts {
+    pub(in crate::kv) fn new(capacity: usize) -> Self {
+        let list = DoubtList { capacity: capacity.min(MIN_CAPACITY), ..DoubtList::default() };
+        Self { skipped: list.clone(), dropped: list }
+    }
+
+    pub(in crate::kv) fn lists(&self) -> [&DoubtList; 2] {
+        [&self.skipped, &self.dropped]
+    }
+
+    pub(in crate::kv) fn lists_mut(&mut self) -> [&mut DoubtList; 2] {
+        [&mut self.skipped, &mut self.dropped]
+    }
+
+    pub(in crate::kv) fn is_empty(&self) -> bool {
+        self.skipped.is_empty() && self.dropped.is_empty()
+    }
+
+    pub(in crate::kv) fn contains(&self, dot: &Dot<Identity>) -> bool {
+        self.skipped.contains(dot) || self.dropped.contains(dot)
+    }
+
+    /// Whether a list has any write of this writer.
+    pub(in crate::kv) fn names(&self, writer: Identity) -> bool {
+        self.lists().iter().any(|list| list.stretch(writer, 1) != (false, u64::MAX))
+    }
+
+    /// Makes a write sure.
+    pub(in crate::kv) fn remove(&mut self, dot: &Dot<Identity>) {
+        for list in self.lists_mut() {
+            if list.contains(dot) {
+                list.remove((dot.writer, dot.counter, dot.counter));
+            }
+        }
+    }
+}
+
+/// A bounded set of writes. Each time that it has grown by its capacity, it forgets its older half.
+#[derive(Clone, Debug, Default)]
+pub(in crate::kv) struct DoubtList {
+    older: Context<Identity>,
+    recent: Context<Identity>,
+    /// The number of runs by which the list has grown since `recent` began.
+    growth: usize,
+    pub(in crate::kv) capacity: usize,
+    /// The writes that were added or removed since the journal's last record, if there is a journal.
+    pub(in crate::kv) changed: Option<Context<Identity>>,
+}
+
+impl DoubtList {
+    pub(in crate::kv) fn is_empty(&self) -> bool {
+        self.older.is_empty() && self.recent.is_empty()
+    }
+
+    /// Returns the older half, and the recent one. No write is in both.
+    pub(in crate::kv) fn halves(&self) -> [&Context<Identity>; 2] {
+        [&self.older, &self.recent]
+    }
+
+    fn contains(&self, dot: &Dot<Identity>) -> bool {
+        self.recent.contains(dot) || self.older.contains(dot)
+    }
+
+    /// Returns whether the list has a write, and a counter up to which the same holds.
+    pub(super) fn stretch(&self, writer: Identity, counter: u64) -> (bool, u64) {
+        let older = stretch(self.older.of(&writer), counter);
+        let recent = stretch(self.recent.of(&writer), counter);
+        (older.0 || recent.0, older.1.min(recent.1))
+    }
+
+    /// Adds the listed writes of a range to `found`.
+    pub(in crate::kv) fn select(&self, (writer, first, last): Range, found: &mut Context<Identity>) {
+        for half in self.halves() {
+            let runs = half.of(&writer);
+            for run in runs[runs.partition_point(|run| run.1 < first)..].iter().take_while(|run| run.0 <= last) {
+                found.insert_run(writer, run.0.max(first), run.1.min(last));
+            }
+        }
+    }
+
+    pub(in crate::kv) fn insert(&mut self, range: Range) {
+        self.set(range, true);
+    }
+
+    pub(in crate::kv) fn remove(&mut self, range: Range) {
+        self.set(range, false);
+    }
+
+    pub(super) fn clear(&mut self) {
+        for half in [core::mem::take(&mut self.older), core::mem::take(&mut self.recent)] {
+            self.changed.iter_mut().for_each(|changed| changed.join(&half));
+        }
+        self.growth = 0;
+    }
+
+    fn set(&mut self, (writer, first, last): Range, is_doubted: bool) {
+        if self.growth > self.capacity {
+            self.older = core::mem::take(&mut self.recent);
+            self.growth = 0;
+        }
+
+        let size_before = self.size_of(writer);
+        self.older.remove_run(&writer, first, last);
+        if is_doubted {
+            self.recent.insert_run(writer, first, last);
+        } else {
+            self.recent.remove_run(&writer, first, last);
+        }
+        self.growth = (self.growth + self.size_of(writer)).saturating_sub(size_before);
+
+        if let Some(changed) = &mut self.changed {
+            changed.insert_run(writer, first, last);
+            if changed.of(&writer).len() > self.capacity {
+                changed.insert_run(writer, 1, u64::MAX);
+            }
+        }
+    }
+
+    fn size_of(&self, writer: Identity) -> usize {
+        let runs = self.halves().map(|half| half.of(&writer).len());
+        runs.iter().filter(|runs| **runs > 0).map(|runs| runs + RUNS_PER_WRITER).sum()
+    }
+}
+
+/// Returns whether ascending runs have a counter, and the last counter for which the same holds.
+pub(super) fn stretch(runs: &[(u64, u64)], counter: u64) -> (bool, u64) {
+    match runs.get(runs.partition_point(|run| run.1 < counter)) {
+        Some((first, last)) if *first <= counter => (true, *last),
+        Some((first, _)) => (false, first - 1),
+        None => (false, u64::MAX),
+    }
+}
+
+impl<P: Peer> KvState<P> {
+    /// Whether this node holds a write, or knows that a write has replaced it.
+    pub(in crate::kv) fn is_sure(&self, dot: &Dot<Identity>) -> bool {
+        self.context.contains(dot) && (!self.doubts.contains(dot) || self.store.holds(dot))
+    }
+
+    /// Lets the lists grow with the store, so that all its keys can expire at once.
+    pub(in crate::kv) fn reserve_doubts(&mut self) {
+        let needed = self.store.shown_writes() + self.store.shown_writers() * RUNS_PER_WRITER;
+        for list in self.doubts.lists_mut() {
+            list.capacity = list.capacity.max(needed);
+        }
+    }
+
+    /// Returns the runs of a range that this node has not seen.
+    pub(in crate::kv) fn unseen(&self, (writer, first, last): Range) -> gossip_collections::SmallVec<[(u64, u64); 4]> {
+        match self.context.runs(writer) {
+            [] => missing(&[(first, last)], self.context.seen(writer).into_iter()),
+            runs => missing(&[(first, last)], runs.iter().copied()),
+        }
+    }
+
+    /// Doubts writes that have become seen without their entries.
+    pub(in crate::kv) fn doubt_skipped(&mut self, range: Range) {
+        self.reserve_doubts();
+        self.doubts.skipped.insert(range);
+        self.inquirer.futile_rounds = 0;
+    }
+
+    /// Marks the writes of an item that is not stored as seen. Those that were not sure stay doubted.
+    pub(in crate::kv) fn pass_over(&mut self, cx: &Cx<'_, P>, item: &Item) {
+        for dot in &item.dots() {
+            if !self.is_sure(dot) {
+                self.mark_seen(cx, dot);
+                self.doubts.dropped.insert((dot.writer, dot.counter, dot.counter));
+            }
+        }
+    }
+
+    /// Removes this node's copy of a key, and leaves those of other members alone.
+    pub(in crate::kv) fn drop_and_doubt(&mut self, cx: &Cx<'_, P>, key: &Key) {
+        let dots = self.store.dots(key);
+        self.reserve_doubts();
+        self.store_item(cx, key, Item::default());
+        for dot in &dots {
+            self.doubts.dropped.insert((dot.writer, dot.counter, dot.counter));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::NodeId;
+
+    #[test]
+    fn a_full_list_forgets_its_oldest_writes() {
+        let writer = Identity::new(NodeId::from_name("a"), 1);
+        let mut list = Doubts::new(100).dropped;
+        for counter in (2..=2000).step_by(2) {
+            list.insert((writer, counter, counter));
+            assert!(list.size_of(writer) <= 202);
+            assert!(list.contains(&Dot::new(writer, counter.saturating_sub(180).max(2))));
+        }
+        assert!(!list.contains(&Dot::new(writer, 2)));
+    }
+
+    #[test]
+    fn a_run_that_is_split_again_and_again_stays_bounded() {
+        let writer = Identity::new(NodeId::from_name("a"), 1);
+        let mut list = Doubts::new(100).skipped;
+        list.insert((writer, 1, u64::MAX));
+        for counter in (2..=2000).step_by(2) {
+            list.remove((writer, counter, counter));
+            assert!(list.size_of(writer) <= 202);
+        }
+    }
+}

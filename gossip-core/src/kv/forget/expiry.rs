@@ -1,0 +1,53 @@
+//! The end of keys that expire, also while the node sleeps or is off.
+//!
+//! A renewal of a typed key keeps its earlier writes, so their expiry at one member proves nothing. That member only hides
+//! the key. Each write of a plain value replaces the last one, so an expired plain value is gone.
+
+use core::time::Duration;
+
+use crate::kv::data::item::Item;
+use crate::kv::data::join::Visibility;
+use crate::kv::data::key::Key;
+use crate::kv::data::lifetime::is_hidden;
+use crate::kv::{KvState, Version};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+
+impl<P: Peer> KvState<P> {
+    /// Ends the keys that have expired.
+    pub(in crate::kv) fn expire(&mut self, cx: &mut Cx<'_, P>) {
+        while let Some(key) = self.store.expired(cx.now) {
+            let item = self.store.open(&key).unwrap_or_default();
+            self.emit_removal(cx, &key, &item);
+            if self.expiring_by_date.remove(&key) {
+                self.drop_and_doubt(cx, &key);
+            } else if is_hidden(&item, cx.now) {
+                self.store_item(cx, &key, item);
+            } else {
+                self.store_item(cx, &key, Item::default());
+            }
+        }
+    }
+
+    /// Emits the event for a key that loses its value without a write.
+    pub(in crate::kv) fn emit_removal(&self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) {
+        if let Some(head) = item.heads().last() {
+            self.emit_key_event(cx, key, Version::from(head), Visibility { before: true, after: false });
+        }
+    }
+
+    /// Counts time that the node's clock has missed.
+    pub(crate) fn count_sleep(&mut self, cx: &mut Cx<'_, P>, time: Duration) {
+        for key in self.store.expiring_keys() {
+            self.store.shorten_lifetime(&key, time, cx.now);
+        }
+        self.expire(cx);
+    }
+
+    /// Counts the time for which a key was on disk. Only the date tells it, and that may be wrong.
+    pub(in crate::kv) fn count_absence(&mut self, cx: &Cx<'_, P>, key: Key, time: Duration) {
+        if !time.is_zero() && self.store.shorten_lifetime(&key, time, cx.now) {
+            self.expiring_by_date.insert(key);
+        }
+    }
+}

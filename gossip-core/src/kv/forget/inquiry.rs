@@ -1,0 +1,282 @@
+//! Ends the doubts about skipped writes. A node becomes sure of a write when another member is sure that it is gone, and
+//! this node has all writes of that member. The write that replaced it is among those.
+//!
+//! Usually a probe shows both: its fingerprint is equal, and its sender has no doubts. Otherwise the node runs a *round*
+//! with one member. It asks for the fates of the skipped writes, and then for that member's context, whose writes it
+//! awaits. That also ends under constant writes. Received probes drive the rounds, so they need no timer.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::backoff;
+use gossip_crdt::{Context, Dot};
+
+use super::doubts::{DoubtList, MIN_CAPACITY};
+use super::fates::MAX_STEPS;
+use crate::identity::{Identity, NodeId};
+use crate::kv::KvState;
+use crate::kv::data::context::max_writers;
+use crate::kv::repair::coverage::Coverage;
+use crate::kv::repair::pull::{Span, patience};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::time::Instant;
+use crate::wire::kv::ContextPage;
+use crate::wire::kv::inquiry::{Fate, Inquiry, Run, Stretch};
+use crate::wire::{List, NoSpace, Writer, tag};
+
+/// The least pause between two rounds. It doubles with each futile one, up to `MAX_DOUBLINGS` times.
+const PAUSE: Duration = Duration::from_secs(2);
+const MAX_DOUBLINGS: u32 = 7;
+/// A round with a member whose store differs lists all writers. It first waits this long for each byte of that list.
+const PAUSE_PER_BYTE: Duration = Duration::from_millis(8);
+/// Number of waits for an answer, or for the listed writes, after which a round is given up.
+const TRIES: u8 = 6;
+/// Maximum number of runs in a question.
+const MAX_RUNS: usize = 32;
+/// A question joins the runs of a writer that are at most this far apart.
+const MAX_GAP: u64 = 4096;
+
+/// A section of [`tag::KV_INQUIRY`] that waits to be sent.
+#[derive(Clone, Debug)]
+pub(crate) enum Intent {
+    AskFates,
+    Fates {
+        number: u32,
+        fingerprint: u64,
+        runs: Vec<Run>,
+    },
+    AskPage(Option<Identity>),
+    #[cfg(feature = "values")]
+    AskHeads,
+    #[cfg(feature = "values")]
+    Heads {
+        number: u32,
+        keys: Vec<crate::kv::data::key::Key>,
+    },
+}
+
+#[derive(Debug)]
+pub(in crate::kv) struct Inquirer<P> {
+    round: Option<Round<P>>,
+    /// The end of the last round, or the last probe at which no write was skipped.
+    idle_since: Instant,
+    /// The number of rounds since the last write was skipped.
+    pub(super) futile_rounds: u32,
+    /// Whether the packet that is being read says that its sender has doubts.
+    pub(in crate::kv) sender_doubts: bool,
+}
+
+impl<P> Inquirer<P> {
+    pub(in crate::kv) fn new(now: Instant) -> Self {
+        Self { round: None, idle_since: now, futile_rounds: 0, sender_doubts: false }
+    }
+}
+
+#[derive(Debug)]
+struct Round<P> {
+    with: P,
+    /// The number of the last question.
+    number: u32,
+    /// The runs whose fates are still to come. The next one is the last.
+    open: Vec<Run>,
+    /// The writes that leave the list of skipped ones, once this node has all writes of the member.
+    settled: Context<Identity>,
+    coverage: Coverage,
+    retry_at: Instant,
+    tries: u8,
+}
+
+/// Returns the runs to ask for.
+fn runs_of(skipped: &DoubtList) -> Vec<Run> {
+    let mut runs: Vec<Run> = Vec::new();
+    for half in skipped.halves() {
+        for (&writer, first, last) in half.runs() {
+            match runs.last_mut() {
+                Some(run) if run.writer == writer && first > run.last && first - run.last <= MAX_GAP => run.last = last,
+                _ => runs.push(Run { writer, first, last }),
+            }
+        }
+    }
+    runs
+}
+
+impl<P: Peer> KvState<P> {
+    /// Whether this node's probes must say that it has doubts. A hidden key is in no fingerprint, and is not gone either.
+    pub(in crate::kv) fn has_doubts(&self) -> bool {
+        !self.doubts.is_empty() || self.store.remains().hidden() > 0
+    }
+
+    pub(crate) fn hear_doubting(&mut self) {
+        self.inquirer.sender_doubts = true;
+    }
+
+    /// Takes the next step after a member's probe. `is_same` says that its fingerprint equals this node's.
+    pub(in crate::kv) fn inquire(&mut self, cx: &mut Cx<'_, P>, member: &P, is_same: bool) {
+        if is_same && !self.inquirer.sender_doubts && !self.doubts.is_empty() {
+            self.doubts.lists_mut().into_iter().for_each(DoubtList::clear);
+        }
+        if self.doubts.skipped.is_empty() || self.has_refused_keys() {
+            self.inquirer.round = None;
+            self.inquirer.idle_since = cx.now;
+            return;
+        }
+        if self.inquirer.round.is_some() {
+            return self.continue_round(cx);
+        }
+
+        let pause = match (is_same, self.inquirer.futile_rounds) {
+            (true, 0) => Duration::ZERO,
+            (true, rounds) => backoff(PAUSE, rounds, MAX_DOUBLINGS),
+            (false, rounds) => backoff(PAUSE, rounds, MAX_DOUBLINGS) + PAUSE_PER_BYTE * self.context.size() as u32,
+        };
+        if cx.now >= self.inquirer.idle_since + pause {
+            self.inquirer.futile_rounds = self.inquirer.futile_rounds.saturating_add(1);
+            self.inquirer.round = Some(Round {
+                with: member.clone(),
+                number: cx.rng.u32(),
+                open: runs_of(&self.doubts.skipped),
+                settled: Context::new(),
+                coverage: Coverage::new(),
+                retry_at: cx.now,
+                tries: 0,
+            });
+            self.continue_round(cx);
+        }
+    }
+
+    /// Ends the round, or sends its next question if that is due.
+    fn continue_round(&mut self, cx: &mut Cx<'_, P>) {
+        let Some(mut round) = self.inquirer.round.take() else { return };
+        self.inquirer.idle_since = cx.now;
+        round.coverage.update(&self.context);
+        if round.open.is_empty() && (round.settled.is_empty() || round.coverage.is_complete()) {
+            round.settled.runs().for_each(|(writer, first, last)| self.doubts.skipped.remove((*writer, first, last)));
+            return;
+        }
+
+        if cx.now >= round.retry_at {
+            if round.tries == TRIES {
+                return;
+            }
+            round.tries += 1;
+            round.retry_at = cx.now + patience(cx, &round.with).max(cx.config.kv.sync_interval);
+            if !round.open.is_empty() {
+                self.send_inquiry(cx, &round.with, Intent::AskFates);
+            } else if let Some(span) = round.coverage.unlisted() {
+                self.send_inquiry(cx, &round.with, Intent::AskPage(span.after));
+            }
+        }
+        self.inquirer.round = Some(round);
+    }
+
+    pub(in crate::kv) fn send_inquiry(&mut self, cx: &mut Cx<'_, P>, to: &P, intent: Intent) {
+        self.intents.push(cx.stats, Target::to(to.clone()), crate::kv::Intent::Inquiry(intent));
+    }
+
+    pub(crate) fn handle_inquiry(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, body: &[u8]) {
+        if !cx.config.kv.enabled || !from.is_known() {
+            return;
+        }
+        match Inquiry::read(body) {
+            Ok(Inquiry::AskFates { number, fingerprint, runs }) => {
+                let runs = runs.iter().take(cx.budget.cap(MAX_RUNS)).collect();
+                self.send_inquiry(cx, from.addr, Intent::Fates { number, fingerprint, runs });
+            }
+            Ok(Inquiry::Fates { number, is_same, stretches }) => self.take_fates(cx, from, number, is_same, stretches),
+            Ok(Inquiry::AskPage { after }) => {
+                let last_writer = Identity::new(NodeId::from_bytes([u8::MAX; 16]), u64::MAX);
+                self.send_context(cx, from.addr.clone(), Span { after, through: Some(last_writer) }, true);
+            }
+            #[cfg(feature = "values")]
+            Ok(Inquiry::AskHeads { number, keys }) => self.confirm_heads(cx, from, number, keys),
+            #[cfg(feature = "values")]
+            Ok(Inquiry::Heads { number, keys }) => self.take_heads(cx, from, number, keys),
+            #[cfg(not(feature = "values"))]
+            Ok(_) => (),
+            Err(_) => cx.stats.kv_malformed += 1,
+        }
+    }
+
+    fn take_fates(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        number: u32,
+        is_same: bool,
+        stretches: List<'_, Stretch>,
+    ) {
+        let is_asked = |round: &mut Round<P>| round.with == *from.addr && round.number == number;
+        let Some(mut round) = self.inquirer.round.take_if(is_asked) else { return };
+        let mut dropped = Context::new();
+        let mut steps = 0..MAX_STEPS;
+        for Stretch { fate, further } in stretches.iter() {
+            let Some(run) = round.open.pop() else { break };
+            let last = run.first.saturating_add(further).min(run.last);
+            round.open.extend((last < run.last).then(|| Run { first: last + 1, ..run }));
+            round.tries = 0;
+            round.retry_at = cx.now;
+
+            let range = (run.writer, run.first, last);
+            match fate {
+                Fate::Gone => self.doubts.skipped.select(range, &mut round.settled),
+                Fate::Dropped => self.doubts.skipped.select(range, &mut dropped),
+                Fate::Held => {
+                    let dots = (run.first..=last).zip(&mut steps).map(|(counter, _)| Dot::new(run.writer, counter));
+                    dots.filter(|dot| self.store.holds(dot)).for_each(|dot| _ = round.settled.insert(&dot));
+                }
+                Fate::Unknown => (),
+            }
+        }
+        dropped.runs().for_each(|(writer, first, last)| self.doubts.dropped.insert((*writer, first, last)));
+        round.settled.join(&dropped);
+
+        if round.settled.len() > cx.budget.cap_small(MIN_CAPACITY) {
+            round.open.clear();
+        }
+        if is_same && round.open.is_empty() {
+            round.coverage.complete();
+        }
+        round.number = number.wrapping_add(1);
+        self.inquirer.round = Some(round);
+        self.continue_round(cx);
+    }
+
+    /// Notes a page of the member's context. Only a page that follows the fates lists the writes behind them.
+    pub(in crate::kv) fn note_inquired_page(&mut self, cx: &mut Cx<'_, P>, from: &P, page: &ContextPage<'_>) {
+        let is_asked = |round: &&mut Round<P>| round.with == *from && round.open.is_empty();
+        let Some(round) = self.inquirer.round.as_mut().filter(is_asked) else { return };
+        if round.coverage.note_page(page, max_writers(cx.config, cx.budget)) {
+            round.tries = 0;
+            round.retry_at = cx.now;
+            self.continue_round(cx);
+        }
+    }
+
+    pub(in crate::kv) fn write_inquiry(&self, intent: &Intent, packet: &mut Writer<'_>) {
+        _ = packet.section(tag::KV_INQUIRY, |section| match intent {
+            Intent::AskFates => self.write_doubts(section),
+            Intent::Fates { number, fingerprint, runs } => self.write_fates(*number, *fingerprint, runs, section),
+            Intent::AskPage(after) => {
+                section.u8(Inquiry::ASK_PAGE)?;
+                let Some(after) = after else { return Ok(()) };
+                section.bytes(after.id.as_bytes())?;
+                section.varint(after.generation)
+            }
+            #[cfg(feature = "values")]
+            Intent::AskHeads => self.write_checked_heads(section),
+            #[cfg(feature = "values")]
+            Intent::Heads { number, keys } => self.write_confirmed_heads(*number, keys, section),
+        });
+    }
+
+    fn write_doubts(&self, section: &mut Writer<'_>) -> Result<(), NoSpace> {
+        let round = self.inquirer.round.as_ref().ok_or(NoSpace)?;
+        section.u8(Inquiry::ASK_FATES)?;
+        section.u32(round.number)?;
+        section.u64(self.fingerprint())?;
+        let mut runs = round.open.iter().rev().take(MAX_RUNS);
+        section.items(|list| runs.next().map_or(Ok(false), |run| list.item(run).map(|()| true)));
+        Ok(())
+    }
+}

@@ -1,0 +1,63 @@
+//! Decides how long remains stay while there is room.
+//!
+//! A tombstone spares a member that has missed the deletion a comparison of keys. A hidden key lets a late write start at
+//! zero, and tells a member that has missed the lifetime of it. Neither is needed to keep a deleted value away.
+
+use core::time::Duration;
+
+use crate::config::Safeguard;
+use crate::kv::KvState;
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
+use crate::kv::data::lifetime::{age, is_hidden};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::Instant;
+
+/// The least time for which a hidden key stays, and between two checks of the same remains.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+impl<P: Peer> KvState<P> {
+    /// Returns the earliest time at which an item may be forgotten. None unless it is remains.
+    pub(in crate::kv) fn first_check(cx: &Cx<'_, P>, item: &Item) -> Option<Instant> {
+        if item.is_deletion() {
+            return Some(cx.now + cx.config.kv.tombstone_ttl.saturating_sub(age(item, cx.now).unwrap_or_default()));
+        }
+        is_hidden(item, cx.now).then(|| cx.now + CHECK_INTERVAL)
+    }
+
+    /// Forgets the remains whose time is over.
+    pub(in crate::kv) fn forget_old_remains(&mut self, cx: &Cx<'_, P>) {
+        if self.store.remains().due(cx.now).is_some() {
+            self.update_stability(cx);
+        }
+        while let Some(remnant) = self.store.remains().due(cx.now) {
+            match self.overdue(cx, &remnant.open()) {
+                // The checks get rare while a member stays down.
+                Some(time) => self.store.postpone_check(cx.now + CHECK_INTERVAL.max(time / 8)),
+                None => self.forget_remains(cx, &remnant.key.clone()),
+            }
+        }
+    }
+
+    /// Returns for how long remains have waited for other members. None if they may go.
+    fn overdue(&self, cx: &Cx<'_, P>, item: &Item) -> Option<Duration> {
+        let ttl = cx.config.kv.tombstone_ttl;
+        let Some(age) = age(item, cx.now) else {
+            // A member that was not heard since the expiry may have renewed the key.
+            let expired_at = item.expires.filter(|at| !self.stability.has_heard_all_since(*at))?;
+            return Some(cx.now.since(expired_at)).filter(|time| *time < ttl);
+        };
+        let is_stable = |head| self.stability.is_stable(head) || self.context.runs(head.writer).is_empty();
+        let waits = cx.config.keeps(Safeguard::Stability) && !item.heads().iter().all(is_stable);
+        waits.then(|| age.saturating_sub(ttl))
+    }
+
+    pub(super) fn forget_remains(&mut self, cx: &Cx<'_, P>, key: &Key) {
+        if self.store.is_hidden(key) {
+            self.drop_and_doubt(cx, key);
+        } else {
+            self.store_item(cx, key, Item::default());
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! The date and the doubts of a saved state. They are the value of its last key, `@annex`. That item has no heads, so
+//! versions up to 0.1.4 skip it.
+//!
+//! ```text
+//! Unix time in milliseconds, or 0 | for the skipped and the dropped writes: capacity, removed, older, recent
+//! ```
+//! The numbers are varints, and the rest are causal contexts. Only a record of a journal removes writes.
+
+use alloc::vec::Vec;
+
+use gossip_crdt::{Codec, Context, Dot, Reader};
+
+use super::put_item;
+use crate::identity::{Identity, NodeId};
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
+use crate::kv::forget::doubts::Doubts;
+use crate::kv::{Blob, KvState, Scope};
+use crate::peer::Peer;
+use crate::time::Instant;
+
+const KEY: &[u8] = b"@annex";
+const NOBODY: Identity = Identity::new(NodeId::from_bytes([0; 16]), 0);
+
+#[derive(Debug, Default)]
+pub(super) struct Annex {
+    pub(super) unix_ms: Option<u64>,
+    lists: [SavedList; 2],
+}
+
+#[derive(Debug, Default)]
+struct SavedList {
+    capacity: usize,
+    removed: Context<Identity>,
+    halves: [Context<Identity>; 2],
+}
+
+impl Annex {
+    pub(super) fn of_date(unix_ms: Option<u64>) -> Self {
+        Self { unix_ms, ..Self::default() }
+    }
+
+    pub(super) fn with_all(mut self, doubts: &Doubts) -> Self {
+        for (saved, list) in self.lists.iter_mut().zip(doubts.lists()) {
+            saved.capacity = list.capacity;
+            saved.halves = list.halves().map(Context::clone);
+        }
+        self
+    }
+
+    /// Takes the changes of the doubts since the last record.
+    pub(super) fn of_changes(doubts: &mut Doubts) -> Self {
+        let mut annex = Self::default();
+        for (saved, list) in annex.lists.iter_mut().zip(doubts.lists_mut()) {
+            saved.capacity = list.capacity;
+            saved.removed = list.changed.as_mut().map(core::mem::take).unwrap_or_default();
+            for (writer, first, last) in saved.removed.runs() {
+                list.select((*writer, first, last), &mut saved.halves[1]);
+            }
+        }
+        annex
+    }
+
+    /// Adds the annex to a list of keys, unless it is empty. Returns the number of added keys.
+    pub(super) fn put(&self, out: &mut Vec<u8>) -> u32 {
+        let mut is_empty = self.unix_ms.is_none();
+        let mut value = self.unix_ms.unwrap_or(0).to_bytes();
+        for list in &self.lists {
+            value.extend((list.capacity as u64).to_bytes());
+            for context in [&list.removed, &list.halves[0], &list.halves[1]] {
+                is_empty &= context.is_empty();
+                value.extend(context.to_bytes());
+            }
+        }
+        if is_empty {
+            return 0;
+        }
+
+        let item = Item::headless(Dot::new(NOBODY, 1), Blob::from(&*value));
+        put_item(out, Instant::ZERO, &Key::new(Scope::Shared, KEY), &item);
+        1
+    }
+
+    /// Returns None for an ordinary key.
+    pub(super) fn read(key: &Key, item: &Item) -> Option<Self> {
+        let register = item.content().as_register().filter(|_| item.heads().is_empty() && key.name() == KEY)?;
+        let reader = &mut Reader::new(register.values().next()?.2);
+        let mut annex = Self::of_date(Some(<u64 as Codec>::decode(reader).ok()?).filter(|unix_ms| *unix_ms > 0));
+        for SavedList { capacity, removed, halves: [older, recent] } in &mut annex.lists {
+            *capacity = usize::try_from(<u64 as Codec>::decode(reader).ok()?).ok()?;
+            for context in [removed, older, recent] {
+                *context = Context::decode(reader).ok()?;
+            }
+        }
+        Some(annex)
+    }
+}
+
+impl<P: Peer> KvState<P> {
+    /// Leaves out the saved doubts about writes that this node has seen itself.
+    pub(super) fn keep_own_judgement(&self, annex: &mut Annex) {
+        for half in annex.lists.iter_mut().flat_map(|list| &mut list.halves) {
+            for (writer, first, last) in core::mem::take(half).runs() {
+                for (first, last) in self.unseen((*writer, first, last)) {
+                    half.insert_run(*writer, first, last);
+                }
+            }
+        }
+    }
+
+    pub(super) fn restore_doubts(&mut self, annex: &Annex) {
+        for (saved, list) in annex.lists.iter().zip(self.doubts.lists_mut()) {
+            list.capacity = list.capacity.max(saved.capacity);
+            saved.removed.runs().for_each(|(writer, first, last)| list.remove((*writer, first, last)));
+            for half in &saved.halves {
+                half.runs().for_each(|(writer, first, last)| list.insert((*writer, first, last)));
+            }
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! The questions that a member asks before it forgets something, and their answers.
+
+use super::super::Writer;
+use super::super::codec::{DecodeError, Item, List, NoSpace, Reader};
+use super::{MAX_KEY, counter};
+use crate::identity::{Identity, NodeId};
+
+/// The body of [`tag::KV_INQUIRY`](crate::wire::tag::KV_INQUIRY): a kind (1 byte), then its fields. Each id has 16 bytes.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Inquiry<'a> {
+    /// Kind 0: asks what has become of these writes.
+    AskFates {
+        /// The number of the question (4 bytes).
+        number: u32,
+        /// The fingerprint of the sender's store (8 bytes).
+        fingerprint: u64,
+        /// The writes.
+        runs: List<'a, Run>,
+    },
+    /// Kind 1: the fates of those writes, in their order. The list may end early.
+    Fates {
+        /// The number of the question (4 bytes).
+        number: u32,
+        /// Whether both fingerprints are equal (1 byte). Writes that both hold are then listed as gone.
+        is_same: bool,
+        /// No stretch reaches beyond its run.
+        stretches: List<'a, Stretch>,
+    },
+    /// Kind 2: asks for a page of the causal context.
+    AskPage {
+        /// The writer after which the page begins, if any bytes follow: id, life (varint).
+        after: Option<Identity>,
+    },
+    /// Kind 3: asks whether the receiver has merged these heads.
+    AskHeads {
+        /// The number of the question (4 bytes).
+        number: u32,
+        /// The keys, with the sender's heads.
+        keys: List<'a, KeyHeads<'a>>,
+    },
+    /// Kind 4: the keys in which the sender has merged them, or has no content.
+    Heads {
+        /// The number of the question (4 bytes).
+        number: u32,
+        /// The keys, with the sender's heads.
+        keys: List<'a, KeyHeads<'a>>,
+    },
+}
+
+impl<'a> Inquiry<'a> {
+    pub(crate) const ASK_FATES: u8 = 0;
+    pub(crate) const FATES: u8 = 1;
+    pub(crate) const ASK_PAGE: u8 = 2;
+    pub(crate) const ASK_HEADS: u8 = 3;
+    pub(crate) const HEADS: u8 = 4;
+
+    /// Reads the body of a section.
+    ///
+    /// # Errors
+    /// See [`DecodeError`].
+    pub fn read(body: &'a [u8]) -> Result<Self, DecodeError> {
+        let r = &mut Reader::plain(body);
+        let inquiry = match r.u8()? {
+            Self::ASK_FATES => Self::AskFates { number: r.u32()?, fingerprint: r.u64()?, runs: List::read(r)? },
+            Self::FATES => Self::Fates { number: r.u32()?, is_same: r.flag()?, stretches: List::read(r)? },
+            Self::ASK_PAGE => Self::AskPage { after: (!r.is_empty()).then(|| read_writer(r)).transpose()? },
+            Self::ASK_HEADS => Self::AskHeads { number: r.u32()?, keys: List::read(r)? },
+            Self::HEADS => Self::Heads { number: r.u32()?, keys: List::read(r)? },
+            _ => return Err(DecodeError::NonCanonical),
+        };
+        r.is_empty().then_some(inquiry).ok_or(DecodeError::NonCanonical)
+    }
+}
+
+/// Consecutive writes: the writer's id and life (varint), the first counter (varint, from 1), and the number of further
+/// ones (varint).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Run {
+    /// The writer.
+    pub writer: Identity,
+    /// The first counter.
+    pub first: u64,
+    /// The last counter.
+    pub last: u64,
+}
+
+impl Item<'_> for Run {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let writer = read_writer(reader)?;
+        let first = counter(reader)?;
+        let last = first.checked_add(reader.varint()?).ok_or(DecodeError::OutOfRange)?;
+        Ok(Self { writer, first, last })
+    }
+
+    fn write(&self, writer: &mut Writer<'_>) -> Result<(), NoSpace> {
+        writer.bytes(self.writer.id.as_bytes())?;
+        writer.varint(self.writer.generation)?;
+        writer.varint(self.first)?;
+        writer.varint(self.last - self.first)
+    }
+}
+
+/// The state of a write at one member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+// Exhaustive: it has two bits on the wire.
+pub enum Fate {
+    /// A write has replaced it, or it is a deletion.
+    Gone = 0,
+    /// A key shows it.
+    Held = 1,
+    /// The member has dropped or hidden it, although no write has replaced it there.
+    Dropped = 2,
+    /// The member has not seen it, or has no proof of its end.
+    Unknown = 3,
+}
+
+/// Consecutive writes with one fate, as a varint: the number of writes after the first one times four, plus the fate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Stretch {
+    /// The fate.
+    pub fate: Fate,
+    /// The number of writes after the first one, below 2^62.
+    pub further: u64,
+}
+
+impl Item<'_> for Stretch {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let number = reader.varint()?;
+        let fate = [Fate::Gone, Fate::Held, Fate::Dropped, Fate::Unknown][(number & 3) as usize];
+        Ok(Self { fate, further: number >> 2 })
+    }
+
+    fn write(&self, writer: &mut Writer<'_>) -> Result<(), NoSpace> {
+        writer.varint(self.further << 2 | self.fate as u64)
+    }
+}
+
+/// A key with its heads: whether it has an owner (1 byte), the owner's id if so, the key (length), and the heads (length).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyHeads<'a> {
+    /// The owner of an own key.
+    pub owner: Option<NodeId>,
+    /// The key.
+    pub key: &'a [u8],
+    /// For each head: the writer's id, its life (varint), and the counter (varint). The bytes are unchecked.
+    pub heads: &'a [u8],
+}
+
+impl<'a> Item<'a> for KeyHeads<'a> {
+    fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        let owner = reader.flag()?.then(|| reader.raw_id()).transpose()?;
+        Ok(Self { owner, key: reader.blob(MAX_KEY)?, heads: reader.blob(usize::MAX)? })
+    }
+
+    fn write(&self, writer: &mut Writer<'_>) -> Result<(), NoSpace> {
+        writer.u8(u8::from(self.owner.is_some()))?;
+        self.owner.map_or(Ok(()), |owner| writer.bytes(owner.as_bytes()))?;
+        writer.blob(self.key)?;
+        writer.blob(self.heads)
+    }
+}
+
+fn read_writer(reader: &mut Reader<'_>) -> Result<Identity, DecodeError> {
+    Ok(Identity::new(reader.raw_id()?, reader.varint()?))
+}
