@@ -85,6 +85,7 @@ impl Behaviour {
         let mut node =
             Node::new(identity, addr, config.node.clone(), config.seed, clock.now()).map_err(Error::Config)?;
         node.set_extra(&config.extra).map_err(Error::Config)?;
+        gossip_handle::set_system_date(&mut node, clock.now());
         if let Some(name) = &config.name {
             node.set_name(clock.now(), name).map_err(Error::Name)?;
         }

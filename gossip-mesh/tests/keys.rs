@@ -78,3 +78,37 @@ fn many_keys_share_a_sync_and_survive_a_crash() {
         Ok(())
     });
 }
+
+#[test]
+fn a_key_of_a_run_ends_with_a_leave_and_no_backup_has_it() {
+    Network::run(6, async |net| {
+        let [a, b] = net.start(["a", "b"]).await?;
+        assert_eq!(a.map::<u16>("port/").set_for_run("web", 80).await.unwrap_err().kind, ErrorKind::Invalid);
+        a.map::<u16>("port/").owned_by(a.id()).set_for_run("web", 80).await?;
+        let seen = b.map::<u16>("port/").owned_by(a.id());
+        net.until(|| seen.get("web") == Ok(Some(80))).await;
+        assert_eq!(a.save_snapshot().await?.shared, []);
+
+        a.leave().await;
+        net.sleep(S).await;
+        assert_eq!(seen.get("web")?, None);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_key_of_a_run_does_not_return_from_the_data_directory() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(7, async |net| {
+        let a = net.member("a").data_dir(folder.path()).start().await?;
+        let ports = a.map::<u16>("port/").owned_by(a.id());
+        ports.set_for_run("web", 80).await?;
+        ports.set("ssh", 22).await?;
+        net.crash(&a).await;
+
+        let a = net.member("a").data_dir(folder.path()).start().await?;
+        net.sleep(S).await;
+        assert_eq!(a.map::<u16>("port/").owned_by(a.id()).list()?, [("ssh".into(), 22)].into());
+        Ok(())
+    });
+}

@@ -3,6 +3,7 @@
 mod cluster;
 mod copies;
 mod interface;
+mod lifetimes;
 mod network;
 mod options;
 mod refusals;

@@ -43,7 +43,7 @@ impl<P: Peer> Handle<P> {
     /// Locks the node and calls `f` with it and the current time. Then passes its events to the subscribers and lets
     /// the adapter send. Use this for everything that has no method here.
     ///
-    /// `f` must be quick and must not use this handle, which would deadlock.
+    /// `f` must be quick and must not use this handle, which would deadlock. Only [`Handle::id`] is safe there.
     pub fn with<R>(&self, f: impl FnOnce(&mut Node<P>, Instant) -> R) -> R {
         self.run(|state, now| f(state.node.node_mut(), now))
     }

@@ -1,4 +1,4 @@
-//! Lists and watches of keys.
+//! Lists and watches of keys, and keys that end with their run.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -7,13 +7,35 @@ use std::task::{Context, Poll};
 
 use futures_core::Stream;
 use gossip_core::Peer;
-use gossip_core::kv::Scope;
+use gossip_core::kv::{KvError, Scope, Version, WriteOptions};
 use gossip_core::watch::{KeyEntry, KeyUpdate, KeyView};
 
 use crate::handle::Handle;
 use crate::watchers::KeyWatcher;
 
 impl<P: Peer> Handle<P> {
+    /// Writes an own key that ends with this run of the node. The node's leave or its next run deletes the key. Other
+    /// members drop it a minute after they have declared the node down, and get it back if the node returns.
+    ///
+    /// ```
+    /// use gossip_core::kv::Scope;
+    /// # fn example(cluster: gossip_handle::Handle<u64>) -> Result<(), Box<dyn std::error::Error>> {
+    ///
+    /// cluster.set_for_run(b"shard/7", b"ready")?;
+    /// assert!(cluster.get(Scope::Own(cluster.id()), b"shard/7").is_some());
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Handle::set`].
+    pub fn set_for_run(&self, key: &[u8], value: &[u8]) -> Result<Version, KvError> {
+        let options = WriteOptions { expires: Some(WriteOptions::THIS_RUN), ..WriteOptions::default() };
+        self.run(|state, now| {
+            state.writable(KvError::Leaving)?;
+            state.node.node_mut().kv_mut(now).set_with(Scope::Own(self.id()), key, value, &options)
+        })
+    }
+
     /// Returns the keys that start with `prefix`, ascending, with their values. The scope `None` stands for the shared
     /// keys and the own keys of all members, also of those that are down.
     ///

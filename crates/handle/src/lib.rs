@@ -70,7 +70,7 @@ pub use metrics::Metrics;
 pub use ports::PortError;
 #[doc(hidden)]
 pub use recorder::KeyRecorder;
-pub use saving::restore_node;
+pub use saving::{restore_node, set_system_date};
 pub use sending::{SendFailure, Sending};
 pub use suspend::suspended;
 pub use topics::{Lagged, Topic};

@@ -34,9 +34,9 @@ pub struct MemberInfo<P> {
 }
 
 impl<P: Peer> Handle<P> {
-    /// Returns this node's id.
+    /// Returns this node's id. It takes no lock, so it also works inside [`Handle::with`].
     pub fn id(&self) -> NodeId {
-        self.shared().read(|state| state.node.node().identity().id)
+        self.shared().id
     }
 
     /// Returns a copy of the member table, this node first. It includes members that are down or have left, until they

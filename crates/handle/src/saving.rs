@@ -4,6 +4,7 @@
 use gossip_core::{Instant, Node, Peer, SnapshotError};
 
 use crate::handle::Handle;
+use crate::shared::system_date;
 
 const MAGIC: &[u8] = b"gossip-node\x01";
 
@@ -21,12 +22,14 @@ impl<P: Peer> Handle<P> {
     /// # Ok(()) }
     /// ```
     pub fn save(&self) -> Vec<u8> {
-        let (cluster, snapshot) = self.inspect(|node, _| (node.cluster_id().unwrap_or(0), node.snapshot().to_vec()));
+        // Unlike `inspect`, `with` brings the date up to date.
+        let (cluster, snapshot) = self.with(|node, _| (node.cluster_id().unwrap_or(0), node.snapshot().to_vec()));
         [MAGIC, &cluster.to_be_bytes(), &(!cluster).to_be_bytes(), &snapshot].concat()
     }
 
     /// Restores the bytes of [`Handle::save`], or a snapshot. The node merges the keys with its own, and asks its former
     /// members to let it in. Call it before the first write, which would otherwise be concurrent with the saved ones.
+    /// The time since the save counts against the TTLs of the keys.
     ///
     /// Set the contacts too. A former address may belong to another cluster by now, so the node joins no member there that
     /// has lost its state. Without contacts it is ready after a moment, even if it has met nobody.
@@ -40,6 +43,14 @@ impl<P: Peer> Handle<P> {
             state.startup.expect_cluster(node, now);
             Ok(())
         })
+    }
+}
+
+/// For adapters: gives a node the system's date, before the node has a handle. Call it before [`restore_node`], so that
+/// the time since the save counts against TTLs.
+pub fn set_system_date<P: Peer>(node: &mut Node<P>, now: Instant) {
+    if let Some(unix_ms) = system_date() {
+        node.handle_wall_clock(now, unix_ms);
     }
 }
 

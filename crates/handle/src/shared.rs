@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use atomic_waker::AtomicWaker;
 use gossip_core::event_queue::Kind;
-use gossip_core::{Clock, Event, Instant, Node, Peer};
+use gossip_core::{Clock, Event, Instant, Node, NodeId, Peer};
 
 use crate::attached::Layers;
 use crate::calls::Calls;
@@ -28,8 +28,16 @@ const WALL_CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 /// Returns the node's time, and the Unix time in milliseconds.
 pub(crate) type ReadClock = Box<dyn Fn() -> (Instant, u64) + Send + Sync>;
 
+/// Returns the Unix time in milliseconds. A clock set before 1970 is ignored: the node then orders writes by the stamps
+/// that it receives.
+pub(crate) fn system_date() -> Option<u64> {
+    u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()
+}
+
 /// State shared by handles and the driver.
 pub(crate) struct Shared<P: Peer> {
+    /// A copy outside the lock, so that a closure that holds the lock can read it.
+    pub(crate) id: NodeId,
     clock: Clock,
     /// Replaces the clocks of the system.
     read_clock: Option<ReadClock>,
@@ -67,6 +75,7 @@ impl<P: Peer> Shared<P> {
     pub(crate) fn new(node: Node<P>, clock: Clock, read_clock: Option<ReadClock>) -> Self {
         let now = read_clock.as_ref().map_or_else(|| clock.now(), |read| read().0);
         let limits = node.event_limits();
+        let id = node.identity().id;
         let state = State {
             startup: Startup::new(&node, now),
             watchers: Watchers::default(),
@@ -85,6 +94,7 @@ impl<P: Peer> Shared<P> {
             suspended: crate::suspended(),
         };
         Self {
+            id,
             clock,
             read_clock,
             state: Mutex::new(state),
@@ -201,9 +211,7 @@ impl<P: Peer> State<P> {
             self.suspended += slept;
             self.node.handle_sleep(now, slept);
         }
-        // Ignore a clock set before 1970. The node then orders writes by the stamps that it receives.
-        let system = || u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_millis()).ok();
-        if let Some(unix_ms) = unix_ms.or_else(system) {
+        if let Some(unix_ms) = unix_ms.or_else(system_date) {
             self.node.handle_wall_clock(now, unix_ms);
         }
     }

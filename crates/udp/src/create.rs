@@ -10,6 +10,7 @@ use crate::options::Options;
 pub(crate) fn create_node(options: Options, addr: SocketAddr, now: Instant) -> Result<Node<SocketAddr>, BindError> {
     let mut node = Node::new(options.identity, addr, options.config, options.seed, now).map_err(BindError::Config)?;
     node.set_extra(&options.extra).map_err(BindError::Config)?;
+    gossip_handle::set_system_date(&mut node, now);
     node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
     #[cfg(feature = "sealed")]
     if let Some(keyring) = options.keyring {

@@ -217,6 +217,22 @@ impl<T: 'static, P: Address> Map<T, P> {
         written.saved().await
     }
 
+    /// Sets an own key that ends with this run of the member. The member's leave or its next run deletes the key. Other
+    /// members drop it a minute after they have declared the member down, and get it back if the member returns.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// mesh.map::<u16>("port/").owned_by(mesh.id()).set_for_run("web", 8080).await?;
+    /// # Ok(()) });
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Map::set`]. If the map is not [owned by](Map::owned_by) this member.
+    pub async fn set_for_run(&self, key: &str, value: impl Borrow<T>) -> Result<Version> {
+        self.set_for(key, value, WriteOptions::THIS_RUN).await
+    }
+
     /// Sets many keys, with one sync of the disk and few messages. Other members may see some of them before the others.
     ///
     /// ```
