@@ -11,6 +11,7 @@ mod lifecycle;
 mod members;
 mod messages;
 mod newcomers;
+mod partial_views;
 mod requests;
 mod runtimes;
 mod seats;

@@ -176,7 +176,25 @@ impl<P: Peer> CommitteeHandle<P> {
     ///
     /// # Errors
     /// As [`Self::ask`]. [`gossip_committee::Refused::Exists`]: a committee of other members was founded meanwhile.
+    /// [`gossip_committee::Refused::PartialView`]: this member knows no committee, and has refused keys.
     pub async fn set_members(&self, members: &[NodeId], faults: Faults) -> Result<(), Error> {
+        if self.may_miss_committee() {
+            return Err(gossip_committee::Refused::PartialView.into());
+        }
+        self.force_members(members, faults).await
+    }
+
+    /// Whether this member knows no committee, and has refused keys. One of those keys may announce a committee.
+    pub fn may_miss_committee(&self) -> bool {
+        self.with(|layer, node, _| !layer.exists() && node.has_refused_keys())
+    }
+
+    /// As [`Self::set_members`], but a member that has refused keys founds a committee, too. If the cluster has one
+    /// already, a lock can then have two holders.
+    ///
+    /// # Errors
+    /// As [`Self::ask`]. [`gossip_committee::Refused::Exists`]: a committee of other members was founded meanwhile.
+    pub async fn force_members(&self, members: &[NodeId], faults: Faults) -> Result<(), Error> {
         // A member that founds alone has nobody to ask, so that succeeds even after the node is closed.
         let is_alone = members == [self.shared.me] && !*self.shared.changed.borrow();
         if is_alone && self.with(|layer, node, now| layer.found(node, now, members, faults)).is_ok() {

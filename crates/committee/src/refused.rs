@@ -23,6 +23,8 @@ pub enum Refused {
     BadLog,
     /// The members of this committee may lie, and this one has no key pair to sign with.
     NoKey,
+    /// This member has refused keys for one of its limits, so the cluster may have a committee that it does not know.
+    PartialView,
 }
 
 impl fmt::Display for Refused {
@@ -35,6 +37,9 @@ impl fmt::Display for Refused {
             Self::Busy => f.write_str("too many commands are under way"),
             Self::BadLog => f.write_str("the log of the committee is damaged"),
             Self::NoKey => f.write_str("the committee accepts only members with a key pair"),
+            Self::PartialView => {
+                f.write_str("this member has refused keys, so it cannot tell whether a committee exists")
+            }
         }
     }
 }

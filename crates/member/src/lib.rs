@@ -32,6 +32,8 @@ pub mod snapshot;
 pub use cancels::CancelError;
 pub use disk::{Batch, DiskStats, File, Pieces, Stored, Write};
 pub use gossip_core::lifecycle::{ContactFault, ContactTrouble, Contacts};
+#[doc(hidden)]
+pub use health::keys::advice_on_full_store;
 pub use health::limit::Limit;
 pub use health::{Kind, Problem};
 pub use inbox::{Inbox, Letter};

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gossip_core::kv::Scope;
 use gossip_core::{Event, Identity, Layer as _, NodeId};
 use gossip_member::{Kind, Member, Output, Phase, Stored};
 
@@ -66,4 +67,34 @@ fn a_member_at_a_fixed_address_waits_a_moment_to_be_found_and_has_no_problem() {
     assert_eq!(alone.problems(), []);
     alone.pass(retry);
     assert_eq!(alone.member.services.phase(), Phase::Ready);
+}
+
+#[test]
+fn a_deletion_ends_the_failure_of_a_full_store() {
+    let mut settings = settings("a", 1, 1);
+    settings.config.kv.max_entries = 16;
+    let mut alone = Alone::open(settings, Stored::default());
+    for key in b'a'..=b'p' {
+        alone.member.node.kv_mut(alone.now).set(Scope::Shared, &[key], b"v").unwrap();
+    }
+    assert_eq!(alone.problems(), [Kind::KeysFull]);
+    for key in b'a'..=b'h' {
+        alone.member.node.kv_mut(alone.now).delete(Scope::Shared, &[key]).unwrap();
+    }
+    assert_eq!(alone.problems(), []);
+}
+
+#[test]
+fn the_limit_of_keys_names_the_setting_that_is_lower() {
+    let limit_with = |max_entries| {
+        let mut settings = settings("a", 1, 1);
+        settings.config.kv.max_entries = max_entries;
+        settings.extra.memory = Some(4_000_000);
+        let Alone { member, now, .. } = Alone::open(settings, Stored::default());
+        member.services.limits(&member.node, now).into_iter().find(|limit| limit.name == "keys").unwrap()
+    };
+    let of_budget = limit_with(1 << 20);
+    assert!(of_budget.way_back.contains("extra.memory"), "{of_budget:?}");
+    let of_config = limit_with(usize::try_from(of_budget.max).unwrap() - 1);
+    assert!(of_config.way_back.contains("kv.max_entries"), "{of_config:?}");
 }

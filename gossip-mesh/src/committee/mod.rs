@@ -158,6 +158,9 @@ impl<P: Address> Committee<P> {
             }
         };
         self.shared.runtime.timeout(COMMITTEE_TIMEOUT, search).await.ok_or_else(|| {
+            if self.may_miss_committee() {
+                return unknown_committee();
+            }
             Error::new(ErrorKind::NotFound, Refused::NoCommittee).hint(
                 "create one with `Mesh::found_committee` or `gossip committee`, best with three or five members; \
                  if one is declared, `gossip status` tells why it waits",
@@ -181,6 +184,7 @@ impl<P: Address> Committee<P> {
                 Err(Error::new(ErrorKind::NotFound, "this member is still joining, and knows no committee yet")
                     .hint("`gossip status` shows what it waits for"))
             }
+            Err(Refusal::Refused(Refused::NoCommittee)) if self.may_miss_committee() => Err(unknown_committee()),
             result => result.map_err(to_mesh_error),
         }
     }
@@ -202,6 +206,12 @@ impl<P: Address> Committee<P> {
     }
 }
 
+/// The error for a call that needs a committee, at a member that may have missed one. It must not advise a founding.
+fn unknown_committee() -> Error {
+    Error::new(ErrorKind::NotFound, Refused::PartialView)
+        .hint("use another member; `gossip status` says how to make room")
+}
+
 /// Converts an error of the committee's handle into this crate's error, with a hint for the user.
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
 fn to_mesh_error(error: Refusal) -> Error {
@@ -215,6 +225,10 @@ fn to_mesh_error(error: Refusal) -> Error {
             Error::new(ErrorKind::Conflict, "a committee of other members was founded meanwhile")
                 .hint("`gossip committee` shows it; run this command again to change its members")
         }
+        Refusal::Refused(Refused::PartialView) => of(ErrorKind::Other).hint(
+            "use another member, or make room as `gossip status` says; `gossip committee --force NAME...` or \
+             `force_change` skips this check, and a second committee gives a lock two holders",
+        ),
         Refusal::Refused(Refused::NoKey) => {
             of(ErrorKind::Other).hint("give the member a key pair").caused_by(Cause::NoKeyPair)
         }

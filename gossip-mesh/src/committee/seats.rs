@@ -33,6 +33,7 @@ impl<P: Address> Mesh<P> {
     ///
     /// # Errors
     /// If the names are too few or too many, or this member stops first.
+    /// If this member has refused keys for one of its limits, and learns of no committee within ten seconds.
     pub async fn found_committee(&self, names: impl IntoIterator<Item: AsRef<str>>) -> Result<()> {
         let names: Vec<String> = names.into_iter().map(|name| name.as_ref().into()).collect();
         let committee = self.committee();
@@ -43,6 +44,9 @@ impl<P: Address> Mesh<P> {
             for name in &names {
                 ids.push(self.members().wait_for(name).await?.id);
             }
+            // A member that has refused keys founds nothing, but another member may be making the same call.
+            let has_all_keys = committee.until(|_, node| !node.has_refused_keys());
+            self.shared.runtime.timeout(COMMITTEE_TIMEOUT, has_all_keys).await.transpose()?;
             // The members may have brought the news of a committee, whose seats must stay.
             if committee.inspect(|layer, _| layer.exists()) {
                 return Ok(());
@@ -71,6 +75,7 @@ impl<P: Address> Committee<P> {
     /// # Errors
     /// If one of the steps takes longer than `timeout`, or the committee tolerates other faults.
     /// [`ErrorKind::Conflict`] if the committee has a majority, and would have none with these members.
+    /// If this member knows no committee, and has refused keys for one of its limits.
     pub async fn change(
         &self,
         members: &[NodeId],
@@ -79,11 +84,13 @@ impl<P: Address> Committee<P> {
         timeout: Duration,
     ) -> Result<()> {
         self.joined(timeout).await?;
+        self.check_view()?;
         self.check_majority(members, timeout).await?;
         self.force_change(members, faults, growth, timeout).await
     }
 
     /// As [`Self::change`], even if the committee then decides nothing until missing seats return.
+    /// It also founds a committee at a member that has refused keys, and so may have missed one.
     ///
     /// # Errors
     /// If one of the steps takes longer than `timeout`, or the committee tolerates other faults.
@@ -97,7 +104,7 @@ impl<P: Address> Committee<P> {
         self.joined(timeout).await?;
         self.check_faults(faults)?;
         self.shared.services.with(Services::cancel_resize);
-        self.call_with_timeout(timeout, self.set_members(members, faults)).await?;
+        self.call_with_timeout(timeout, self.force_members(members, faults)).await?;
         // Without a wish there is nothing to delete in most cases, which is no error.
         self.decide(&Growth::command(growth), timeout).await?;
         self.shared.runtime.timeout(timeout, self.seated(members)).await.ok_or_else(unseated)?.map_err(to_mesh_error)
@@ -108,12 +115,16 @@ impl<P: Address> Committee<P> {
     ///
     /// # Errors
     /// If the size is invalid, no member has the tags, or the committee tolerates other faults. If it takes longer
-    /// than `timeout`: the member goes on with it then.
+    /// than `timeout`: the member goes on with it then. If this member knows no committee, and has refused keys.
     pub async fn resize(&self, wish: Growth, faults: Faults, timeout: Duration) -> Result<()> {
         self.check_faults(faults)?;
         let asked = self.shared.services.with(|services, _, now| services.resize_committee(now, wish.clone(), faults));
         asked.map_err(|why| to_mesh_error(why.into()))?;
         self.joined(timeout).await?;
+        if let Err(error) = self.check_view() {
+            self.shared.services.with(Services::cancel_resize);
+            return Err(error);
+        }
         if self.inspect(|layer, node| !layer.exists() && wish.fill(&[], &node.members()).is_empty()) {
             self.shared.services.with(Services::cancel_resize);
             return Err(to_mesh_error(gossip_committee::Refused::Members.into()).hint("no live member has these tags"));
@@ -169,6 +180,13 @@ impl<P: Address> Committee<P> {
             Err(Error::new(ErrorKind::Conflict, message)
                 .hint("name members that run; `gossip committee --force` or `force_change` makes the change anyway"))
         })
+    }
+
+    fn check_view(&self) -> Result<()> {
+        if self.may_miss_committee() {
+            return Err(to_mesh_error(gossip_committee::Refused::PartialView.into()));
+        }
+        Ok(())
     }
 
     fn check_faults(&self, faults: Faults) -> Result<()> {

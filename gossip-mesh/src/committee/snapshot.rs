@@ -59,7 +59,24 @@ impl<P: Address> Mesh<P> {
     ///
     /// # Errors
     /// If this member has neither joined its cluster nor a seat, or has never received the committee's state.
+    /// If it has refused keys for one of its limits, so that the snapshot would be partial.
     pub async fn save_snapshot(&self) -> Result<Snapshot> {
+        let snapshot = self.force_save_snapshot().await?;
+        if snapshot.is_partial {
+            let message = "nothing was saved: this member has refused keys, so its snapshot would be partial";
+            return Err(Error::new(ErrorKind::Other, message).hint(
+                "save at another member, or make room as `gossip status` says; `gossip snapshot save --force` or \
+                 `force_save_snapshot` saves the keys that this member has",
+            ));
+        }
+        Ok(snapshot)
+    }
+
+    /// As [`Self::save_snapshot`], even if this member has refused keys. [`Snapshot::is_partial`] is true then.
+    ///
+    /// # Errors
+    /// If this member has neither joined its cluster nor a seat, or has never received the committee's state.
+    pub async fn force_save_snapshot(&self) -> Result<Snapshot> {
         let committee = self.committee();
         let joined = self.await_cluster().await;
         let has_joined = joined.is_ok();
@@ -153,12 +170,17 @@ impl<P: Address> Mesh<P> {
             })?;
             yield_now().await;
         }
-        let (held, max) = self.with(|_, node, _| (node.kv().len(), node.config().kv.max_entries));
-        if held + new > max {
-            let message = format!("nothing was restored: {new} new keys and {held} present ones are more than {max}");
-            return Err(Error::new(ErrorKind::Invalid, message).hint("raise kv.max_entries on all members"));
-        }
-        Ok(())
+        self.with(|_, node, _| {
+            let held = node.kv().len();
+            let max = node.config().kv.max_entries;
+            // A new key may take the place of a deleted counter with its name.
+            if new > 0 && held + new.max(node.kv().deleted_counters()) > max {
+                let message =
+                    format!("nothing was restored: {new} new keys and {held} present ones are more than {max}");
+                return Err(Error::new(ErrorKind::Invalid, message).hint(gossip_member::advice_on_full_store(node)));
+            }
+            Ok(())
+        })
     }
 
     /// Returns the id of the new committee.

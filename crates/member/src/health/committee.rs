@@ -95,6 +95,11 @@ fn unfounded<P: Peer>(node: &Node<P>, declared: &Declared, silent_contact: Optio
     let warning = |reason: String, next: &str| {
         Problem::warning(Kind::CommitteeSeats, None, format!("the declared committee is not founded: {reason}"), next)
     };
+    if node.has_refused_keys() {
+        let message = "this agent knows no committee, and founds none, because it has refused keys";
+        let next = "make room for those keys; `gossip committee` at another member shows whether a committee exists";
+        return Problem::warning(Kind::CommitteeSeats, None, message, next);
+    }
     let members = node.members();
     let of_other = find_waiting(&members).map(|member| format!("a contact of {}", names(node, &[member.id])));
     if let Some(contact) = silent_contact.map(|name| format!("the contact {name}")).or(of_other) {

@@ -3,22 +3,19 @@
 
 use gossip_core::{Node, Peer};
 
-use super::Kind;
+use super::keys;
 use super::limit::Limit;
 use crate::inbox::{self, Inbox};
 
 pub(crate) fn of_node<P: Peer>(node: &Node<P>) -> Vec<Limit> {
     let config = node.config();
-    let keys = node.kv().len() + node.kv().tombstones();
     let writers = node.writers();
     vec![
         Limit::new("members", "live members", (node.members().live(), config.membership.max_members))
             .with_effect("further members are ignored")
             .with_way_back("raise membership.max_members on every member, and extra.memory where it is set"),
-        Limit::new("keys", "keys, deleted ones included", (keys, config.kv.max_entries))
-            .with_effect("new keys are refused")
-            .with_way_back("raise kv.max_entries on every member, or delete keys and wait for kv.tombstone_ttl")
-            .with_failure(Kind::KeysFull),
+        keys::count_limit(node),
+        keys::deleted_counter_limit(node),
         Limit::new("writers", "runs of members that have written", (writers.active, writers.max_active))
             .with_effect("members cannot write, offer workers or found a committee after their next start")
             .with_way_back("raise kv.max_writers on every member, or delete keys that former runs have written; counters free their places at the limit"),
@@ -33,16 +30,6 @@ pub(crate) fn of_node<P: Peer>(node: &Node<P>) -> Vec<Limit> {
         .with_effect("that key retires no further writer, and grows with each start that counts")
         .with_way_back("raise kv.max_writers on every member, or go on under another key"),
     ]
-}
-
-/// Only a memory budget limits the bytes of keys. Keys of other members get three quarters of the store's share.
-pub(crate) fn of_budget<P: Peer>(node: &Node<P>) -> Option<Limit> {
-    node.memory_of_keys().map(|(used, share)| {
-        Limit::new("key_bytes", "bytes of the key-value store", (used, share / 4 * 3))
-            .with_effect("keys of other members are refused, and own writes soon after")
-            .with_way_back("raise extra.memory on this member, or delete keys with long values")
-            .with_failure(Kind::KeysFull)
-    })
 }
 
 pub(crate) fn of_inbox(inbox: &Inbox) -> Limit {

@@ -3,6 +3,7 @@
 #[cfg(feature = "committee")]
 pub(crate) mod committee;
 mod flow;
+pub(crate) mod keys;
 pub(crate) mod limit;
 pub(crate) mod limits;
 pub(crate) mod node;
@@ -108,6 +109,7 @@ kinds! {
     Retirement = "retirement": "Writers that are gone stay, because a member has an older version.",
     Horizon = "horizon": "This member was away for so long that it may have brought back deleted keys.",
     Reload = "reload": "The last reload of the configuration was refused.",
+    PartialView = "partial_view": "This member has refused keys of others for one of its limits, and still lacks them.",
 }
 
 impl Problem {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
-use super::{Kind, Problem, count, names};
+use super::{Kind, Problem, count, keys, names};
 
 /// Minimum number of spot checks that show a problem with messages.
 const MIN_SAMPLE: usize = 8;
@@ -17,9 +17,10 @@ pub(crate) fn problems<P: Peer>(node: &Node<P>, now: Instant) -> Vec<Problem> {
     let others = members.iter().filter(|member| member.id != me && member.status.is_live());
     let round_trips = others.filter_map(|member| members.rtt(me, member.id)).collect();
     let slow = slow_paths(round_trips, node.config().membership.probe_timeout);
-    [down(node), minority(node), own_lag(node, now), lag_of_others(node, now), coverage(node), full(node), slow]
+    [down(node), minority(node), own_lag(node, now), lag_of_others(node, now), coverage(node), keys::full(node), slow]
         .into_iter()
         .flatten()
+        .chain(keys::partial_view(node))
         .chain(retirement(node, now))
         .chain(super::routes::problems(node))
         .chain(super::flow::problems(node))
@@ -156,27 +157,6 @@ fn coverage<P: Peer>(node: &Node<P>) -> Option<Problem> {
         format!("recent messages reach only about {percent} % of the members, by {} spot checks", coverage.asked);
     let next = "`gossip reachability` names the links that do not work";
     Some(Problem::warning(Kind::Coverage, None, message, next).with_extent(100 - percent))
-}
-
-fn full<P: Peer>(node: &Node<P>) -> Option<Problem> {
-    if node.lacks_memory_for_keys() {
-        let message = "the key-value store has used up its share of the memory budget, and refuses keys".to_owned();
-        return Some(Problem::failure(
-            Kind::KeysFull,
-            None,
-            message,
-            "delete keys, or raise extra.memory on this member",
-        ));
-    }
-    let max = node.config().kv.max_entries;
-    (node.kv().len() + node.kv().tombstones() >= max).then(|| {
-        Problem::failure(
-            Kind::KeysFull,
-            None,
-            format!("the key-value store is full: it has {max} keys, deleted ones included"),
-            "delete keys, or raise kv.max_entries in the configuration of every member",
-        )
-    })
 }
 
 /// Warns if most members answer later than the configuration expects.

@@ -56,6 +56,10 @@ impl Founder {
     }
 
     fn found<P: Peer>(&mut self, cx: &mut Cx<'_, P>, list: Vec<NodeId>, faults: Faults, settle_time: Duration) {
+        // One of the refused keys may announce a committee.
+        if cx.node.has_refused_keys() {
+            return self.withdraw(cx);
+        }
         if self.choice.as_ref().is_some_and(|(chosen, _)| *chosen != list) {
             self.withdraw(cx);
         }

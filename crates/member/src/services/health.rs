@@ -46,7 +46,7 @@ impl<P: Peer> Services<P> {
     #[cfg_attr(not(feature = "tasks"), allow(unused_variables))]
     pub fn limits(&self, node: &Node<P>, now: Instant) -> Vec<Limit> {
         let mut all = limits::of_node(node);
-        all.extend(limits::of_budget(node));
+        all.extend(health::keys::byte_limit(node));
         all.extend(self.inbox.as_ref().map(limits::of_inbox));
         #[cfg(feature = "tasks")]
         all.extend(limits::of_tasks(self.tasks.usage(now)));

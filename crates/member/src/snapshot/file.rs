@@ -15,6 +15,9 @@ const FORMAT: u8 = 1;
 /// The magic bytes, the format, and the length of the whole file.
 const HEADER: usize = MAGIC.len() + 1 + 8;
 const CHECKSUM: usize = 32;
+/// Follows the member's name in a partial snapshot. No name has a space. Versions up to 0.1.4 read such a file, and show
+/// the mark with the name.
+const PARTIAL_MARK: &str = " (partial)";
 
 /// Why bytes are no snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +60,8 @@ impl Snapshot {
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = [&MAGIC[..], &[FORMAT], &[0; 8]].concat();
         out.put_integer(self.unix_ms);
-        out.put_block(self.by.as_bytes());
+        let mark = if self.is_partial { PARTIAL_MARK } else { "" };
+        out.put_block(format!("{}{mark}", self.by).as_bytes());
         out.put_integer(self.shared.len() as u64);
         self.shared.iter().for_each(|key| write_shared(key, &mut out));
         out.push(u8::from(self.committee.is_some()));
@@ -96,10 +100,12 @@ impl Snapshot {
 
 fn read(reader: &mut Reader<'_>) -> Option<Snapshot> {
     let unix_ms = reader.integer()?;
-    let by = reader.text()?.to_owned();
+    let origin = reader.text()?;
+    let is_partial = origin.ends_with(PARTIAL_MARK);
+    let by = origin.strip_suffix(PARTIAL_MARK).unwrap_or(origin).to_owned();
     let shared = (0..reader.count(4)?).map(|_| read_shared(reader)).collect::<Option<_>>()?;
     let committee = if reader.flag()? { Some(read_committee(reader)?) } else { None };
-    reader.is_empty().then_some(Snapshot { unix_ms, by, shared, committee })
+    reader.is_empty().then_some(Snapshot { unix_ms, by, shared, committee, is_partial })
 }
 
 fn write_shared(key: &SharedKey, out: &mut Vec<u8>) {
@@ -179,7 +185,7 @@ mod tests {
         };
         let key =
             SharedKey { name: b"colour".to_vec(), value: SharedValue::Plain(b"blue".to_vec()), expires_ms: Some(9) };
-        Snapshot { unix_ms: 1 << 40, by: "a".into(), shared: vec![key], committee: Some(committee) }
+        Snapshot { unix_ms: 1 << 40, by: "a".into(), shared: vec![key], committee: Some(committee), is_partial: false }
     }
 
     /// The file has the bytes of format 1, and never changes.

@@ -35,6 +35,8 @@ pub struct Snapshot {
     pub shared: Vec<SharedKey>,
     /// The committee's data, if the cluster had one.
     pub committee: Option<SavedCommittee>,
+    /// Whether the member had refused keys for one of its limits. Shared keys and the committee may be missing then.
+    pub is_partial: bool,
 }
 
 /// A shared key in a [`Snapshot`].
@@ -109,8 +111,13 @@ impl Snapshot {
                 .map(|(key, it)| (key.into(), it.clone()))
                 .collect(),
         });
-        let snapshot =
-            Self { unix_ms: node.wall_clock(now), by: name(node.identity().id), shared: Vec::new(), committee: saved };
+        let snapshot = Self {
+            unix_ms: node.wall_clock(now),
+            by: name(node.identity().id),
+            shared: Vec::new(),
+            committee: saved,
+            is_partial: node.has_refused_keys(),
+        };
         (snapshot.committee.is_some() || !committee.exists()).then_some(snapshot)
     }
 
@@ -127,6 +134,7 @@ impl Snapshot {
         };
         let is_full = page.len() == PAGE;
         self.shared.extend(page);
+        self.is_partial |= node.has_refused_keys();
         is_full
     }
 }

@@ -24,7 +24,7 @@ pub enum RestoreError {
     NotReady,
     /// The agreed keys exceed a limit.
     Limits,
-    /// The seats are invalid, or this member lacks a key pair.
+    /// The seats are invalid, this member lacks a key pair, or it may have missed the present committee.
     Refused(Refused),
 }
 
@@ -98,6 +98,10 @@ impl SavedCommittee {
             return Err(RestoreError::NotReady);
         }
         let present = services.committee().committee();
+        // The leases and permits of a committee that this member has missed would be ignored.
+        if !present.exists() && node.has_refused_keys() {
+            return Err(RestoreError::Refused(Refused::PartialView));
+        }
         let faults = if present.exists() { present.faults() } else { self.faults };
         let intent = seats.map_or_else(|| self.intent(present, node), |seats| Intent::Members(seats.to_vec()));
 
