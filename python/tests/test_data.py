@@ -33,6 +33,19 @@ class DataTest(Case):
         await a.update(values)
         self.assertEqual(await a.items("many/"), values)
 
+    async def test_a_key_of_a_run_ends_with_its_agent(self) -> None:
+        a, b = await self.pair()
+        with self.assertRaises(InvalidInput):
+            await a.set("ready", True, expires="run")
+        await a.set("ready", True, own=True, expires="run")
+        await eventually(lambda: b.get("@a/ready"))
+        await a.close()
+
+        async def is_gone() -> bool:
+            return await b.get("@a/ready") is None
+
+        await eventually(is_gone)
+
     async def test_a_kind_decides_how_a_value_is_read(self) -> None:
         a = await self.member("a")
         await a.set("k", b"[1]")

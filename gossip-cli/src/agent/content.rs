@@ -31,7 +31,7 @@ pub(super) fn entry(key: String, holding: Holding<'_>) -> Entry {
         };
         entry.siblings = siblings.iter().map(sibling).collect();
     }
-    entry.expires_ms = holding.expires_in().map(millis);
+    entry.expires_ms = if holding.ends_with_run() { Some(api::THIS_RUN_MS) } else { holding.expires_in().map(millis) };
     entry
 }
 

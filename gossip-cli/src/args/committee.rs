@@ -91,7 +91,8 @@ pub(crate) struct CommitteeArgs {
     /// Tolerate also members that lie: fewer than a third of them. All agents need key pairs (--identity)
     #[arg(long)]
     pub(crate) byzantine: bool,
-    /// Change the members even if too few of them can vote. Nothing is decided then until the others return
+    /// Change the members even if too few of them can vote. Nothing is decided then until the others return. Also
+    /// found a committee at an agent that has refused keys, and so may have missed one
     #[arg(long, conflicts_with = "size")]
     pub(crate) force: bool,
     /// Maximum time to wait until all of them have joined

@@ -2,6 +2,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use gossip_core::kv::WriteOptions;
 
 use super::duration;
 
@@ -9,6 +10,7 @@ const SET_EXAMPLES: &str = "\
 Examples:
   gossip set greeting hello
   gossip set --own port 8080          this member's own key: others see it as @NAME/port
+  gossip set --own ready yes --expires run
   gossip set config - < config.json   read the value from standard input: text or bytes
   gossip set release v2 --wait majority --timeout 2s
   gossip set banner 'back at five' --if-absent --expires 30m
@@ -27,6 +29,9 @@ turned on and off at the same time, it is on, and a strict-flag is off. A strict
 --if-absent and --if-version compare the key as this agent sees it; another agent may see something else
 at the same time. If the key does not match, nothing is written and the exit code is 7. A key written with
 --expires is removed everywhere after that time, unless it is written again.
+
+An own key with --expires run ends with this run of the agent: its leave or its next start deletes the key.
+Other members drop the key a minute after they have declared the agent down.
 
 With --wait the command ends when the given number of other members have the write. It lists the members
 with and without it. Only members that were alive at the start count. This member always has the write,
@@ -75,7 +80,8 @@ Examples:
 
 A set is printed with one element per line, and a map as JSON. Without --raw, backslashes and invisible
 characters in elements are escaped. With --json, `siblings` has the values written at the same time, if
-there are several, and `expires_ms` the time until the key is removed.
+there are several, and `expires_ms` the time until the key is removed. A key written with --expires run has
+`ends_with_run` instead.
 
 --agreed asks the committee, so the answer contains every earlier write. Without a majority the exit code is
 4. With --local, too, this agent answers at once, and the value may be old.";
@@ -118,7 +124,8 @@ Text that is valid JSON is written as that JSON, other text as a string. Values 
 restore byte for byte, also after `jq .`, and counters, sets and other types, are written as
 {\"$gossip\": {\"type\", \"value\"}}.
 Sketches are left out, and their number is printed on standard error. If a key has several values, only
-the one that `gossip get` shows is exported. Times of expiry are not exported.";
+the one that `gossip get` shows is exported. Times of expiry are not exported. Own keys that end with their
+run are left out.";
 const DIFF_EXAMPLES: &str = "\
 Examples:
   gossip diff web-2
@@ -187,8 +194,9 @@ pub(crate) struct HowArgs {
     /// Write this member's own key, which no other member can change
     #[arg(long)]
     pub(crate) own: bool,
-    /// TTL: remove the key everywhere after this time, such as 10s, unless it is written again. Default: never
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    /// TTL: remove the key everywhere after this time, such as 10s, unless it is written again. With `run` an own
+    /// key ends with this run of the agent. Default: never
+    #[arg(long, value_name = "TIME", value_parser = lifetime)]
     pub(crate) expires: Option<Duration>,
     #[command(flatten)]
     pub(crate) wait: WaitArgs,
@@ -203,6 +211,10 @@ pub(crate) struct WaitArgs {
     /// Maximum time to wait, such as 500ms or 5s, up to 60s. Default: 10s
     #[arg(long, value_name = "TIME", requires = "waits", value_parser = duration::parse)]
     pub(crate) timeout: Option<Duration>,
+}
+
+fn lifetime(text: &str) -> Result<Duration, String> {
+    if text == "run" { Ok(WriteOptions::THIS_RUN) } else { duration::parse(text) }
 }
 
 fn quorum(text: &str) -> Result<String, String> {
@@ -246,6 +258,9 @@ pub(crate) struct DeleteArgs {
     /// Delete this member's own key
     #[arg(long)]
     pub(crate) own: bool,
+    /// With --field, the TTL of the remaining map: a time such as 10s, or `run`. Default: never
+    #[arg(long, value_name = "TIME", requires = "field", conflicts_with = "agreed", value_parser = lifetime)]
+    pub(crate) expires: Option<Duration>,
     /// Have the committee delete a key that it writes
     #[arg(long, group = "waits", conflicts_with_all = ["field", "own"])]
     pub(crate) agreed: bool,
@@ -360,6 +375,9 @@ pub(crate) struct ImportArgs {
     /// Write the entries as this member's own keys
     #[arg(long)]
     pub(crate) own: bool,
+    /// TTL of the entries: a time such as 10s, or `run` for own keys that end with this run of the agent. Default: never
+    #[arg(long, value_name = "TIME", value_parser = lifetime)]
+    pub(crate) expires: Option<Duration>,
     /// Store every string without its quotes, also "8080" and "true". For files that `gossip export` did not write
     #[arg(long)]
     pub(crate) plain_strings: bool,

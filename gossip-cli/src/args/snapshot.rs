@@ -22,6 +22,9 @@ pub(crate) enum SnapshotCommand {
     Save {
         /// The file, or - for standard output. An older file is replaced only when the new one is whole
         file: PathBuf,
+        /// Replace a file, or write to standard output, even if this agent has refused keys and so lacks some
+        #[arg(long)]
+        force: bool,
     },
     /// Check a snapshot, and show what it has. This needs no agent
     #[command(after_help = "Examples:\n  gossip snapshot inspect monday.snapshot")]

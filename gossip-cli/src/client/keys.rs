@@ -61,12 +61,12 @@ pub(super) async fn resolve(client: &Client, args: ResolveArgs, json: bool) -> R
 }
 
 pub(super) async fn delete(client: &Client, args: DeleteArgs, json: bool) -> Result<(), Failure> {
-    let DeleteArgs { key, field, if_version, own, wait, .. } = args;
+    let DeleteArgs { key, field, if_version, own, expires, wait, .. } = args;
     let (wait, timeout_ms) = (wait.wait, wait.timeout.map(millis));
     if field.is_empty() {
         return written(&client.call(&DeleteKey { key, own, if_version, wait, timeout_ms }).await?, json);
     }
-    let write = SetKey { key, own, if_version, wait, timeout_ms, ..SetKey::default() };
+    let write = SetKey { key, own, expires_ms: expires.map(millis), if_version, wait, timeout_ms, ..SetKey::default() };
     written(&client.call(&change_key(write, None, &field)).await?, json)
 }
 

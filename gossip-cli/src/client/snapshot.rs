@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use gossip_api::current::{Request as _, RestoreSnapshot, SaveSnapshot, SnapshotRestored};
+use gossip_api::current::{Request as _, RestoreSnapshot, SaveSnapshotWith, SnapshotRestored};
 use gossip_member::snapshot::FileError;
 use gossip_mesh::committee::Snapshot;
 use hyper::body::Bytes;
@@ -20,11 +20,12 @@ use crate::socket;
 /// Maximum length of a snapshot that an agent restores.
 const MAX_LEN: u64 = 2 << 30;
 const UNCONFIRMED: &str = "no majority of the committee confirmed the agreed keys, so later writes may be missing";
+const PARTIAL: &str = "the snapshot is partial: its agent had refused keys, so keys and the committee may be missing";
 
 pub(crate) async fn run(command: SnapshotCommand, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
     let client = || socket::find(socket).map(Client::new);
     match command {
-        SnapshotCommand::Save { file } => save(&client()?, &file, json).await,
+        SnapshotCommand::Save { file, force } => save(&client()?, &file, force, json).await,
         SnapshotCommand::Inspect { file } => {
             let (snapshot, bytes) = read(&file)?;
             show(&snapshot, bytes.len(), json)
@@ -33,13 +34,15 @@ pub(crate) async fn run(command: SnapshotCommand, socket: Option<PathBuf>, json:
     }
 }
 
-async fn save(client: &Client, file: &Path, json: bool) -> Result<(), Failure> {
-    let bytes =
-        client.with_timeout(client.transfer(SaveSnapshot.encode(), Bytes::new())).await.map_err(of_old_agent)?;
+async fn save(client: &Client, file: &Path, force: bool, json: bool) -> Result<(), Failure> {
+    // A partial snapshot must not replace a backup. Standard output may lead to one.
+    let is_new_file = file != Path::new("-") && !file.exists();
+    let request = filled!(SaveSnapshotWith { force: force || is_new_file });
+    let bytes = client.with_timeout(client.transfer(request.encode(), Bytes::new())).await.map_err(of_old_agent)?;
     let snapshot =
         Snapshot::from_bytes(&bytes).map_err(|error| Failure::failed(format!("nothing was saved: {error}")))?;
     if file == Path::new("-") {
-        warn_if_unconfirmed(&snapshot);
+        warn_of_gaps(&snapshot);
         return output::bytes(&bytes);
     }
     write(file, &bytes)?;
@@ -81,7 +84,7 @@ fn read(file: &Path) -> Result<(Snapshot, Vec<u8>), Failure> {
 
 async fn restore(client: &Client, file: &Path, seats: Vec<String>, json: bool) -> Result<(), Failure> {
     let (snapshot, bytes) = read(file).map_err(|failure| failure.suffixed("; nothing was restored"))?;
-    warn_if_unconfirmed(&snapshot);
+    warn_of_gaps(&snapshot);
     if snapshot.committee.is_some() && !json {
         output::note("restoring; this waits 10 s for the leases of a present committee, and Ctrl-C does not stop it");
     }
@@ -123,17 +126,20 @@ fn of_old_agent(failure: Failure) -> Failure {
     }
 }
 
-fn warn_if_unconfirmed(snapshot: &Snapshot) {
+fn warn_of_gaps(snapshot: &Snapshot) {
+    if snapshot.is_partial {
+        output::warn(PARTIAL);
+    }
     if snapshot.committee.as_ref().is_some_and(|committee| !committee.is_confirmed) {
         output::warn(UNCONFIRMED);
     }
 }
 
 fn show(snapshot: &Snapshot, len: usize, json: bool) -> Result<(), Failure> {
-    warn_if_unconfirmed(snapshot);
+    warn_of_gaps(snapshot);
     let committee = snapshot.committee.as_ref();
     if json {
-        return output::json(&json!({
+        let mut fields = json!({
             "saved_unix_ms": snapshot.unix_ms,
             "saved_by": snapshot.by,
             "bytes": len,
@@ -142,12 +148,17 @@ fn show(snapshot: &Snapshot, len: usize, json: bool) -> Result<(), Failure> {
             "highest_token": committee.map(|committee| committee.highest_token),
             "seats": committee.map_or(&[][..], |committee| &committee.seats),
             "confirmed": committee.is_none_or(|committee| committee.is_confirmed),
-        }));
+        });
+        if snapshot.is_partial {
+            fields["partial"] = true.into();
+        }
+        return output::json(&fields);
     }
+    let mark = if snapshot.is_partial { " (partial)" } else { "" };
     let mut rows = vec![
         ("saved", format!("{} by {}", utc(snapshot.unix_ms), snapshot.by)),
         ("bytes", format!("{len}, with the right checksum")),
-        ("shared keys", snapshot.shared.len().to_string()),
+        ("shared keys", format!("{}{mark}", snapshot.shared.len())),
     ];
     match committee {
         Some(committee) => rows.extend([
@@ -155,6 +166,7 @@ fn show(snapshot: &Snapshot, len: usize, json: bool) -> Result<(), Failure> {
             ("highest token", committee.highest_token.to_string()),
             ("committee", committee.seats.join(", ")),
         ]),
+        None if snapshot.is_partial => rows.push(("committee", "unknown".into())),
         None => rows.push(("committee", "none".into())),
     }
     rows.iter().try_for_each(|(name, value)| output::line(&format!("{name:<14} {}", printable(value))))

@@ -59,6 +59,15 @@ fn lines(health: &Health) -> Vec<String> {
     let shares = shares.collect::<Vec<_>>().join(", ");
     lines.extend((!shares.is_empty()).then(|| format!("               {shares}")));
     lines.extend(fullest(&health.limits).map(|limit| format!("  limits       {limit}")));
+    if let Some(counters) = health.limits.iter().find(|limit| limit.name == "deleted_counters" && limit.used > 0) {
+        lines.push(format!(
+            "               deleted counters keep the room of {} of {} keys",
+            counters.used, counters.max
+        ));
+        lines.push(
+            "               if they stay, start or `force-leave` writers that are down, and upgrade old ones".into(),
+        );
+    }
     for problem in &health.problems {
         lines.push(format!("{}: {}", if problem.failure { "failure" } else { "warning" }, problem.problem));
         lines.extend(problem.age_ms.map(|ms| format!("  began: {} ago", seconds(ms))));

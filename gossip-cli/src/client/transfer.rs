@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use gossip_api::current::{self as api, ImportKeys, ImportOutcome, Imported, ListKeys, Typed, Value, ValueType};
+use gossip_api::current::{self as api, ImportKeysWith, ImportOutcome, Imported, ListKeys, Typed, Value, ValueType};
 use serde_json::json;
 
 use super::http::Client;
@@ -19,7 +19,7 @@ const REQUEST: usize = 1 << 20;
 pub(super) async fn import(client: &Client, args: &ImportArgs, json: bool) -> Result<(), Failure> {
     let mut parsed = read(args).map_err(|failure| failure.suffixed("; nothing was imported"))?;
     let warning = unquote(&mut parsed, args);
-    let mut requests = requests(parsed.entries, args.own);
+    let mut requests = requests(parsed.entries, args.own, args.expires.map(api::millis));
     if requests.len() > 1 {
         // All requests are checked before the first one writes anything.
         let mut before = 0;
@@ -67,8 +67,8 @@ fn unquote(Parsed { entries, quoted }: &mut Parsed, args: &ImportArgs) -> Option
 }
 
 /// Divides the entries among requests by the length of their JSON.
-fn requests(entries: Vec<Entry>, own: bool) -> Vec<ImportKeys> {
-    let empty = || ImportKeys { entries: Vec::new(), own, check: None };
+fn requests(entries: Vec<Entry>, own: bool, expires_ms: Option<u64>) -> Vec<ImportKeysWith> {
+    let empty = || filled!(ImportKeysWith { own, expires_ms });
     let (mut requests, mut last, mut len) = (Vec::new(), empty(), 0);
     let mut json = Vec::new();
     for entry in entries {
@@ -152,12 +152,15 @@ struct Export {
     out: output::Buffered,
     sketches: u64,
     no_texts: u64,
+    keys_of_runs: u64,
 }
 
 impl Export {
     fn write(&mut self, entry: &api::Entry) -> Result<(), Failure> {
         if entry.key_hex.is_some() {
             self.no_texts += 1;
+        } else if entry.expires_ms == Some(api::THIS_RUN_MS) {
+            self.keys_of_runs += 1;
         } else if let Some(value) = stored(&entry.content) {
             self.out.write(&self.writer.entry(&entry.key, &value)?)?;
         } else {
@@ -172,6 +175,7 @@ impl Export {
         for (count, why) in [
             (self.sketches, "a sketch cannot be exported"),
             (self.no_texts, "their names are not UTF-8 text, which JSON requires"),
+            (self.keys_of_runs, "they end with the run of their member"),
         ] {
             if count > 0 {
                 output::note(&format!("{count} keys were left out: {why}"));
@@ -230,7 +234,7 @@ mod tests {
     #[test]
     fn an_import_is_cut_into_requests_between_entries() {
         let entry = |key: &str| (key.to_string(), Stored::Text("x".repeat(REQUEST / 3)));
-        let sizes = |entries| requests(entries, false).iter().map(|it| it.entries.len()).collect::<Vec<_>>();
+        let sizes = |entries| requests(entries, false, None).iter().map(|it| it.entries.len()).collect::<Vec<_>>();
         assert_eq!(sizes(["a", "b", "c", "d"].map(entry).into()), [2, 2]);
         assert_eq!(sizes(Vec::new()), [0]);
     }

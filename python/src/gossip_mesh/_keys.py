@@ -38,11 +38,15 @@ class Keys(Session):
         value: object,
         *,
         own: bool = False,
-        expires: float | None = None,
+        expires: float | Literal["run"] | None = None,
         wait: int | Literal["all", "majority"] | None = None,
     ) -> None:
-        """Writes a key. With `wait` it raises `Unconfirmed` unless that many other members have it within 10 s."""
-        fields = to_field("value", encode(value)) | {"expires_ms": millis(expires), "wait": str(wait) if wait else None}
+        """Writes a key. With `wait` it raises `Unconfirmed` unless that many other members have it within 10 s.
+
+        `expires` is a time in seconds. With `"run"` an own key ends with this run of the agent.
+        """
+        expires_ms = "run" if expires == "run" else millis(expires)
+        fields = to_field("value", encode(value)) | {"expires_ms": expires_ms, "wait": str(wait) if wait else None}
         written = await self.api.call("PUT /v1/key", key=key, own=own, **fields)
         if wait and not written["acks"]["enough"]:
             raise Unconfirmed(f"{key!r} is written, but not confirmed by {', '.join(written['acks']['missing'])}")

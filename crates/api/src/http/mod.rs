@@ -7,7 +7,9 @@ mod declare;
 mod aliases;
 mod body;
 mod codec;
+mod extended;
 mod latest;
+mod lifetime;
 #[cfg(feature = "routes")]
 mod openapi;
 mod routes;
@@ -26,7 +28,9 @@ pub use types::*;
 /// A type that has grown is `#[non_exhaustive]` here. Create it by `Default`, and then set its fields.
 pub mod current {
     pub use super::codec::{Encoded, Invalid, Json, Lines, Text, millis};
+    pub use super::extended::{ImportKeysWith, SaveSnapshotWith};
     pub use super::latest::*;
+    pub use super::lifetime::THIS_RUN_MS;
     #[cfg(feature = "routes")]
     pub use super::openapi::openapi;
     pub use super::routes::{Operation, ROUTES, Request, Route};

@@ -8,6 +8,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
 use super::codec::{Lines, Text};
+use super::extended::{ImportKeysWith, SaveSnapshotWith};
 use super::latest::Error;
 use super::routes::{Operation, ROUTES, Route};
 use crate::change::{Bytes, Change};
@@ -66,7 +67,11 @@ pub fn openapi(config: &Value) -> Value {
 }
 
 fn operation(route: &Route, requests: &mut SchemaGenerator, answers: &mut SchemaGenerator) -> Value {
-    let mut request = (route.request)(requests);
+    let mut request = match route.operation() {
+        Operation::ImportKeys => ImportKeysWith::json_schema(requests),
+        Operation::SaveSnapshot => SaveSnapshotWith::json_schema(requests),
+        _ => (route.request)(requests),
+    };
     RecursiveTransform(tidy).transform(&mut request);
     let comment = request.remove("description").unwrap_or_default();
     let comment = comment.as_str().unwrap_or_default();

@@ -58,12 +58,22 @@ async fn read_body(state: &State, route: &Route, body: &mut Body) -> Result<Byte
     Ok(bytes)
 }
 
+/// The type of a request: that with the name of its operation, unless the table names one with further options.
+macro_rules! request_type {
+    ($name:ident) => {
+        api::$name
+    };
+    ($name:ident $extended:ident) => {
+        api::$extended
+    };
+}
+
 /// Declares the handler of each operation, and the clients that may call it. The table compiles only if it has every
 /// operation, and every handler returns the response type that its route declares.
 macro_rules! handlers {
     (
         |$state:ident, $guard:ident, $place:ident, $file:ident|
-        $(for $clients:ident { $($name:ident($request:pat) => $handler:expr,)* })*
+        $(for $clients:ident { $($name:ident($request:pat) $(as $extended:ident)? => $handler:expr,)* })*
     ) => {
         const _: () = assert!([$($(Operation::$name,)*)*].len() == ROUTES.len(), "a route has no handler");
 
@@ -85,7 +95,7 @@ macro_rules! handlers {
             let Input { query, json, file: $file } = input;
             match operation {
                 $($(Operation::$name => {
-                    let $request = api::$name::decode(query, &json)?;
+                    let $request = <request_type!($name $($extended)?)>::decode(query, &json)?;
                     // Free the body now, because the handler may run for a long time.
                     drop(json);
                     Ok(Reply::<<api::$name as Request>::Answer>::into_answer($handler))
@@ -159,7 +169,7 @@ handlers! {
             plain::delete(state, request).await?
         },
         ListKeys(request) => listing::list(state, request)?,
-        ImportKeys(request) => import::import(state, request).await?,
+        ImportKeys(request) as ImportKeysWith => import::import(state, request).await?,
         WatchKeys(request) => watch::watch(state, request)?,
         ShowDiff(request) => diff::compare(state, &request.member, request.limit, request.timeout_ms).await?,
         Compare(request) => diff::compare(state, &request.member, request.limit, request.timeout_ms).await?,
@@ -194,7 +204,7 @@ handlers! {
             agreed::delete(state, request).await?
         },
         ListAgreed(request) => agreed::list(state, request).await?,
-        SaveSnapshot(_) => snapshot::save(state).await?,
+        SaveSnapshot(request) as SaveSnapshotWith => snapshot::save(state, request.force).await?,
 
         // Tasks, workers and their ratings
         ListTasks(request) => task_list::list(state, &request).await?,

@@ -123,11 +123,16 @@ pub(super) fn of_key(key: &str, error: KvError) -> ApiError {
             "only the member itself can write its own keys; others can delete them after `gossip leave` or `gossip force-leave`",
         ),
         KvError::InvalidKey => ApiError::input(message).hint("a key is at most 255 bytes long"),
-        KvError::Full { .. } => {
-            ApiError::failed(message).hint("delete keys, or raise kv.max_entries in the configuration of every member")
-        }
-        KvError::OverBudget { .. } => ApiError::failed(message).hint("delete keys, or raise extra.memory in the agent's configuration"),
-KvError::TooFewMembers { .. } => ApiError::failed(format!("nothing was written: {message}"))
+        KvError::NotOwnKey => ApiError::input(message).hint("write an own key with --own, or give a shared key a time"),
+        KvError::Full { .. } => ApiError::failed(message).hint(
+            "delete keys, or raise kv.max_entries in the configuration of every member; `gossip status` says if \
+             extra.memory or deleted counters are the cause",
+        ),
+        KvError::OverBudget { .. } => ApiError::failed(message).hint(
+            "delete keys, or raise extra.memory in the agent's configuration; `gossip status` says if deleted \
+             counters are the cause",
+        ),
+        KvError::TooFewMembers { .. } => ApiError::failed(format!("nothing was written: {message}"))
             .hint("`gossip members` shows who is alive; --wait all and --wait majority count only those"),
         KvError::TooManyAwaited { .. } => ApiError::failed(format!("nothing was written: {message}"))
             .hint("try again when other writes are acknowledged, or raise kv.max_awaited in the agent's configuration"),

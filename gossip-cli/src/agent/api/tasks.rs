@@ -62,6 +62,12 @@ pub(super) fn submission_of(state: &State, body: SubmitTask) -> Result<Submissio
     }
 
     task.check()?;
+    if body.once && state.committee.may_miss_committee() {
+        return Err(ApiError::failed(
+            "this agent has refused keys, and knows no committee that could permit the start",
+        )
+        .hint("use another member; `gossip status` says how to make room"));
+    }
     if body.once && state.committee.inspect(|layer, _| layer.seats().is_empty()) {
         return Err(ApiError::failed("there is no committee, which has to permit the start")
             .hint("create one with `gossip committee NAME NAME NAME`, best with three or five members"));

@@ -1,7 +1,7 @@
 //! Commands `committee` and `locks`.
 
 use gossip_api::current::{
-    Committee, CommitteeMember, GetCommittee, Liar, ListLocks, ListMembers, Lock, Mode, SetCommittee, millis,
+    Committee, CommitteeMember, GetCommittee, GetStatus, Liar, ListLocks, ListMembers, Lock, Mode, SetCommittee, millis,
 };
 
 use crate::args::CommitteeArgs;
@@ -34,12 +34,22 @@ pub(in crate::client) async fn committee(client: &Client, args: CommitteeArgs, j
         }
         answer
     };
+    if !json && answer.members.is_empty() && has_partial_view(client).await {
+        return output::line(
+            "this agent has refused keys, so it cannot tell whether a committee exists: ask another member",
+        );
+    }
     answer.show(json, print)?;
     if answer.mode == Mode::ReadOnly {
         return Err(Failure::unacknowledged("too few members of the committee are live, so it is read-only")
             .hint("it decides again once a majority is back; `gossip status` says if it needs a restore"));
     }
     Ok(())
+}
+
+async fn has_partial_view(client: &Client) -> bool {
+    let kind = gossip_member::Kind::PartialView.name();
+    client.call(&GetStatus).await.is_ok_and(|health| health.problems.iter().any(|problem| problem.kind == kind))
 }
 
 /// The size that a single number stands for, as in `--committee 3`. A member with that name goes first.

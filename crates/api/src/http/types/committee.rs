@@ -211,6 +211,7 @@ grown! {
             pub timeout_ms: Option<u64>,
         } adds {
             /// Change the members even if too few of them can vote for a majority.
+            /// Without `size`, also found a committee if this agent has refused keys.
             #[serde(default, skip_serializing_if = "std::ops::Not::not")]
             pub force: bool,
         }

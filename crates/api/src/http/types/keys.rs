@@ -3,6 +3,7 @@
 use super::values::Typed;
 use crate::change::{Change, Stored};
 use crate::http::codec::whole;
+use crate::http::lifetime;
 
 /// The form of `wait`.
 #[cfg(feature = "routes")]
@@ -93,7 +94,9 @@ bodies! {
         #[serde(default)]
         pub own: bool,
         /// Time in milliseconds after which the key is removed everywhere, unless it is written again.
-        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
+        /// With `"run"` an own key ends with this run of the agent.
+        #[serde(default, serialize_with = "lifetime::write_request", deserialize_with = "lifetime::read_request")]
+        #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_run))]
         pub expires_ms: Option<u64>,
         /// Write only if this agent sees no such key. Otherwise status 412.
         #[serde(default)]
@@ -118,7 +121,9 @@ bodies! {
         #[serde(default)]
         pub own: bool,
         /// Time in milliseconds after which the key is removed everywhere, unless it is written again.
-        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
+        /// With `"run"` an own key ends with this run of the agent.
+        #[serde(default, serialize_with = "lifetime::write_request", deserialize_with = "lifetime::read_request")]
+        #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_run))]
         pub expires_ms: Option<u64>,
         /// Write only if this agent sees no such key. Otherwise status 412.
         #[serde(default)]
@@ -241,8 +246,9 @@ answers! {
         /// writers' clocks.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub siblings: Vec<Sibling>,
-        /// Time in milliseconds until the key is removed, if it expires.
-        #[serde(skip_serializing_if = "Option::is_none")]
+        /// Time in milliseconds until the key is removed, if it expires. `THIS_RUN_MS` if it ends with its run.
+        #[serde(flatten, serialize_with = "lifetime::write_answer", deserialize_with = "lifetime::read_answer")]
+        #[cfg_attr(feature = "routes", schemars(with = "lifetime::AnswerFields"))]
         pub expires_ms: Option<u64>,
     }
 

@@ -9,6 +9,8 @@ plain! {
 
 /// The header of a snapshot whose agreed keys no majority has confirmed.
 pub const UNCONFIRMED_HEADER: &str = "gossip-unconfirmed";
+/// The header of a snapshot from an agent that has refused keys.
+pub const PARTIAL_HEADER: &str = "gossip-partial";
 
 parameters! {
     /// Restore the snapshot file in the body. Its agreed keys begin a new committee, which replaces the present one.

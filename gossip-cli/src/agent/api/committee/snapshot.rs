@@ -14,9 +14,10 @@ use crate::agent::api::state::State;
 /// Length of the pieces in which a snapshot is sent.
 const PIECE: usize = 256 << 10;
 
-pub(crate) async fn save(state: &State) -> Result<Answer, ApiError> {
+pub(crate) async fn save(state: &State, force: bool) -> Result<Answer, ApiError> {
     let turn = state.uploads.admit_snapshot().await?;
-    let snapshot = state.mesh.save_snapshot().await?;
+    let snapshot = if force { state.mesh.force_save_snapshot().await? } else { state.mesh.save_snapshot().await? };
+    let is_partial = snapshot.is_partial;
     let is_confirmed = snapshot.committee.as_ref().is_none_or(|committee| committee.is_confirmed);
     let encoded = tokio::task::spawn_blocking(move || snapshot.to_bytes()).await;
     let mut rest = Bytes::from(encoded.map_err(|_| ApiError::failed("the snapshot could not be encoded"))?);
@@ -26,7 +27,7 @@ pub(crate) async fn save(state: &State) -> Result<Answer, ApiError> {
         while !rest.is_empty() && sender.send(rest.split_to(PIECE.min(rest.len()))).await.is_ok() {}
         drop(turn);
     });
-    Ok(Answer::Snapshot { pieces, is_confirmed })
+    Ok(Answer::Snapshot { pieces, is_confirmed, is_partial })
 }
 
 pub(crate) async fn restore(

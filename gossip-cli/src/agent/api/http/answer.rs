@@ -28,6 +28,8 @@ pub(crate) enum Answer {
     Snapshot {
         pieces: mpsc::Receiver<Bytes>,
         is_confirmed: bool,
+        /// Whether the agent has refused keys.
+        is_partial: bool,
     },
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip_api::current::{Operation, PHASE_HEADER, ROUTES, Route, UNCONFIRMED_HEADER};
+use gossip_api::current::{Operation, PARTIAL_HEADER, PHASE_HEADER, ROUTES, Route, UNCONFIRMED_HEADER};
 use gossip_mesh::committee::Snapshot;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
@@ -41,7 +41,7 @@ pub(crate) async fn respond(
 
     let reads_keys = head.method == Method::GET && matches!(uri.path(), "/v1/key" | "/v1/keys");
     let mut policy = const { HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'") };
-    let mut is_unconfirmed = false;
+    let mut warning_headers = Vec::new();
     let (status, kind, body) = match answer {
         Ok(Answer::Json(value)) => (StatusCode::OK, "application/json", AnswerBody::json(&value)),
         Ok(Answer::Text(kind, text)) => (StatusCode::OK, kind, AnswerBody::Whole(Some(text.into()))),
@@ -50,8 +50,9 @@ pub(crate) async fn respond(
             (StatusCode::OK, "text/html; charset=utf-8", AnswerBody::Whole(Some(html.into())))
         }
         Ok(Answer::Pieces(kind, pieces)) => (StatusCode::OK, kind, AnswerBody::Pieces(pieces)),
-        Ok(Answer::Snapshot { pieces, is_confirmed }) => {
-            is_unconfirmed = !is_confirmed;
+        Ok(Answer::Snapshot { pieces, is_confirmed, is_partial }) => {
+            warning_headers.extend((!is_confirmed).then_some(UNCONFIRMED_HEADER));
+            warning_headers.extend(is_partial.then_some(PARTIAL_HEADER));
             exchange.hurry();
             (StatusCode::OK, "application/octet-stream", AnswerBody::Pieces(pieces))
         }
@@ -70,8 +71,8 @@ pub(crate) async fn respond(
     if reads_keys && lifecycle::lacks_keys(&state) {
         headers.insert(PHASE_HEADER, HeaderValue::from_static("joining"));
     }
-    if is_unconfirmed {
-        headers.insert(UNCONFIRMED_HEADER, HeaderValue::from_static("true"));
+    for name in warning_headers {
+        headers.insert(name, HeaderValue::from_static("true"));
     }
     headers.insert(CACHE_CONTROL, const { HeaderValue::from_static("no-store") });
     headers.insert(CONTENT_SECURITY_POLICY, policy);

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use gossip_api::current::{ImportKeys, ImportOutcome, Imported};
-use gossip_core::kv::{Holding, KvError, KvMut, Scope, Version};
+use gossip_api::current::{ImportKeysWith, ImportOutcome, Imported, THIS_RUN_MS};
+use gossip_core::kv::{Holding, KvError, KvMut, Scope, Version, WriteOptions};
 use gossip_core::{Instant, Node};
 use gossip_mesh::keys::{Written, is_hidden};
 
+use super::terms::read_lifetime;
 use crate::agent::api::error::{ApiError, of_key};
 use crate::agent::api::state::State;
 use crate::agent::content::replace;
@@ -37,16 +38,22 @@ struct Sorted {
 }
 
 /// Writes many keys. Every error that can be found beforehand is reported before the first write.
-pub(crate) async fn import(state: &State, request: ImportKeys) -> Result<ImportOutcome, ApiError> {
-    let ImportKeys { entries, own, check: before } = request;
+pub(crate) async fn import(state: &State, request: ImportKeysWith) -> Result<ImportOutcome, ApiError> {
+    let ImportKeysWith { entries, own, check: before, expires_ms, .. } = request;
     let nothing = |error: ApiError| error.prefixed("nothing was imported: ");
     let Sorted { entries, left_out, why } = sort(state, entries, own).map_err(nothing)?;
+    let options = WriteOptions { expires: read_lifetime(expires_ms).map_err(nothing)?, ..WriteOptions::default() };
+    if expires_ms == Some(THIS_RUN_MS)
+        && let Some(shared) = entries.iter().find(|entry| entry.scope == Scope::Shared)
+    {
+        return Err(nothing(of_key(&shared.shown, KvError::NotOwnKey)));
+    }
     let new = check(state, &entries, before.unwrap_or_default()).map_err(nothing)?;
     if before.is_some() {
         return Ok(ImportOutcome::Checked { new });
     }
     // The last write is on disk only when all before it are.
-    let version = match write_all(state, &entries)? {
+    let version = match write_all(state, &entries, &options)? {
         Some(last) => Some(last.saved().await?.to_string()),
         None => None,
     };
@@ -121,19 +128,22 @@ fn check(state: &State, entries: &[Entry], mut new: usize) -> Result<usize, ApiE
             Ok::<_, ApiError>(())
         })?;
     }
-    let (least, max) = state.handle.inspect(|node, _| {
-        let kv = node.kv();
-        // Deleted keys already have a place in the store. Up to that many of the new keys may be among them.
-        (kv.len() + kv.tombstones() + new.saturating_sub(kv.tombstones()), node.config().kv.max_entries)
-    });
-    match entries.first() {
-        Some(first) if least > max => Err(of_key(&first.shown, KvError::Full { max })),
-        _ => Ok(new),
-    }
+    state.handle.inspect(|node, _| {
+        let max = node.config().kv.max_entries;
+        // A new key may take the place of a deleted counter with its name.
+        let least = node.kv().len() + new.max(node.kv().deleted_counters());
+        match entries.first() {
+            Some(first) if new > 0 && least > max => {
+                Err(of_key(&first.shown, KvError::Full { max }).hint(gossip_member::advice_on_full_store(node)))
+            }
+            _ => Ok(new),
+        }
+    })
 }
 
-fn write_all(state: &State, entries: &[Entry]) -> Result<Option<Written>, ApiError> {
-    let write = |node: &mut _, now, entry: &Entry| entry.write(node, now).map_err(|error| of_key(&entry.shown, error));
+fn write_all(state: &State, entries: &[Entry], options: &WriteOptions) -> Result<Option<Written>, ApiError> {
+    let write =
+        |node: &mut _, now, entry: &Entry| entry.write(node, now, options).map_err(|error| of_key(&entry.shown, error));
     state.mesh.write_many(entries, write).map_err(|(done, error)| {
         if done == 0 {
             return error.prefixed("nothing was imported: ");
@@ -155,13 +165,13 @@ impl Entry {
         kv.check_update(self.scope, key, ahead, |content, pen| replace(content, pen, stamp, &self.values))
     }
 
-    fn write(&self, node: &mut Node<SocketAddr>, now: Instant) -> Result<Version, KvError> {
+    fn write(&self, node: &mut Node<SocketAddr>, now: Instant, options: &WriteOptions) -> Result<Version, KvError> {
         let (mut kv, key) = (node.kv_mut(now), self.key.as_bytes());
         if let [Change::Register(value)] = &self.values[..] {
-            return kv.set(self.scope, key, value.as_ref());
+            return kv.set_with(self.scope, key, value.as_ref(), options);
         }
         let stamp = kv.stamp();
-        kv.update(self.scope, key, |content, pen| replace(content, pen, stamp, &self.values))
+        kv.update_with(self.scope, key, options, |content, pen| replace(content, pen, stamp, &self.values))
             .map(|(version, ())| version)
     }
 }

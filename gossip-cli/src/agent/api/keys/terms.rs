@@ -43,10 +43,7 @@ impl Terms {
             }
             (false, None) => None,
         };
-        if expires_ms == Some(0) {
-            return Err(ApiError::input("`expires_ms` must be at least 1"));
-        }
-        Ok(Self { expires: expires_ms.map(Duration::from_millis), expected, quorum })
+        Ok(Self { expires: read_lifetime(expires_ms)?, expected, quorum })
     }
 
     /// Returns the options for the core if the key has the expected version. `shown` is the key as the user wrote it.
@@ -62,6 +59,17 @@ impl Terms {
         };
         Ok(WriteOptions { expires: self.expires, expect })
     }
+}
+
+// The API does not depend on the core, so each has its own constant.
+const _: () = assert!(WriteOptions::THIS_RUN.as_millis() == gossip_api::current::THIS_RUN_MS as u128);
+
+/// Checks the field `expires_ms` of a request.
+pub(super) fn read_lifetime(expires_ms: Option<u64>) -> Result<Option<Duration>, ApiError> {
+    if expires_ms == Some(0) {
+        return Err(ApiError::input("`expires_ms` must be at least 1"));
+    }
+    Ok(expires_ms.map(Duration::from_millis))
 }
 
 /// Whether the text has the form of a [`Version`]: eight digits of the node's id, the life, and the counter.

@@ -1,0 +1,73 @@
+//! Further options of requests that version 0.1.4 has released in `current` as exhaustive structs.
+//!
+//! Programs may write those as literals, so they keep their form. The agent and OpenAPI use the types of this file.
+
+use super::codec::{Encoded, Input, Invalid, Pairs, Text};
+use super::lifetime;
+use super::routes::Request;
+use super::types::{ImportKeys, ImportOutcome, SaveSnapshot};
+use crate::change::Stored;
+
+bodies! {
+    /// Write many keys; the limit is 1 MiB at a TCP port and 80 MiB at the socket.
+    ///
+    /// If any key cannot be written, none is.
+    #[non_exhaustive]
+    pub struct ImportKeysWith {
+        /// Keys, each with the text or the typed values that replace everything in it. A key is shared, or @NAME/KEY for
+        /// an own key. Own keys of other members are left out.
+        pub entries: Vec<(String, Stored)>,
+        /// Write the entries as this member's own keys.
+        #[serde(default)]
+        pub own: bool,
+        /// Write nothing, but check that all entries could be written after this number of other new keys. Clients check
+        /// all parts of a large import before they write the first one.
+        pub check: Option<usize>,
+        /// Time in milliseconds after which the keys are removed everywhere, unless they are written again.
+        /// With `"run"` an own key ends with this run of the agent.
+        #[serde(default, serialize_with = "lifetime::write_request", deserialize_with = "lifetime::read_request")]
+        #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_run))]
+        pub expires_ms: Option<u64>,
+    }
+}
+
+impl Request for ImportKeysWith {
+    type Answer = ImportOutcome;
+
+    fn encode(&self) -> Encoded {
+        Encoded { body: self.body(), ..ImportKeys::default().encode() }
+    }
+
+    fn decode(query: &str, body: &[u8]) -> Result<Self, Invalid> {
+        Self::read(query, body)
+    }
+}
+
+/// Save the shared keys, the agreed keys and the highest token. The answer is the content of a snapshot file.
+///
+/// Without a majority of the committee it has the header `gossip-unconfirmed`.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct SaveSnapshotWith {
+    /// Save even if this agent has refused keys for one of its limits. The answer then has the header `gossip-partial`.
+    pub force: bool,
+}
+
+impl Request for SaveSnapshotWith {
+    type Answer = Text;
+
+    fn encode(&self) -> Encoded {
+        let mut encoded = SaveSnapshot.encode();
+        if self.force {
+            encoded.target.push_str("?force=true");
+        }
+        encoded
+    }
+
+    fn decode(query: &str, _: &[u8]) -> Result<Self, Invalid> {
+        // This route has always ignored other parameters.
+        let pair = query.split('&').find(|pair| pair.starts_with("force=")).unwrap_or_default();
+        Ok(Self { force: Pairs::parse(pair, &["force"])?.get("force")? })
+    }
+}

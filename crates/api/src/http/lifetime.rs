@@ -1,0 +1,78 @@
+//! The JSON of a key's lifetime. The released structs have only `expires_ms`, so a constant there stands for a run.
+
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::Value;
+
+/// The value of `expires_ms` for an own key that ends with the run of its agent. In JSON a request has `"run"` instead,
+/// which agents up to 0.1.4 refuse. An answer has `"ends_with_run": true`.
+pub const THIS_RUN_MS: u64 = 1 << 47;
+
+const RUN: &str = "run";
+
+#[allow(clippy::ref_option, reason = "serde passes a reference")]
+pub(super) fn write_request<S: Serializer>(expires_ms: &Option<u64>, serializer: S) -> Result<S::Ok, S::Error> {
+    if *expires_ms == Some(THIS_RUN_MS) { RUN.serialize(serializer) } else { expires_ms.serialize(serializer) }
+}
+
+pub(super) fn read_request<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    let value = Value::deserialize(deserializer)?;
+    if value == RUN { Ok(Some(THIS_RUN_MS)) } else { Option::deserialize(value).map_err(D::Error::custom) }
+}
+
+#[cfg(feature = "routes")]
+pub(super) fn allow_run(schema: &mut schemars::Schema) {
+    schema.insert("type".into(), serde_json::json!(["integer", "string", "null"]));
+    schema.insert("pattern".into(), format!("^{RUN}$").into());
+    schema.insert("minimum".into(), 1.into());
+}
+
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
+pub(super) struct AnswerFields {
+    /// Time in milliseconds until the key is removed, if it expires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_ms: Option<u64>,
+    /// Set if this own key ends with the run of its member.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    ends_with_run: bool,
+}
+
+#[allow(clippy::ref_option, reason = "serde passes a reference")]
+pub(super) fn write_answer<S: Serializer>(expires_ms: &Option<u64>, serializer: S) -> Result<S::Ok, S::Error> {
+    let ends_with_run = *expires_ms == Some(THIS_RUN_MS);
+    AnswerFields { expires_ms: expires_ms.filter(|_| !ends_with_run), ends_with_run }.serialize(serializer)
+}
+
+pub(super) fn read_answer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    let fields = AnswerFields::deserialize(deserializer)?;
+    Ok(if fields.ends_with_run { Some(THIS_RUN_MS) } else { fields.expires_ms })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::current::{Entry, Json as _, Request as _, SetKey, THIS_RUN_MS};
+
+    #[test]
+    fn a_request_has_a_number_or_the_word_run() {
+        let read = |text: &str| SetKey::decode("", format!(r#"{{"key":"k","expires_ms":{text}}}"#).as_bytes());
+        for (text, expected) in [("null", None), ("5e3", Some(5000)), (r#""run""#, Some(THIS_RUN_MS))] {
+            assert_eq!(read(text).unwrap().expires_ms, expected);
+        }
+        assert!(read(r#""soon""#).is_err() && read("-1").is_err());
+        assert!(read(r#""run""#).unwrap().encode().body.unwrap().contains(r#""expires_ms":"run""#));
+    }
+
+    #[test]
+    fn an_answer_has_a_time_or_the_flag() {
+        for (expires_ms, expected) in
+            [(None, json!([null, null])), (Some(5), json!([5, null])), (Some(THIS_RUN_MS), json!([null, true]))]
+        {
+            let json = Entry { expires_ms, ..Entry::default() }.to_json();
+            assert_eq!(json!([json["expires_ms"], json["ends_with_run"]]), expected);
+            assert_eq!(Entry::from_json(&json).unwrap().expires_ms, expires_ms);
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The commands at an agent whose key-value store is full.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::support::{Agent, Site, gossip};
+
+const SMALL: &str = "preset = \"local\"\n[kv]\nmax_entries = 16\n";
+
+fn entries(count: usize) -> String {
+    (0..count).map(|number| (number.to_string(), "v")).collect::<Value>().to_string()
+}
+
+/// Starts `whole` with more keys than `small` holds, and then `small`.
+fn start(site: &Site) -> [Agent; 2] {
+    let whole = site.start("whole", &[]);
+    whole.run_with_input(&["import", "-"], entries(40)).ok();
+    site.file("gossip.toml", SMALL);
+    let small = site.start("small", &["--join", whole.addr(), "--http=127.0.0.1:0"]);
+    small.poll("refused keys", |small| small.run(&["status", "--json"]).stdout.contains("partial_view").then_some(()));
+    [whole, small]
+}
+
+#[test]
+fn a_partial_snapshot_says_so_and_replaces_a_file_only_by_force() {
+    let site = Site::new();
+    let [whole, small] = start(&site);
+    let backup = site.arg("backup");
+    whole.run(&["snapshot", "save", &backup]).ok();
+    let before = fs::read(&backup).unwrap();
+    for target in [backup.as_str(), "-"] {
+        small.run(&["snapshot", "save", target]).refused(1, &["nothing was saved", "--force"]);
+    }
+    assert_eq!(fs::read(&backup).unwrap(), before);
+    assert_eq!(small.http_get("/v1/snapshot?other=1").status, 409);
+
+    assert!(small.run(&["snapshot", "save", &site.arg("new")]).ok().stderr.contains("partial"));
+    small.run(&["snapshot", "save", &backup, "--force"]).ok();
+    assert_eq!(gossip(&["--json", "snapshot", "inspect", &backup]).ok().json()["partial"], true);
+}
+
+#[test]
+fn a_founding_is_not_advised_and_needs_force() {
+    let site = Site::new();
+    let [_whole, small] = start(&site);
+    assert!(small.run(&["committee"]).ok().stdout.contains("cannot tell"));
+    for command in
+        [&["committee", "small"][..], &["committee", "--size=1"], &["submit", "--can=x", "--text=x", "--once"]]
+    {
+        small.run(command).refused(1, &["has refused keys", "another member"]);
+    }
+    assert_eq!(small.ask(&["committee", "small", "--force"])["mode"], "normal");
+}
+
+#[test]
+fn status_shows_a_deleted_counter_that_waits_for_its_writer() {
+    let site = Site::new();
+    let a = site.start("a", &[]);
+    let b = site.start("b", &["--join", a.addr()]);
+    b.run(&["incr", "visits"]).ok();
+    a.poll("the counter", |a| (a.run(&["get", "visits"]).code == 0).then_some(()));
+    b.kill();
+    a.run(&["delete", "visits"]).ok();
+    let status = a.run(&["status"]).stdout;
+    assert!(status.contains("deleted counters keep the room of 1 of") && status.contains("force-leave"), "{status}");
+}
+
+#[test]
+fn an_import_beyond_the_budget_names_the_budget() {
+    let site = Site::new();
+    site.file("gossip.toml", "[extra]\nmemory = 2_000_000\n");
+    let agent = site.start("a", &[]);
+    agent.run_with_input(&["import", "-"], entries(5000)).refused(1, &["nothing was imported", "raise extra.memory"]);
+}
