@@ -8,8 +8,9 @@ from math import inf
 
 from .reader import Malformed, Reader, check, text
 
-TAGS = {44, 45, 46, 47, 56, 57, 58, 59, *range(67, 74), *range(80, 84), *range(98, 102)}
+TAGS = {44, 45, 46, 47, *range(56, 62), *range(67, 74), *range(80, 84), *range(98, 102)}
 STATUSES = ["confirms", "supplies", "question", "confirmed", "doubtful"]
+FATES = ["gone", "held", "dropped", "unknown"]
 
 
 def bits(r: Reader, highest: float) -> str:
@@ -101,6 +102,46 @@ def origin_head(r: Reader) -> str:
     return f"head {origin} first={first} last={last} quiet={r.varint(last)} ages={r.varint()},{r.varint()}"
 
 
+def writer(r: Reader) -> str:
+    """Reads a full id and a life."""
+    return f"0x{r.take(16).hex()} life={r.varint()}"
+
+
+def run(r: Reader) -> str:
+    """Reads consecutive writes of one writer."""
+    name = writer(r)
+    first = r.varint(1)
+    return f"run {name} first={first} last={first + r.varint(0, (1 << 64) - first)}"
+
+
+def stretch(r: Reader) -> str:
+    """Reads consecutive writes with one fate."""
+    further, fate = divmod(r.varint(), 4)
+    return f"{FATES[fate]} further={further}"
+
+
+def key_heads(r: Reader) -> str:
+    """Reads a key with its heads."""
+    scope = f"owner=0x{r.take(16).hex()}" if r.below(2) else "shared"
+    return f"{scope} key={text(r.blob(255))} heads=0x{r.blob().hex()}"
+
+
+def inquiry(r: Reader) -> Iterator[str]:
+    """Reads KV_INQUIRY."""
+    match r.below(5):
+        case 0:
+            yield f"kv_inquiry ask_fates number={r.number(4):08x} fingerprint={r.number(8):016x}"
+            yield from r.items(run)
+        case 1:
+            yield f"kv_inquiry fates number={r.number(4):08x} same={r.below(2)}"
+            yield from r.items(stretch)
+        case 2:
+            yield f"kv_inquiry ask_page after={writer(r) if r.at < len(r.data) else 'none'}"
+        case kind:
+            yield f"kv_inquiry {'ask_heads' if kind == 3 else 'heads'} number={r.number(4):08x}"
+            yield from r.items(key_heads)
+
+
 def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
     """Reads the body of a section."""
     match tag:
@@ -127,6 +168,11 @@ def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
         case 59:
             r.rest()
             yield "kv_joining"
+        case 60:
+            r.rest()
+            yield "kv_doubting"
+        case 61:
+            yield from inquiry(r)
         case 67:
             yield f"cluster flags={r.number(1)} id=0x{r.take(8).hex()}"
         case 68:

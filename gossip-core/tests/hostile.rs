@@ -5,6 +5,8 @@
 
 #[path = "hostile/accusations.rs"]
 mod accusations;
+#[path = "hostile/inquiries.rs"]
+mod inquiries;
 #[path = "hostile/kinds.rs"]
 mod kinds;
 #[path = "hostile/limits.rs"]

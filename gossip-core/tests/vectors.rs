@@ -19,7 +19,7 @@ use gossip_core::wire::{ClusterKey, Packet, Section, Sender, Writer, section_siz
 use gossip_core::{Identity, NodeId, Peer};
 
 /// All tags of this version.
-const TAGS: [u8; 76] = [
+const TAGS: [u8; 78] = [
     tag::PING,
     tag::ACK,
     tag::PING_REQUEST,
@@ -63,6 +63,8 @@ const TAGS: [u8; 76] = [
     tag::KV_PART,
     tag::KV_FETCH,
     tag::KV_JOINING,
+    tag::KV_DOUBTING,
+    tag::KV_INQUIRY,
     tag::BODY_WANT,
     tag::BODY_HAVE,
     tag::BODY_GET,

@@ -29,6 +29,9 @@ pub(crate) const TAGS: [u8; 19] = [
     tag::HEADS,
 ];
 
+/// Further tags, which are chosen behind [`Input::escape`].
+pub(crate) const ESCAPED_TAGS: [u8; 2] = [tag::KV_DOUBTING, tag::KV_INQUIRY];
+
 /// Values that a section must have to concern its receiver.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Aim {
@@ -38,7 +41,7 @@ pub(crate) struct Aim {
     pub(crate) period: u64,
 }
 
-/// Returns the body of a section with one of the [`TAGS`].
+/// Returns the body of a section with one of the [`TAGS`] or [`ESCAPED_TAGS`].
 pub(crate) fn body(kind: u8, aim: Aim, input: &mut Input<'_>) -> Vec<u8> {
     let short = if input.byte() < 224 { aim.short } else { input.u32() };
     let mut out = Vec::new();
@@ -72,6 +75,7 @@ pub(crate) fn body(kind: u8, aim: Aim, input: &mut Input<'_>) -> Vec<u8> {
             out.resize(16, input.byte());
             (0..6).for_each(|_| out.extend(varint::encode(input.number())));
         }
+        tag::KV_INQUIRY => return inquiry(input.number() as u32, input),
         tag::PROGRESS => progress(short, input, &mut out),
         tag::AVERAGE_ASK | tag::AVERAGE_ANSWER => average(aim.period, input, &mut out),
         tag::CLUSTER => {
@@ -97,6 +101,57 @@ pub(crate) fn part(input: &mut Input<'_>) -> u32 {
     match input.byte() {
         low @ 0..240 => low.into(),
         high => MAX_PARTS - 2 + u32::from(high % 4),
+    }
+}
+
+/// Returns the body of a KV_INQUIRY of any kind, with this number of a question.
+pub(crate) fn inquiry(number: u32, input: &mut Input<'_>) -> Vec<u8> {
+    let kind = input.below(6) as u8;
+    let mut out = vec![kind];
+    if kind != 2 {
+        out.extend(number.to_be_bytes());
+    }
+    match kind {
+        0 => out.extend(input.number().to_be_bytes()),
+        1 => out.push(input.below(3) as u8),
+        _ => {}
+    }
+
+    for _ in 0..[0, 1, 2, 4, 33, 65][input.below(6)] {
+        match kind {
+            0 => writer_and_numbers(2, input, &mut out),
+            1 => out.extend(varint::encode(input.number())),
+            2 => writer_and_numbers(0, input, &mut out),
+            _ => key_heads(input, &mut out),
+        }
+    }
+    out
+}
+
+fn writer_and_numbers(numbers: usize, input: &mut Input<'_>, out: &mut Vec<u8>) {
+    let writer = input.identity();
+    out.extend(writer.id.as_bytes());
+    out.extend(varint::encode(writer.generation));
+    (0..numbers).for_each(|_| out.extend(varint::encode(input.number())));
+}
+
+/// Writes a key with its heads. The last head may be cut off.
+fn key_heads(input: &mut Input<'_>, out: &mut Vec<u8>) {
+    let has_owner = input.flag();
+    out.push(has_owner.into());
+    if has_owner {
+        out.extend(input.id().as_bytes());
+    }
+
+    let key = input.bytes(255);
+    let mut heads = Vec::new();
+    (0..input.below(4)).for_each(|_| writer_and_numbers(1, input, &mut heads));
+    if input.byte() >= 224 {
+        heads.pop();
+    }
+    for blob in [key, &heads] {
+        out.extend(varint::encode(blob.len() as u64));
+        out.extend(blob);
     }
 }
 

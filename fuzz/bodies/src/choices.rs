@@ -38,7 +38,8 @@ impl<'a> Model<'a> {
     pub(crate) fn choose(input: &mut Input<'a>) -> Self {
         let choice = usize::from(input.byte());
         if let Some(beyond) = choice.checked_sub(4 * KINDS) {
-            let kind = apart::TAGS[beyond % apart::TAGS.len()];
+            let tags: &[u8] = if input.escape() { &apart::ESCAPED_TAGS } else { &apart::TAGS };
+            let kind = tags[beyond % tags.len()];
             let aim = Aim { short: ClusterKey::new("").short(input.identity()), period: 0 };
             return Self::Apart(kind, apart::body(kind, aim, input));
         }

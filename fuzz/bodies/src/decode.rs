@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use gossip_core::wire::average::Average;
 use gossip_core::wire::broadcast::MAX_INTERESTS;
+use gossip_core::wire::kv::inquiry::Inquiry;
 use gossip_core::wire::progress::Progress;
 use gossip_core::wire::relay::Carried;
 use gossip_core::wire::{
@@ -162,6 +163,18 @@ fn read_apart(tag: u8, body: &[u8]) {
         (tag::BODY_STATUS, Ok(streamed::Section::Status(_, ids))) => _ = ids.iter().count(),
         (tag::BODY_ORDER, Ok(streamed::Section::Orders(orders))) => {
             assert!(orders.iter().all(|order| order.first.max(order.count) <= bulk::MAX_PARTS));
+        }
+        _ => {}
+    }
+    match (tag, Inquiry::read(body)) {
+        (tag::KV_INQUIRY, Ok(Inquiry::AskFates { runs, .. })) => {
+            assert!(runs.iter().all(|run| 0 < run.first && run.first <= run.last));
+        }
+        (tag::KV_INQUIRY, Ok(Inquiry::Fates { stretches, .. })) => {
+            assert!(stretches.iter().all(|stretch| stretch.further < 1 << 62));
+        }
+        (tag::KV_INQUIRY, Ok(Inquiry::AskHeads { keys, .. } | Inquiry::Heads { keys, .. })) => {
+            assert!(keys.iter().all(|listed| listed.key.len() <= kv::MAX_KEY));
         }
         _ => {}
     }

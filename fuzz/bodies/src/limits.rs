@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use gossip_core::reserved::key::{CARD, OPINIONS, WORK};
 use gossip_core::{BroadcastMode, Config};
 
 use crate::input::Input;
 
+/// The own keys that may exceed `kv.max_entries`.
+pub(crate) const RESERVED_OWN_KEYS: [&[u8]; 3] = [WORK, CARD, OPINIONS];
 /// Minimum size of an entry in a snapshot, in bytes.
 const ENTRY_IN_SNAPSHOT: usize = 38;
 /// Memory for each byte of a snapshot. Its smallest parts are runs of one counter, each from a different writer.
@@ -124,7 +127,12 @@ pub(crate) fn at_work(config: &Config, given: Given) -> usize {
     at_rest(config, given) + INTENTS.min(FEW_INTENTS + given.packets * INTENTS_FOR_A_BYTE)
 }
 
-/// Returns the maximum number of entries, including deleted ones.
+/// Returns the maximum number of entries, including deleted ones. Reserved keys come on top.
 pub(crate) fn entries(config: &Config, given: Given) -> usize {
     config.kv.max_entries + given.restored / ENTRY_IN_SNAPSHOT
+}
+
+/// Returns the maximum number of reserved keys beyond that: the own ones of each member, and the committee's.
+pub(crate) fn reserved_entries(config: &Config) -> usize {
+    config.membership.max_members * RESERVED_OWN_KEYS.len() + 1
 }

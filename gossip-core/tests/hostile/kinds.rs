@@ -44,7 +44,7 @@ type Body<'a> = dyn Fn(&mut Writer<'_>) -> Result<(), NoSpace> + 'a;
 
 /// All kinds of packets, with the stranger's full or short name.
 pub(crate) fn all(full: bool) -> Vec<Kind> {
-    [membership(full), broadcast(full), others(full)].concat()
+    [membership(full), broadcast(full), others(full), inquiries(stranger(), full)].concat()
 }
 
 fn one(full: bool, name: &'static str, tag: u8, body: &Body<'_>) -> Kind {
@@ -186,6 +186,40 @@ fn others(full: bool) -> Vec<Kind> {
         one("kv_part", tag::KV_PART, &|w| w.item(&KvPart { bytes: b"v", ..part })),
         one("kv_fetch", tag::KV_FETCH, &|w| w.item(&fetch)),
     ]
+}
+
+/// KV_DOUBTING and each kind of KV_INQUIRY, with the highest numbers.
+pub(crate) fn inquiries(sender: Identity, full: bool) -> Vec<Kind> {
+    let one = |name, body: &Body<'_>| (name, packet(sender, full, |w| section(w, tag::KV_INQUIRY, body)));
+    let last_writer = |w: &mut Writer<'_>| w.bytes(&[0xff; 16]).and_then(|()| w.varint(u64::MAX));
+    let heads = |kind, w: &mut Writer<'_>| {
+        w.u8(kind)?;
+        w.u32(u32::MAX)?;
+        w.u8(0)?;
+        w.blob(&[0, 1])?;
+        // The length of one head.
+        w.varint(36)?;
+        last_writer(w)?;
+        w.varint(u64::MAX)
+    };
+    vec![
+        ("kv_doubting", packet(sender, full, |w| section(w, tag::KV_DOUBTING, |_| Ok(())))),
+        one("kv_inquiry that asks for fates", &|w| ask_fates(w, node(1), 1, u64::MAX - 1)),
+        one("kv_inquiry with fates", &|w| w.bytes(&[1; 6]).and_then(|()| w.varint(u64::MAX))),
+        one("kv_inquiry that asks for the first page", &|w| w.u8(2)),
+        one("kv_inquiry that asks for the last page", &|w| w.u8(2).and_then(|()| last_writer(w))),
+        one("kv_inquiry that asks for heads", &|w| heads(3, w)),
+        one("kv_inquiry with heads", &|w| heads(4, w)),
+    ]
+}
+
+/// Writes a KV_INQUIRY that asks for the fates of one run.
+pub(crate) fn ask_fates(w: &mut Writer<'_>, writer: Identity, first: u64, further: u64) -> Result<(), NoSpace> {
+    w.u8(0)?;
+    w.u32(u32::MAX)?;
+    w.u64(u64::MAX)?;
+    w.bytes(writer.id.as_bytes())?;
+    [writer.generation, first, further].into_iter().try_for_each(|number| w.varint(number))
 }
 
 /// A packet that no honest node writes: many questions in a row.

@@ -10,7 +10,7 @@ use gossip_core::wire::overlay::{LinkKind, LinkSection};
 use gossip_core::wire::{ClusterKey, NoSpace, Writer, tag};
 use gossip_core::{Config, Identity, Lane, NodeId, Stats};
 
-use super::kinds::{node, record, section};
+use super::kinds::{ask_fates, node, record, section};
 use crate::lab::{Lab, packet};
 
 /// Number of packets that fill a table, and of those that come after them.
@@ -79,6 +79,7 @@ fn questions_of_a_member_fill_no_more_than_the_queues() {
         w.item(&LinkSection { kind: LinkKind::Request, token: n as u16 })
     });
     flood("questions about writes", tag::KV_RECEIPT, intents, |n, w| w.item(&Receipt::Question(name(n))));
+    flood("questions about fates", tag::KV_INQUIRY, intents, |n, w| ask_fates(w, name(n), 1, n));
     flood("comparisons of keys", tag::KV_QUESTION, intents, |n, w| {
         w.bytes(&[0, n as u8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0])
     });

@@ -7,10 +7,11 @@ use gossip_core::wire::average::Average;
 use gossip_core::wire::direct::Held;
 use gossip_core::wire::flow::{Question, Report};
 use gossip_core::wire::heads::{Digest, Head};
+use gossip_core::wire::kv::inquiry::{Inquiry, KeyHeads, Run, Stretch};
 use gossip_core::wire::progress::Progress;
 use gossip_core::wire::relay::{Carried, Path};
 use gossip_core::wire::{streamed, tag};
-use gossip_core::{Lane, NodeId, Peer};
+use gossip_core::{Identity, Lane, NodeId, Peer};
 
 use super::{Names, bytes, hex, items};
 
@@ -45,6 +46,8 @@ pub(super) fn of<P: Peer + Display>(tag: u8, body: &[u8], names: Names<'_>) -> V
             )]
         }),
         tag::KV_JOINING => Some(vec!["kv_joining".into()]),
+        tag::KV_DOUBTING => Some(vec!["kv_doubting".into()]),
+        tag::KV_INQUIRY => Inquiry::read(body).ok().map(inquiry),
         tag::BODY_STATUS..=tag::BODY_SPAN => streamed::Section::read(tag, body).ok().map(of_bodies),
         tag::CLUSTER => <&[u8; 9]>::try_from(body).ok().map(|body| {
             let [flags, id @ ..] = body;
@@ -89,6 +92,35 @@ fn of_bodies(section: streamed::Section<'_>) -> Vec<String> {
         streamed::Section::Span(it) => {
             vec![format!("body_span {:08x} first={} bytes={}", it.body.0, it.first, bytes(it.bytes))]
         }
+        other => panic!("{other:?}"),
+    }
+}
+
+fn inquiry(section: Inquiry<'_>) -> Vec<String> {
+    let writer = |it: Identity| format!("{} life={}", hex(it.id.as_bytes()), it.generation);
+    let run = |it: Run| format!("run {} first={} last={}", writer(it.writer), it.first, it.last);
+    let stretch = |it: Stretch| format!("{:?} further={}", it.fate, it.further).to_lowercase();
+    let key = |it: KeyHeads<'_>| {
+        let scope = it.owner.map_or("shared".into(), |owner| format!("owner={}", hex(owner.as_bytes())));
+        format!("{scope} key={} heads={}", bytes(it.key), hex(it.heads))
+    };
+
+    match section {
+        Inquiry::AskFates { number, fingerprint, runs } => items(
+            format!("kv_inquiry ask_fates number={number:08x} fingerprint={fingerprint:016x}"),
+            runs.iter().map(run),
+        ),
+        Inquiry::Fates { number, is_same, stretches } => items(
+            format!("kv_inquiry fates number={number:08x} same={}", u8::from(is_same)),
+            stretches.iter().map(stretch),
+        ),
+        Inquiry::AskPage { after } => {
+            vec![format!("kv_inquiry ask_page after={}", after.map_or("none".into(), writer))]
+        }
+        Inquiry::AskHeads { number, keys } => {
+            items(format!("kv_inquiry ask_heads number={number:08x}"), keys.iter().map(key))
+        }
+        Inquiry::Heads { number, keys } => items(format!("kv_inquiry heads number={number:08x}"), keys.iter().map(key)),
         other => panic!("{other:?}"),
     }
 }

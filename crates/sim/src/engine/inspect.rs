@@ -40,7 +40,7 @@ pub(super) enum Name {
 
 /// Size of a packet's key-value sections, with their tags and lengths.
 pub(super) fn kv_bytes(packet: &[u8]) -> usize {
-    let is_kv = |tag: u8| matches!(tag, tag::KV_ENTRIES..=tag::KV_RECEIPT | tag::KV_QUESTION..=tag::KV_FETCH);
+    let is_kv = |tag: u8| matches!(tag, tag::KV_ENTRIES..=tag::KV_RECEIPT | tag::KV_QUESTION..=tag::KV_FETCH | tag::KV_DOUBTING | tag::KV_INQUIRY);
     section_sizes(packet).filter(|(tag, _)| is_kv(*tag)).map(|(_, bytes)| bytes).sum()
 }
 

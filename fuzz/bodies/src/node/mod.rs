@@ -1,5 +1,6 @@
 //! Fuzz target for nodes: anything that can happen to a node, in any order.
 
+mod forgetting;
 mod retired;
 mod subject;
 
@@ -79,6 +80,7 @@ impl Run {
             0..4 => self.forged(input),
             4 if input.escape() => self.retire(input),
             4 => self.raw(input),
+            5 if input.escape() => self.forget(input),
             5 => self.flood(input),
             6 | 7 => self.pass(input),
             8..11 => self.exchange(input),
@@ -132,12 +134,18 @@ impl Run {
             key: &key,
             state: State::Value { stamp: input.number(), value: &value },
         };
+        self.tell_first(&[Model::States { wants_answer: input.flag(), entries: vec![entry] }]);
+    }
 
+    /// Delivers sections to the first node, in the name of the second one.
+    fn tell_first(&mut self, sections: &[Model<'_>]) {
         let mut ids = Vec::new();
         let mut buf = vec![0; 4096];
         let sender = self.nodes[1].node().identity();
         let mut writer = Writer::new(&mut buf, &mut ids, &self.key, sender, false).expect("room for a header");
-        _ = Model::States { wants_answer: input.flag(), entries: vec![entry] }.write(&mut writer);
+        for section in sections {
+            _ = section.write(&mut writer);
+        }
         let len = writer.finish(&self.key);
         self.nodes[0].receive(self.now, ADDRESSES[1], &mut buf[..len]);
     }

@@ -5,6 +5,9 @@ use std::hash::{DefaultHasher, Hasher as _};
 
 use gossip_core::event_queue::Kind;
 use gossip_core::kv::{KvError, KvMut, Scope};
+use gossip_core::reserved::key::COMMITTEE;
+use gossip_core::wire::kv::inquiry::Inquiry;
+use gossip_core::wire::{ClusterKey, Packet, Section, section_sizes, tag};
 use gossip_core::{Config, Event, Identity, Instant, Lane, Node, NodeId, PacketError, Transmit};
 
 use crate::limits::{self, Given};
@@ -23,6 +26,7 @@ pub(crate) struct Subject {
     has_polled: bool,
     /// Hash of all packets that the node sent.
     sent: DefaultHasher,
+    last_question: u32,
 }
 
 /// State that must not change when a call is refused.
@@ -54,6 +58,7 @@ impl Subject {
             given: Given::default(),
             has_polled: false,
             sent,
+            last_question: 0,
         }
     }
 
@@ -173,7 +178,26 @@ impl Subject {
         })?;
         self.sent.write(&to.to_le_bytes());
         self.sent.write(&buf[..len]);
+        if section_sizes(&buf[..len]).any(|(tag, _)| tag == tag::KV_INQUIRY) {
+            self.note_question(&buf[..len]);
+        }
         Some((to, len))
+    }
+
+    /// Returns the number of the last question that the node sent by KV_INQUIRY.
+    pub(crate) fn last_question(&self) -> u32 {
+        self.last_question
+    }
+
+    fn note_question(&mut self, packet: &[u8]) {
+        let Ok(packet) = Packet::decode::<u64>(&ClusterKey::new(&self.node.config().cluster), packet) else { return };
+        for section in packet.sections::<u64>(self.node.identity().id) {
+            let Section::Unknown(tag::KV_INQUIRY, body) = section else { continue };
+            let inquiry = Inquiry::read(body).expect("the node's own inquiry can be read");
+            if let Inquiry::AskFates { number, .. } | Inquiry::AskHeads { number, .. } = inquiry {
+                self.last_question = number;
+            }
+        }
     }
 
     /// Takes up to `most` events, and checks how many of each kind waited. Each change of a member counts as one. The
@@ -243,9 +267,20 @@ impl Subject {
         }
     }
 
+    /// Returns the number of reserved keys in the store, with the node's own deleted ones.
+    fn reserved_keys(&self) -> usize {
+        let kv = self.node.kv();
+        let mut scopes: BTreeSet<Scope> = kv.iter().map(|entry| entry.scope).collect();
+        scopes.insert(Scope::Own(self.node.identity().id));
+        scopes.remove(&Scope::Shared);
+
+        let own = scopes.into_iter().flat_map(|scope| limits::RESERVED_OWN_KEYS.map(|key| (scope, key)));
+        own.chain([(Scope::Shared, COMMITTEE)]).filter(|(scope, key)| !kv.versions(*scope, key).is_empty()).count()
+    }
+
     fn check_kv(&self) {
         let (kv, config) = (self.node.kv(), self.node.config());
-        let allowed = limits::entries(config, self.given);
+        let allowed = limits::entries(config, self.given) + self.reserved_keys().min(limits::reserved_entries(config));
         assert!(kv.len() + kv.tombstones() <= allowed, "{} keys and {} deleted", kv.len(), kv.tombstones());
         // The iterator leaves out keys without a register.
         assert!(kv.iter().count() <= kv.len());
