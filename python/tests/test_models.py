@@ -79,6 +79,14 @@ class ModelTest(unittest.TestCase):
             self.assertEqual(decode(call(annotated(either), value).data, either), value)
             self.assertEqual(decode(encode(older(amount=5)), either).amount, 5)
 
+    def test_a_union_whose_classes_all_lose_fields_takes_the_one_without_a_fitting_subclass(self) -> None:
+        base = self.model("Base", name=(str, ...))
+        other = self.model("Other", name=(str, ...))
+        _subclass = self.model("Subclass", __base__=base, amount=(int, ...))
+        newer = self.model("Other", name=(str, ...), amount=(int, ...))
+        with self.assertLogs("gossip_mesh"):
+            self.assertIsInstance(decode(encode(newer(name="a", amount=5)), base | other), other)
+
     def test_a_lost_field_of_an_inner_model_causes_a_warning(self) -> None:
         refund = self.model("Refund", __base__=self.change, amount=(int, ...))
         value = self.model("Holder", it=(refund, ...))(it=refund(amount=5))

@@ -17,7 +17,7 @@ from typing import Any, Literal, NamedTuple, TypeVar
 
 from ._annotations import warn_once, written_annotations
 from ._marks import COLLECTIONS, SCALARS, Mark, Marked, dumps, loads, to_json
-from ._models import Fields, has_undecoded_bytes, is_model, lost_fields, restore_unset
+from ._models import Fields, fits_subclass, has_undecoded_bytes, is_model, lost_fields, restore_unset
 from .errors import InvalidInput
 
 # Collects the warnings about lost fields and types while one choice of a union is tried.
@@ -252,6 +252,8 @@ def _read_union(kind: object, choices: list[Reader], node: Any) -> Any:
         # The value that was sent is one that is written in the same way, or else one that has all its fields.
         same = [it for it in fitting if _is_written_as(it.value, node)]
         fitting = same or [it for it in fitting if not it.losses] or fitting
+        # Programs for 0.1.4 rely on this last resort.
+        fitting = [it for it in fitting if not (it.losses and fits_subclass(type(it.value), _plain(node)))] or fitting
     chosen = fitting[0]
     if any(it.value != chosen.value for it in fitting[1:]):
         hint = "give each class a field that tells it from the others, such as a Literal"

@@ -64,6 +64,13 @@ def lost_fields(value: object, node: object) -> Iterator[tuple[type, set[str]]]:
             yield type(model), lost
 
 
+def fits_subclass(kind: type[object], node: object) -> bool:
+    """Whether a subclass of a model has a field for each key of a JSON object."""
+    if not isinstance(node, dict) or not hasattr(kind, "model_fields"):
+        return False
+    return any(not node.keys() - _keys(it, node).values() or fits_subclass(it, node) for it in kind.__subclasses__())
+
+
 def has_undecoded_bytes(value: Any, node: object) -> bool:
     """Whether a value that was read from `node` has taken some text for bytes, letter by letter."""
     if hasattr(value, "get_secret_value"):
