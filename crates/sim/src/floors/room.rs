@@ -61,7 +61,7 @@ pub(super) struct Threshold {
     at_most: Option<f64>,
     at_least: Option<f64>,
     p50_at_most: Option<f64>,
-    /// Replaces the default bound on the worst seed, for time or bytes with a known long tail.
+    /// Replaces the default bound on the worst seed, for time or bytes whose tail is known.
     worst: Option<f64>,
 }
 
