@@ -223,3 +223,14 @@ fn a_node_that_wakes_does_not_follow_the_old_searches_for_it() {
     cluster.until(2, "3 is back", |cluster| down_at(cluster, 3).is_empty());
     assert_eq!(accusations(&mut cluster, 3), []);
 }
+
+#[test]
+fn a_lone_accuser_waits_longer_than_the_patience() {
+    // Node 3 could confirm the suspicion of node 2, and the other way round.
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    cluster.crash(2);
+    cluster.crash(3);
+    cluster.run_for(Config::lan().membership.suspicion.patience * 2);
+    assert_eq!(verdicts(&cluster), 0);
+    cluster.until(60, "it decides alone", |cluster| held_down_by(cluster, 1) == 2);
+}

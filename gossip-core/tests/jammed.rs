@@ -111,42 +111,36 @@ fn assert_recovers(name: &str, limit: Limit) {
 
 /// Steps: count in a new key, and delete it.
 #[test]
-#[ignore = "jam"]
 fn a_budget_that_is_full_of_deleted_counters_recovers() {
     assert_recovers("counters-memory", Limit::Memory);
 }
 
 /// Steps: count in a new key, and delete it.
 #[test]
-#[ignore = "jam"]
 fn a_store_whose_entries_are_all_deleted_counters_recovers() {
     assert_recovers("counters-entries", Limit::Entries);
 }
 
 /// Steps: set a new key, and delete it. Node 3 was down, and does not return.
 #[test]
-#[ignore = "jam"]
 fn a_budget_that_is_full_of_tombstones_recovers() {
     assert_recovers("tombstones-memory", Limit::Memory);
 }
 
 /// Steps: set a new key, and delete it.
 #[test]
-#[ignore = "jam"]
 fn a_store_whose_entries_are_all_tombstones_recovers() {
     assert_recovers("tombstones-entries", Limit::Entries);
 }
 
 /// Steps: count in a new field of `map`, and remove that field.
 #[test]
-#[ignore = "jam"]
 fn a_map_that_is_full_of_deleted_counters_recovers() {
     assert_recovers("counter-fields", Limit::ValueSize);
 }
 
 /// Steps: set a new key beside node 2. After the first refusal, delete one of these keys.
 #[test]
-#[ignore = "jam"]
 fn a_budget_that_refused_deletions_can_be_emptied() {
     let mut unlimited = Cluster::joined(1, &Config::lan());
     unlimited.node(1).restore(Instant::ZERO, &fs::read(file("deletions-memory")).unwrap()).unwrap();

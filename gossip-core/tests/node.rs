@@ -26,6 +26,7 @@ mod direct;
 mod event_kinds;
 mod explanations;
 mod floods;
+mod forgetting;
 mod former_members;
 mod gaps;
 mod hostile;

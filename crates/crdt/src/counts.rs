@@ -15,18 +15,22 @@ use crate::{Codec, Content, Context, Dot, Pen, Typed, Value as _, Writer};
 pub struct DeletedCount<W: Writer> {
     /// The writes that it holds.
     pub dots: Context<W>,
-    /// The writers whose totals it records, outside of a ledger.
+    /// The writers that may count on from a total that it records, outside of a ledger.
     pub writers: Vec<W>,
     pub has_ledger: bool,
     pub bytes: usize,
 }
 
+/// Takes the dot of a total, and that of its start record.
+pub(crate) type ShowTotal<'a, W> = &'a mut dyn FnMut(&Dot<W>, Option<&Dot<W>>);
+
 /// The questions that counters and sketches both answer.
 pub(crate) trait Counts<W: Writer> {
     fn deleted(&self) -> Option<DeletedCount<W>>;
 
-    /// Calls `show` with the dot of each total, and with that of its start record.
-    fn each_total(&self, show: &mut dyn FnMut(&Dot<W>, Option<&Dot<W>>));
+    fn has_ledger(&self) -> bool;
+
+    fn each_total(&self, show: ShowTotal<'_, W>);
 
     /// Whether a reset has recorded just this total.
     fn has_removed(&self, total: &Dot<W>) -> bool;
@@ -40,8 +44,7 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
         deleted
     }
 
-    /// Calls `show` with the dot of each total, and with that of its start record.
-    pub fn each_total(&self, show: &mut dyn FnMut(&Dot<W>, Option<&Dot<W>>)) {
+    pub fn each_total(&self, show: ShowTotal<'_, W>) {
         self.each_count(&mut |counts| counts.each_total(show));
     }
 
@@ -52,17 +55,23 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
         is_removed
     }
 
-    /// Deletes content that has expired. Unlike a reset, it keeps no earlier records and no ledgers.
-    pub fn delete_expired(&mut self, pen: &mut Pen<'_, W>) {
+    /// Deletes content that has expired. Unlike a reset, it keeps no ledgers, and no earlier records of writers that are gone.
+    pub fn delete_expired(&mut self, pen: &mut Pen<'_, W>, is_gone: &dyn Fn(&W) -> bool) {
         for typed in &mut self.kinds {
             match typed {
-                Typed::Counter(counter) => counter.totals.delete_expired(pen),
-                Typed::Sketch(sketch) => sketch.totals.delete_expired(pen),
-                Typed::Map(map) => map.values.values_mut().for_each(|inner| inner.delete_expired(pen)),
+                Typed::Counter(counter) => counter.totals.delete_expired(pen, is_gone),
+                Typed::Sketch(sketch) => sketch.totals.delete_expired(pen, is_gone),
+                Typed::Map(map) => map.values.values_mut().for_each(|inner| inner.delete_expired(pen, is_gone)),
                 _ => (),
             }
         }
         self.reset(pen);
+    }
+
+    pub(crate) fn has_ledger(&self) -> bool {
+        let mut has_ledger = false;
+        self.each_count(&mut |counts| has_ledger |= counts.has_ledger());
+        has_ledger
     }
 
     fn each_count(&self, show: &mut dyn FnMut(&dyn Counts<W>)) {

@@ -233,12 +233,11 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         });
         self.expires = match (before.is_empty(), new.is_empty()) {
             (_, true) => self.expires,
-            (true, false) => other.expires,
-            (false, false) => match (was_visible, other.is_visible()) {
-                (true, false) => self.expires,
-                (false, true) => other.expires,
-                _ => self.expires.zip(other.expires).map(|(a, b)| a.max(b)),
-            },
+            _ if was_visible && !other.is_visible() && self.is_visible() => self.expires,
+            (false, false) if was_visible || !other.is_visible() => {
+                self.expires.zip(other.expires).map(|(a, b)| a.max(b))
+            }
+            _ => other.expires,
         };
         self.heads = before;
         self.heads.extend(new);

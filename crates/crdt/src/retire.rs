@@ -3,7 +3,7 @@
 use core::fmt::Debug;
 
 use crate::totals::{Census, Retirement};
-use crate::{Codec, Content, Pen, Typed, Writer};
+use crate::{Codec, Content, Pen, Typed, Value as _, Writer};
 
 #[doc(hidden)]
 impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
@@ -13,7 +13,9 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
             match typed {
                 Typed::Counter(counter) => counter.totals.retire(pen, terms),
                 Typed::Sketch(sketch) => sketch.totals.retire(pen, terms),
-                Typed::Map(map) => map.values.values_mut().for_each(|inner| inner.retire(pen, terms)),
+                Typed::Map(map) => {
+                    map.values.values_mut().filter(|field| field.may_retire()).for_each(|it| it.retire(pen, terms));
+                }
                 _ => (),
             }
         }
@@ -26,12 +28,21 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
         census
     }
 
+    /// A deleted field gets no first ledger. That would hide the writers that must confirm its deletion.
+    fn may_retire(&self) -> bool {
+        self.is_written() || self.has_ledger()
+    }
+
     fn add_to(&self, census: &mut Census, writer: &W, selects: &dyn Fn(&W) -> bool) {
         for typed in &self.kinds {
             match typed {
                 Typed::Counter(counter) => counter.totals.add_to(census, writer, selects),
                 Typed::Sketch(sketch) => sketch.totals.add_to(census, writer, selects),
-                Typed::Map(map) => map.values.values().for_each(|inner| inner.add_to(census, writer, selects)),
+                Typed::Map(map) => {
+                    for field in map.values.values() {
+                        field.add_to(census, writer, if field.may_retire() { selects } else { &|_| false });
+                    }
+                }
                 _ => (),
             }
         }

@@ -8,7 +8,7 @@ use gossip_collections::BTreeMap;
 
 use crate::codec::{Codec, DecodeError, Reader, read_map};
 use crate::context::Context;
-use crate::counts::{Counts, DeletedCount};
+use crate::counts::{Counts, DeletedCount, ShowTotal};
 use crate::dot::{Dot, Pen, Writer};
 use crate::ledger::{Ledger, id_of};
 use crate::store::Dots;
@@ -223,15 +223,18 @@ impl<W: Writer, T: Total> Totals<W, T> {
 
     /// Removes all, and records the totals on which other writers may still be counting.
     ///
-    /// A total without a start record is that of version 0.1.4 or older. Its writer begins at zero after the expiry, and
-    /// does not say so. A record would be subtracted from that new total.
-    pub(crate) fn delete_expired(&mut self, pen: &mut Pen<'_, W>) {
-        let mut removed = self.removed();
-        removed.retain(|writer, _| writer != pen.writer() && !self.totals.of(writer).is_empty());
-        removed.retain(|writer, _| self.start_of(writer).is_some());
-        for (dot, total) in self.totals.iter() {
-            if let Some(known) = removed.get_mut(&dot.writer) {
-                keep_later(known, &(dot.counter, total.clone()));
+    /// A writer without a start record may have version 0.1.4 or older. It begins at zero after the expiry, and does not
+    /// say so. So its base becomes zero. That base still keeps older records from applying to its total.
+    pub(crate) fn delete_expired(&mut self, pen: &mut Pen<'_, W>, is_gone: &dyn Fn(&W) -> bool) {
+        let mut removed = Removed::new();
+        for (writer, tally) in self.named_tallies().iter().filter(|(writer, _)| *writer != pen.writer()) {
+            let (counter, base) = &tally.removed;
+            // The record that this one replaces must win, wherever a copy of it is left.
+            let zero_from = counter.saturating_sub(u64::from(*base != T::default()));
+            if tally.is_written() && self.start_of(writer).is_some() {
+                removed.insert(writer.clone(), tally.last.clone());
+            } else if zero_from > 0 && !is_gone(writer) {
+                removed.insert(writer.clone(), (zero_from, T::default()));
             }
         }
         *self = Self::default();
@@ -335,11 +338,18 @@ impl<W: Writer, T: Total> Counts<W> for Totals<W, T> {
         }
         let mut dots = Context::new();
         self.visit(&mut |writer, counter| dots.insert_run(writer.clone(), counter, counter));
-        let writers = self.removed().keys().cloned().collect();
-        Some(DeletedCount { dots, writers, has_ledger: self.frozen().next().is_some(), bytes: self.size() })
+        // A deleter that keeps no totals is newer than 0.1.4, so its own next count starts at zero.
+        let is_one_deletion = self.totals.is_empty() && self.records.iter().count() == 1;
+        let may_count_on = |writer: &&W| !is_one_deletion || self.records.of(writer).is_empty();
+        let writers = self.removed().keys().filter(may_count_on).cloned().collect();
+        Some(DeletedCount { dots, writers, has_ledger: self.has_ledger(), bytes: self.size() })
     }
 
-    fn each_total(&self, show: &mut dyn FnMut(&Dot<W>, Option<&Dot<W>>)) {
+    fn has_ledger(&self) -> bool {
+        self.frozen().next().is_some()
+    }
+
+    fn each_total(&self, show: ShowTotal<'_, W>) {
         self.totals.iter().for_each(|(total, _)| show(total, self.start_of(&total.writer)));
     }
 

@@ -54,13 +54,11 @@ fn check(seeds: Range<u64>, hazards: Hazards) -> BTreeMap<Limit, usize> {
 }
 
 #[test]
-#[ignore = "unmended"]
 fn all_hazards_together_leave_the_right_values() {
     check(seeds(0..size(16, 1000)), Hazards::ALL);
 }
 
 #[test]
-#[ignore = "unmended"]
 fn ttls_alone_leave_the_right_values() {
     let mut hazards = Hazards::NONE;
     hazards.ttls = true;
@@ -68,7 +66,6 @@ fn ttls_alone_leave_the_right_values() {
 }
 
 #[test]
-#[ignore = "unmended"]
 fn limits_and_lost_disks_leave_the_right_values() {
     let mut hazards = Hazards::ALL;
     hazards.ttls = false;
@@ -86,7 +83,6 @@ fn a_seed_repeats_its_history() {
 }
 
 #[test]
-#[ignore = "unmended"]
 fn sessions_and_rate_limits_run_for_a_month_in_four_megabytes() {
     let hours = size(20, 30 * 24);
     let absence = size(1..18, 10 * 24..17 * 24);

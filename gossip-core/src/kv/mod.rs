@@ -449,7 +449,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
 
     fn settle(&mut self, cx: &mut Cx<'_, P>, from: Option<&Source<'_, P>>) {
         if let Some(from) = from {
-            self.inquirer.sender_doubts = false;
+            self.inquirer.end_packet();
             self.request_priority_keys(cx, from);
         }
         #[cfg(not(feature = "broadcast"))]

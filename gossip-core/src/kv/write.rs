@@ -26,6 +26,8 @@ use super::data::key::Key;
 use super::data::lifetime::{THIS_RUN, ends_with_run, is_hidden, is_shown};
 use super::data::store::Size;
 use super::forget::room::Claim;
+#[cfg(feature = "values")]
+use super::forget::witnesses::may_be_running;
 #[cfg(feature = "broadcast")]
 use super::sending::pending::MIN_LARGE_ITEM_SIZE;
 use super::version::generation_of;
@@ -535,7 +537,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         item.write(writer, previous_counter, |content, pen| {
             #[cfg(feature = "values")]
             if was_hidden {
-                content.delete_expired(pen);
+                content.delete_expired(pen, &|other| !may_be_running(&self.cx, *other));
             }
             let result = change(content, pen);
             // A member that misses this write takes the old plain value for gone when it expires.

@@ -208,8 +208,12 @@ impl<P: Peer> KvState<P> {
         // A later total includes the one that it replaces, and may have expired here. Only a deletion ends their start.
         #[cfg(feature = "values")]
         incoming.content().each_total(&mut |total, start| {
-            if !local.covers(total) && start.is_some_and(|start| !self.is_sure(start) || self.store.holds(start)) {
+            let Some(start) = start.filter(|_| !local.covers(total)) else { return };
+            if !self.is_sure(start) || self.store.holds(start) {
                 judged.remove(total);
+            } else if !judged.contains(total) && !local.covers(start) {
+                // The record of that deletion has expired. Without any base, an older record would apply to the total.
+                judged.remove(start);
             }
         });
         judged

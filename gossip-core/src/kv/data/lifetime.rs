@@ -14,7 +14,7 @@ pub(in crate::kv) const THIS_RUN: Duration = Duration::from_millis(1 << 47);
 const DELETED: Duration = Duration::from_millis(1 << 46);
 /// A reserved lifetime is recognised for this time, about 140 years.
 const TOLERANCE: Duration = Duration::from_millis(1 << 42);
-/// The age of a younger deletion is neither sent nor saved.
+/// The age of a younger deletion is not sent.
 const MIN_AGE: Duration = Duration::from_secs(30);
 
 fn is_reserved(item: &Item, lifetime: Duration, now: Instant) -> bool {
@@ -51,7 +51,7 @@ pub(in crate::kv) fn age(item: &Item, now: Instant) -> Option<Duration> {
     item.expires.filter(|_| is_reserved(item, DELETED, now)).map(|at| (now + DELETED).since(at))
 }
 
-/// Returns the expiry time to send or to save.
-pub(in crate::kv) fn encoded_expiry(item: &Item, now: Instant) -> Option<Instant> {
+/// Returns the expiry time to send.
+pub(in crate::kv) fn sent_expiry(item: &Item, now: Instant) -> Option<Instant> {
     item.expires.filter(|_| age(item, now).is_none_or(|age| age >= MIN_AGE))
 }

@@ -14,7 +14,7 @@ use gossip_crdt::{Codec, Context, Dot, Reader, Value as _};
 use super::inquiry::Intent;
 use super::witnesses::{Witnesses, is_cluttered};
 use crate::identity::{Identity, NodeId};
-use crate::kv::data::item::Item;
+use crate::kv::data::item::{Held, Item};
 use crate::kv::data::key::Key;
 use crate::kv::data::lifetime::{age, is_hidden};
 use crate::kv::repair::pull::patience;
@@ -38,6 +38,8 @@ const SILENCE: Duration = Duration::from_secs(60);
 /// Maximum number of keys in one search, and of witnesses that are asked at once.
 const MAX_SEARCHED: usize = 256;
 const MAX_ASKED: usize = 64;
+/// Maximum number of heads of a key in a question.
+const MAX_HEADS: usize = 16;
 /// Bytes of a key in a question, besides its name and for each head.
 const KEY_BYTES: usize = 4;
 const HEAD_BYTES: usize = 32;
@@ -55,8 +57,8 @@ pub(in crate::kv) struct Purger {
     /// The number of the open question, and its keys.
     number: u32,
     checks: Vec<Check>,
-    /// The witnesses that have not answered it, each with the number of tries.
-    unanswered: Vec<(NodeId, u8)>,
+    /// The witnesses that have not answered it, each with the number of tries. A later run cannot answer for them.
+    unanswered: Vec<(Identity, u8)>,
     /// The number of other members that had not left when it began.
     members: usize,
     silent_until: BTreeMap<Identity, Instant>,
@@ -139,8 +141,12 @@ impl<P: Peer> KvState<P> {
         keys: List<'_, KeyHeads<'_>>,
     ) {
         let has_merged = |listed: &KeyHeads<'_>| {
-            let item = self.store.open(&key_of(listed)).unwrap_or_default();
-            heads_of(listed).is_some_and(|heads| item.is_deletion() || heads.iter().all(|head| item.covers(head)))
+            let covers = |head: &Dot<Identity>| match self.store.get(&key_of(listed)) {
+                Some(Held::Rich(item)) => item.covers(head),
+                // This node holds no total, or only one that has expired.
+                Some(Held::Plain { .. }) | None => true,
+            };
+            heads_of(listed).is_some_and(|heads| heads.iter().all(covers))
         };
         let keys = keys.iter().take(MAX_ASKED).filter(has_merged).map(|listed| key_of(&listed)).collect();
         self.send_inquiry(cx, from.addr, Intent::Heads { number, keys });
@@ -157,7 +163,7 @@ impl<P: Peer> KvState<P> {
         let mut keys = keys.iter();
         section.items(|list| {
             let Some(key) = keys.next() else { return Ok(false) };
-            write_heads(key, self.store.open(key).unwrap_or_default().heads(), list)
+            write_heads(key, &self.store.get(key).map_or_else(|| self.store.dots(key), Held::heads), list)
         });
         Ok(())
     }
@@ -171,7 +177,7 @@ impl<P: Peer> KvState<P> {
         keys: List<'_, KeyHeads<'_>>,
     ) {
         let purger = &mut self.purger;
-        let asked = purger.unanswered.iter().rposition(|(witness, _)| *witness == from.sender.id);
+        let asked = purger.unanswered.iter().rposition(|(witness, _)| *witness == from.sender);
         let Some(index) = asked.filter(|_| number == purger.number) else { return };
         purger.unanswered.swap_remove(index);
 
@@ -254,6 +260,11 @@ impl<P: Peer> KvMut<'_, P> {
             purger.searched = purger.keys.range::<Key, _>((after, Bound::Unbounded)).next().cloned();
             let Some(key) = purger.searched.clone() else { break };
             let Some(check) = self.check_of(key, &answers) else { continue };
+            if check.heads.len() > MAX_HEADS {
+                // Many members have deleted the key at once. A write joins their heads, for the next search.
+                self.write_purge(&check.key, &Context::new());
+                continue;
+            }
             for (_, witnesses) in &check.counts {
                 match witnesses {
                     Witnesses::Writers(writers) => asked.extend(writers.iter().copied()),
@@ -267,7 +278,8 @@ impl<P: Peer> KvMut<'_, P> {
                 break;
             }
         }
-        self.state.purger.unanswered = asked.iter().map(|witness| (*witness, 0)).collect();
+        let rows = asked.iter().filter_map(|witness| self.cx.table.find(*witness));
+        self.state.purger.unanswered = rows.map(|index| (self.cx.table.row(index).member, 0)).collect();
     }
 
     /// Returns the check of a key, if it is due at this node. `answers` tells which members are worth a question.
@@ -311,7 +323,7 @@ impl<P: Peer> KvMut<'_, P> {
         for index in (0..state.purger.unanswered.len()).rev().take(cx.budget.cap(MAX_ASKED)) {
             let (witness, tries) = &mut state.purger.unanswered[index];
             *tries += 1;
-            let row = cx.table.find(*witness).map(|index| cx.table.row(index));
+            let row = cx.table.find(witness.id).map(|index| cx.table.row(index)).filter(|it| it.member == *witness);
             if let Some(addr) = row.filter(|_| *tries <= TRIES).map(|row| row.addr.clone()) {
                 state.purger.due = state.purger.due.max(cx.now + patience(cx, &addr));
                 state.send_inquiry(cx, &addr, Intent::AskHeads);
@@ -324,7 +336,7 @@ impl<P: Peer> KvMut<'_, P> {
 
     fn purge_confirmed(&mut self) {
         for check in core::mem::take(&mut self.state.purger.checks) {
-            let Some(item) = self.state.store.get(&check.key).map(|held| held.open()) else { continue };
+            let Some(item) = self.state.store.get(&check.key).map(Held::open) else { continue };
             let dots = self.confirmed(&check, &item);
             if dots.is_empty() {
                 continue;
@@ -334,16 +346,19 @@ impl<P: Peer> KvMut<'_, P> {
                 if item.content().covered_by(&dots) {
                     self.state.store_item(&self.cx, &check.key, Item::default());
                 }
-                continue;
+            } else {
+                self.write_purge(&check.key, &dots);
             }
-
-            let expires = item.expires.filter(|_| item.is_visible()).map(|at| at.since(self.cx.now));
-            let options = WriteOptions { expires, expect: None };
-            self.is_upkeep = true;
-            // After a failure the key stays, and `Kv::deleted_counters` shows it.
-            _ = self.update_with(check.key.scope(), check.key.name(), &options, |content, _| purge(content, &dots));
-            self.is_upkeep = false;
         }
+    }
+
+    fn write_purge(&mut self, key: &Key, dots: &Context<Identity>) {
+        let expires = self.state.facade(self.cx.now).expires_in(key.scope(), key.name());
+        let options = WriteOptions { expires, expect: None };
+        self.is_upkeep = true;
+        // After a failure the key stays, and `Kv::deleted_counters` shows it.
+        _ = self.update_with(key.scope(), key.name(), &options, |content, _| purge(content, dots));
+        self.is_upkeep = false;
     }
 
     /// Returns the writes of the counters that all their witnesses have confirmed, and that are unchanged since.

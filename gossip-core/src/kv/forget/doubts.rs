@@ -5,6 +5,7 @@
 //!
 //! The lists may also name held and unseen writes, which keeps their runs long. Those entries have no effect.
 
+use gossip_collections::SmallVec;
 use gossip_crdt::{Context, Dot};
 
 use crate::identity::Identity;
@@ -130,14 +131,15 @@ impl DoubtList {
             self.growth = 0;
         }
 
-        let size_before = self.size_of(writer);
+        let [older_before, recent_before] = self.sizes_of(writer);
         self.older.remove_run(&writer, first, last);
         if is_doubted {
             self.recent.insert_run(writer, first, last);
         } else {
             self.recent.remove_run(&writer, first, last);
         }
-        self.growth = (self.growth + self.size_of(writer)).saturating_sub(size_before);
+        let [older, recent] = self.sizes_of(writer);
+        self.growth = (self.growth + older.saturating_sub(older_before) + recent).saturating_sub(recent_before);
 
         if let Some(changed) = &mut self.changed {
             changed.insert_run(writer, first, last);
@@ -147,9 +149,8 @@ impl DoubtList {
         }
     }
 
-    fn size_of(&self, writer: Identity) -> usize {
-        let runs = self.halves().map(|half| half.of(&writer).len());
-        runs.iter().filter(|runs| **runs > 0).map(|runs| runs + RUNS_PER_WRITER).sum()
+    fn sizes_of(&self, writer: Identity) -> [usize; 2] {
+        self.halves().map(|half| half.of(&writer).len()).map(|runs| runs + runs.min(1) * RUNS_PER_WRITER)
     }
 }
 
@@ -177,7 +178,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Returns the runs of a range that this node has not seen.
-    pub(in crate::kv) fn unseen(&self, (writer, first, last): Range) -> gossip_collections::SmallVec<[(u64, u64); 4]> {
+    pub(in crate::kv) fn unseen(&self, (writer, first, last): Range) -> SmallVec<[(u64, u64); 4]> {
         match self.context.runs(writer) {
             [] => missing(&[(first, last)], self.context.seen(writer).into_iter()),
             runs => missing(&[(first, last)], runs.iter().copied()),
@@ -223,10 +224,20 @@ mod tests {
         let mut list = Doubts::new(100).dropped;
         for counter in (2..=2000).step_by(2) {
             list.insert((writer, counter, counter));
-            assert!(list.size_of(writer) <= 202);
+            assert!(list.older.len() + list.recent.len() <= 202);
             assert!(list.contains(&Dot::new(writer, counter.saturating_sub(180).max(2))));
         }
         assert!(!list.contains(&Dot::new(writer, 2)));
+    }
+
+    #[test]
+    fn writes_that_are_doubted_again_and_again_stay_bounded() {
+        let writer = Identity::new(NodeId::from_name("a"), 1);
+        let mut list = Doubts::new(100).skipped;
+        for round in 1..=20 {
+            (1..=100 * round).for_each(|number| list.insert((writer, 2 * number, 2 * number)));
+            assert!(list.older.len() + list.recent.len() <= 202);
+        }
     }
 
     #[test]
@@ -236,7 +247,7 @@ mod tests {
         list.insert((writer, 1, u64::MAX));
         for counter in (2..=2000).step_by(2) {
             list.remove((writer, counter, counter));
-            assert!(list.size_of(writer) <= 202);
+            assert!(list.older.len() + list.recent.len() <= 202);
         }
     }
 }

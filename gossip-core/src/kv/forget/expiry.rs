@@ -12,6 +12,7 @@ use crate::kv::data::lifetime::is_hidden;
 use crate::kv::{KvState, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
+use crate::time::earliest;
 
 impl<P: Peer> KvState<P> {
     /// Ends the keys that have expired.
@@ -33,6 +34,15 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn emit_removal(&self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) {
         if let Some(head) = item.heads().last() {
             self.emit_key_event(cx, key, Version::from(head), Visibility { before: true, after: false });
+        }
+    }
+
+    /// Takes the earlier expiry of another member's state with the same heads.
+    pub(in crate::kv) fn adopt_expiry(&mut self, cx: &Cx<'_, P>, key: &Key, other: &Item) {
+        let Some(mut item) = self.store.open_unless_hidden(key).filter(Item::is_visible) else { return };
+        if item.heads() == other.heads() && other.is_visible() {
+            item.expires = earliest([item.expires, other.expires]).map(|at| at.max(cx.now));
+            self.store.put(key, item, None);
         }
     }
 

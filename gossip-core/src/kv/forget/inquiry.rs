@@ -32,6 +32,8 @@ const MAX_DOUBLINGS: u32 = 7;
 const PAUSE_PER_BYTE: Duration = Duration::from_millis(8);
 /// Number of waits for an answer, or for the listed writes, after which a round is given up.
 const TRIES: u8 = 6;
+/// Time after which a round asks for no further fates.
+const MAX_ASKING_TIME: Duration = Duration::from_secs(60);
 /// Maximum number of runs in a question.
 const MAX_RUNS: usize = 32;
 /// A question joins the runs of a writer that are at most this far apart.
@@ -63,13 +65,19 @@ pub(in crate::kv) struct Inquirer<P> {
     idle_since: Instant,
     /// The number of rounds since the last write was skipped.
     pub(super) futile_rounds: u32,
-    /// Whether the packet that is being read says that its sender has doubts.
-    pub(in crate::kv) sender_doubts: bool,
+    /// Whether the packet that is being read says that its sender has doubts, and whether it has had an inquiry.
+    sender_doubts: bool,
+    has_read_inquiry: bool,
 }
 
 impl<P> Inquirer<P> {
     pub(in crate::kv) fn new(now: Instant) -> Self {
-        Self { round: None, idle_since: now, futile_rounds: 0, sender_doubts: false }
+        Self { round: None, idle_since: now, futile_rounds: 0, sender_doubts: false, has_read_inquiry: false }
+    }
+
+    pub(in crate::kv) fn end_packet(&mut self) {
+        self.sender_doubts = false;
+        self.has_read_inquiry = false;
     }
 }
 
@@ -83,6 +91,7 @@ struct Round<P> {
     /// The writes that leave the list of skipped ones, once this node has all writes of the member.
     settled: Context<Identity>,
     coverage: Coverage,
+    began: Instant,
     retry_at: Instant,
     tries: u8,
 }
@@ -138,6 +147,7 @@ impl<P: Peer> KvState<P> {
                 open: runs_of(&self.doubts.skipped),
                 settled: Context::new(),
                 coverage: Coverage::new(),
+                began: cx.now,
                 retry_at: cx.now,
                 tries: 0,
             });
@@ -175,7 +185,8 @@ impl<P: Peer> KvState<P> {
     }
 
     pub(crate) fn handle_inquiry(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, body: &[u8]) {
-        if !cx.config.kv.enabled || !from.is_known() {
+        let is_repeated = core::mem::replace(&mut self.inquirer.has_read_inquiry, true);
+        if !cx.config.kv.enabled || !from.is_known() || is_repeated {
             return;
         }
         match Inquiry::read(body) {
@@ -231,7 +242,7 @@ impl<P: Peer> KvState<P> {
         dropped.runs().for_each(|(writer, first, last)| self.doubts.dropped.insert((*writer, first, last)));
         round.settled.join(&dropped);
 
-        if round.settled.len() > cx.budget.cap_small(MIN_CAPACITY) {
+        if round.settled.len() > cx.budget.cap_small(MIN_CAPACITY) || cx.now >= round.began + MAX_ASKING_TIME {
             round.open.clear();
         }
         if is_same && round.open.is_empty() {

@@ -14,4 +14,4 @@ pub(super) mod inquiry;
 mod remains;
 pub(super) mod room;
 #[cfg(feature = "values")]
-mod witnesses;
+pub(super) mod witnesses;

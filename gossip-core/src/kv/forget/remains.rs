@@ -5,7 +5,10 @@
 
 use core::time::Duration;
 
+use gossip_crdt::Dot;
+
 use crate::config::Safeguard;
+use crate::identity::Identity;
 use crate::kv::KvState;
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
@@ -48,9 +51,15 @@ impl<P: Peer> KvState<P> {
             let expired_at = item.expires.filter(|at| !self.stability.has_heard_all_since(*at))?;
             return Some(cx.now.since(expired_at)).filter(|time| *time < ttl);
         };
-        let is_stable = |head| self.stability.is_stable(head) || self.context.runs(head.writer).is_empty();
+        // A write behind a lost one never becomes stable, and neither does a retired one.
+        let overdue = age.saturating_sub(ttl);
+        let has_heard_all = self.stability.has_heard_all_since(cx.now.saturating_sub(overdue));
+        let is_stable = |head: &Dot<Identity>| {
+            let is_behind_gap = self.context.through(head.writer) < head.counter;
+            self.stability.is_stable(head) || self.context.is_retired(head) || is_behind_gap && has_heard_all
+        };
         let waits = cx.config.keeps(Safeguard::Stability) && !item.heads().iter().all(is_stable);
-        waits.then(|| age.saturating_sub(ttl))
+        waits.then_some(overdue)
     }
 
     pub(super) fn forget_remains(&mut self, cx: &Cx<'_, P>, key: &Key) {

@@ -32,6 +32,10 @@ pub(in crate::kv) enum Claim {
     Remote = 15,
 }
 
+fn max_reserved_keys<P>(cx: &Cx<'_, P>) -> usize {
+    cx.config.membership.max_members.saturating_mul(RESERVED_KEYS_PER_MEMBER)
+}
+
 impl<P: Peer> KvState<P> {
     /// Applies the node's budget. The store must be empty.
     pub(crate) fn keep_to(&mut self, cx: &Cx<'_, P>) {
@@ -60,7 +64,9 @@ impl<P: Peer> KvState<P> {
     ) -> Result<(), KvError> {
         let growth = self.store.growth(key, item);
         let is_remains = item.is_deletion() || is_hidden(item, cx.now);
-        let is_deletion = growth.keys == 0 && (is_remains || !item.is_visible());
+        // The record of a deleted counter may be a little larger than the counter.
+        let may_grow = claim == Claim::Local || self.store.size().bytes + growth.bytes <= cx.budget.keys;
+        let is_deletion = growth.keys == 0 && (is_remains || !item.is_visible() && may_grow);
         let needs_no_room = is_deletion || is_remains && claim == Claim::Remote;
         if needs_no_room || key.is_reserved() && self.has_reserved_room(cx, key, growth) {
             return Ok(());
@@ -78,8 +84,13 @@ impl<P: Peer> KvState<P> {
     ) -> Result<(), KvError> {
         // Other members have filled the store of a node that refuses keys. It must still be able to write.
         let sixteenths = if claim == Claim::Local && self.has_refused_keys() { 16 } else { claim as usize };
-        let max_entries = cx.config.kv.max_entries;
-        let used = self.store.size();
+        let mut max_entries = cx.config.kv.max_entries;
+        let mut used = self.store.size();
+        if claim == Claim::Remote {
+            // The writer may have got the reserved keys only after this write.
+            max_entries = max_entries.saturating_add(self.store.reserved().keys.min(max_reserved_keys(cx)));
+            used.bytes -= self.store.reserved().bytes.min(cx.budget.keys / 16);
+        }
         if growth.keys > 0 && used.keys + growth.keys > max_entries {
             return Err(KvError::Full { max: max_entries });
         }
@@ -101,10 +112,9 @@ impl<P: Peer> KvState<P> {
     /// Reserved keys may take a sixteenth of the share, however full the store is. The only shared one always fits.
     fn has_reserved_room(&self, cx: &Cx<'_, P>, key: &Key, growth: Size) -> bool {
         let used = self.store.reserved();
-        let max_keys = cx.config.membership.max_members.saturating_mul(RESERVED_KEYS_PER_MEMBER);
         let shared_bytes = if key.scope() == Scope::Shared { cx.budget.value } else { 0 };
         let max_bytes = (cx.budget.keys / 16).saturating_add(shared_bytes);
-        (used.keys + growth.keys <= max_keys || shared_bytes > 0) && used.bytes + growth.bytes <= max_bytes
+        (used.keys + growth.keys <= max_reserved_keys(cx) || shared_bytes > 0) && used.bytes + growth.bytes <= max_bytes
     }
 
     /// Forgets the oldest remains until the store fits its limits, with so many further keys.

@@ -5,7 +5,7 @@
 //! - A writer that has missed the deletion counts on from its total. So each running writer must confirm.
 //! - A writer has counted on, and has ended since. Any member may hold that total, so all must confirm.
 //! - A member that has missed the deletion moves a total into a ledger. So all must confirm, unless room is short and the
-//!   key is far from a ledger.
+//!   store has no ledger, and is far from one.
 //!
 //! A writer that this node has forgotten cannot be asked, and neither can those in a ledger. They have until the horizon.
 
@@ -22,8 +22,8 @@ use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// A key is far from a ledger if it has this much room. That holds more than 500 further writers.
-const LEDGER_DISTANCE: usize = 16 * 1024;
+/// A key is far from a ledger if half of `kv.max_value` is free, and at least these bytes.
+const MIN_LEDGER_DISTANCE: usize = 2048;
 /// Room is short if one in so many of the store's places has a deleted counter.
 const PLACES_PER_DELETED_COUNTER: usize = 32;
 
@@ -48,6 +48,12 @@ pub(super) fn is_cluttered<P>(cx: &Cx<'_, P>, deleted: &[DeletedCount<Identity>]
     deleted.len() > 1 && bytes >= cx.config.kv.max_value.min(cx.budget.value) / 4
 }
 
+/// Whether a writer is the present run of another member. That member may be down.
+pub(in crate::kv) fn may_be_running<P: Peer>(cx: &Cx<'_, P>, writer: Identity) -> bool {
+    let row = cx.table.find(writer.id).map(|index| cx.table.row(index)).filter(|_| writer.id != cx.me.id);
+    row.is_some_and(|row| row.status != Status::Left && writer >= writer_of(row.member, 0))
+}
+
 impl<P: Peer> KvMut<'_, P> {
     /// `age` is the time since the whole key was deleted.
     pub(super) fn situation(
@@ -62,10 +68,11 @@ impl<P: Peer> KvMut<'_, P> {
         let is_half_full = used.keys >= max_entries / 2 || used.bytes >= cx.budget.keys / 2;
         let has_many = state.store.deleted_counters() > max_entries / PLACES_PER_DELETED_COUNTER;
         let is_crowded = state.is_crowded(cx);
-        let is_large = content.size() + LEDGER_DISTANCE > cx.config.kv.max_value;
+        let max_value = cx.config.kv.max_value.min(cx.budget.value);
+        let is_large = content.size() + MIN_LEDGER_DISTANCE.max(max_value / 2) > max_value;
         Situation {
             is_room_short: is_half_full || has_many || is_crowded || is_cluttered(cx, deleted),
-            is_near_ledger: is_crowded || is_large || content.census(cx.me, &|_| false).ledger_bytes > 0,
+            is_near_ledger: is_crowded || is_large || state.retiring.has_had_ledger,
             is_past_horizon: age.is_some_and(|age| age >= HORIZON),
         }
     }
@@ -78,11 +85,12 @@ impl<P: Peer> KvMut<'_, P> {
         let mut needs_all = is_near_ledger || !is_room_short;
         let mut running = Vec::new();
         for writer in &count.writers {
-            match self.cx.table.find(writer.id).map(|index| self.cx.table.row(index)) {
-                _ if writer.id == self.cx.me.id => needs_all |= *writer != self.state.writer_identity(*self.cx.me),
-                Some(row) if row.status == Status::Left || *writer < writer_of(row.member, 0) => needs_all = true,
-                Some(_) => running.push(writer.id),
-                None => needs_horizon = true,
+            if may_be_running(&self.cx, *writer) {
+                running.push(writer.id);
+            } else if self.cx.table.find(writer.id).is_some() {
+                needs_all |= *writer != self.state.writer_identity(*self.cx.me);
+            } else {
+                needs_horizon = true;
             }
         }
 

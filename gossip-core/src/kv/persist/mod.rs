@@ -13,7 +13,6 @@ use self::annex::Annex;
 pub(crate) use self::changes::{Position, Replay, Tracking};
 use super::data::item::{Item, expires_in, is_of};
 use super::data::key::Key;
-use super::data::lifetime::encoded_expiry;
 use super::repair::sync::Range;
 use super::version::generation_of;
 use super::{Kv, KvState, Scope, Version};
@@ -247,7 +246,7 @@ pub(super) fn put_item(out: &mut Vec<u8>, now: Instant, key: &Key, item: &Item) 
         }
     }
     put_blob(out, key.name());
-    let left = expires_in(encoded_expiry(item, now), now).unwrap_or(u64::MAX);
+    let left = expires_in(item.expires, now).unwrap_or(u64::MAX);
     out.extend_from_slice(&left.to_be_bytes());
     let len = item.size();
     out.reserve(size_of::<u32>() + len);

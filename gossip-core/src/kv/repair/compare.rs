@@ -259,6 +259,7 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn handle_states(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, states: States<'_>) {
         let mut told = Vec::new();
         let mut offered_again = Vec::new();
+        let mut reduced = None;
         self.note_received(from.addr, states.entries.bytes() + 1);
         for entry in states.entries.iter() {
             let Some((key, item)) = read_entry(&entry, cx.now) else {
@@ -267,6 +268,12 @@ impl<P: Peer> KvState<P> {
             };
             self.note_theirs(cx, from.addr, &key, &item);
             let outcome = self.take_state(cx, &key, &item, states.wants_answer, &mut told);
+            if item.heads().is_empty() && outcome == JoinOutcome::Changed {
+                reduced = Some(key.clone());
+            } else if reduced.as_ref() == Some(&key) {
+                self.adopt_expiry(cx, &key, &item);
+            }
+
             // The sender tells which writes are gone once it sees that its state has arrived.
             let is_taken = !states.wants_answer && outcome == JoinOutcome::Changed && !item.is_deletion();
             if is_taken && !self.store.dots(&key).iter().all(|dot| item.covers(dot)) {
@@ -309,10 +316,15 @@ impl<P: Peer> KvState<P> {
         // An answer shows that the member has been given it.
         let lacks_state = wants_answer && !known.is_deletion() && !known.heads().iter().all(|head| item.covers(head));
         let is_behind = !outlived.is_empty() || lacks_state && !gone.is_empty() || self.store.is_hidden(key);
-        told.extend((wants_answer && is_behind).then(|| State::Of(key.clone())));
         if !lacks_state && !item.is_deletion() {
-            told.extend(gone.into_iter().map(|dot| State::Gone(key.clone(), dot)));
+            // A head that is gone may have prolonged the key. This state is sent after "gone", with the right expiry.
+            let has_expiry = known.is_visible() && known.expires.is_some() && !self.expiring_by_date.contains(key);
+            told.extend((wants_answer && has_expiry && !gone.is_empty()).then(|| State::Of(key.clone())));
+            // The member ignores a tombstone that a delta has skipped.
+            let deleted = outlived.into_iter().filter(|_| known.is_deletion());
+            told.extend(gone.into_iter().chain(deleted).map(|dot| State::Gone(key.clone(), dot)));
         }
+        told.extend((wants_answer && is_behind).then(|| State::Of(key.clone())));
         outcome
     }
 

@@ -193,7 +193,7 @@ impl<P: Peer> KvState<P> {
         // Several members may answer the same request. Begin at a random range, so that their first packets differ.
         let first = cx.rng.below(ranges.len());
         ranges.rotate_left(first);
-        if page.after.is_none() && self.stalemates.is_repeated(cx.now, page.fingerprints.0) {
+        if (page.after.is_none() || page.reply) && self.stalemates.is_repeated(cx.now, page.fingerprints.0) {
             begin_near_the_end(cx, &mut ranges);
         }
         let to = self.answer_target(cx, from.addr, &ranges, count_versions(&ranges));

@@ -113,11 +113,11 @@ impl<P: Peer> KvState<P> {
             since: unchanged.filter(|_| census.ledger_bytes > 0).map_or(cx.now, |watched| watched.since),
             ledger_bytes: census.ledger_bytes,
             is_open: census.selected_bytes > 0 || census.has_siblings,
-            value_bytes: item.content().size() - census.ledger_bytes - census.start_bytes,
-            reserve_bytes: 0,
+            value_bytes: item.content().size() - census.ledger_bytes,
+            reserve_bytes: census.start_bytes,
         };
         if is_tight(cx, &watched) {
-            watched.reserve_bytes = self.reserve_bytes(cx, item);
+            watched.reserve_bytes += self.reserve_bytes(cx, item);
         }
         self.retiring.watched.insert(key.clone(), watched);
     }

@@ -69,9 +69,9 @@ struct Watched {
     revision: u64,
     since: Instant,
     ledger_bytes: usize,
-    /// The size of its content without the ledgers.
+    /// The size of its content without the ledgers. Older members count all of it against the limit.
     value_bytes: usize,
-    /// The part of that size which does not count against the limit.
+    /// The part of that size which this node does not count.
     reserve_bytes: usize,
     /// Whether it has totals outside of its ledgers, or sibling ledgers.
     is_open: bool,
@@ -91,7 +91,7 @@ pub(super) struct Retiring {
     #[cfg(feature = "values")]
     watched: BTreeMap<Key, Watched>,
     #[cfg(feature = "values")]
-    has_had_ledger: bool,
+    pub(super) has_had_ledger: bool,
     /// The last writer whose keys were searched for small counters.
     #[cfg(feature = "values")]
     searched: Option<crate::Identity>,

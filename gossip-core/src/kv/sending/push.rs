@@ -13,7 +13,7 @@ use crate::identity::Identity;
 use crate::kv::data::item::{Item, expires_in, is_of};
 use crate::kv::data::join::JoinOutcome;
 use crate::kv::data::key::Key;
-use crate::kv::data::lifetime::encoded_expiry;
+use crate::kv::data::lifetime::sent_expiry;
 use crate::kv::data::store::Store;
 use crate::kv::{Blob, Intent, KvState, Scope, Version};
 use crate::peer::Peer;
@@ -204,7 +204,7 @@ pub(crate) fn with_entry<R>(
             State::Full(&encoded_item)
         }
     };
-    let expires = expires_in(encoded_expiry(item, now), now);
+    let expires = expires_in(sent_expiry(item, now), now);
     let is_own_key = matches!(key.scope(), Scope::Own(_));
     use_entry(&Entry { writer: dot.writer, counter: dot.counter, own: is_own_key, expires, key: key.name(), state })
 }

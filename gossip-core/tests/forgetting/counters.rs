@@ -1,0 +1,157 @@
+//! A deleted counter frees its room, and its count never returns.
+
+use super::*;
+
+fn deleted_counters(cluster: &Cluster) -> Vec<usize> {
+    cluster.each(|node| node.kv().deleted_counters())
+}
+
+#[test]
+fn a_deleted_counter_becomes_a_tombstone_and_its_writers_keep_their_ids() {
+    let mut cluster = cluster_of(3, None);
+    let first = cluster.add(1, 1000, LASTING);
+    cluster.run(1);
+    cluster.delete(2, "count");
+    cluster.run(1);
+    assert_eq!(deleted_counters(&cluster), [1; 3]);
+    cluster.run(12);
+    assert_eq!(deleted_counters(&cluster), [0; 3]);
+
+    assert_eq!(cluster.add(1, 1, LASTING).life, first.life);
+    cluster.run(1);
+    assert_eq!(cluster.counts(), [1; 3]);
+}
+
+#[test]
+fn a_writer_that_is_cut_off_holds_the_record_although_room_is_short() {
+    let mut config = config();
+    config.kv.max_entries = 16;
+    config.membership.forget_after = Duration::from_secs(60);
+    let mut cluster = Cluster::joined(2, &config);
+    cluster.tick = Duration::from_millis(10);
+    cluster.add(1, 1000, LASTING);
+    cluster.run(1);
+    cluster.cut = |_, _| true;
+    cluster.delete(2, "count");
+    cluster.run(200);
+    cluster.add(1, 1, LASTING);
+    cluster.heal();
+    assert_eq!(cluster.counts(), [1; 2]);
+}
+
+#[test]
+fn any_member_may_hold_the_last_total_of_a_writer_that_has_ended() {
+    let mut config = config();
+    config.kv.max_entries = 16;
+    let mut cluster = Cluster::joined(3, &config);
+    cluster.tick = Duration::from_millis(10);
+    cluster.add(1, 1000, LASTING);
+    cluster.run(1);
+    cluster.cut = |a, b| a == 2 || b == 2;
+    cluster.delete(2, "count");
+    cluster.add(1, 1, LASTING);
+    cluster.run(3);
+
+    cluster.cut = |a, b| a == 3 || b == 3;
+    cluster.boot(1, config, None);
+    cluster.join(1, 2);
+    cluster.run(100);
+    cluster.heal();
+    assert_eq!(cluster.counts(), [1; 3]);
+}
+
+#[test]
+fn a_deletion_beside_an_expiry_leaves_the_new_count() {
+    for seconds in [4, 100] {
+        let mut cluster = cluster_of(2, None);
+        cluster.add(1, 1000, ttl(3));
+        cluster.run(1);
+        cluster.cut = |_, _| true;
+        cluster.delete(2, "count");
+        cluster.run(seconds);
+        cluster.add(1, 1, LASTING);
+        cluster.heal();
+        assert_eq!(cluster.counts(), [1; 2]);
+    }
+}
+
+#[test]
+fn counters_and_fields_come_and_go_while_a_reader_is_down() {
+    let mut cluster = cluster_of(3, Some(1_000_000));
+    cluster.crash(3);
+    for number in 0..500 {
+        let name = format!("client/{number}");
+        let field = Blob::from(name.as_bytes());
+        cluster.kv(1).update(SHARED, name.as_bytes(), |it, pen| it.counter().add(pen, 1)).unwrap();
+        let counted = cluster.kv(1).update(SHARED, b"map", |content, pen| {
+            content.map().update(pen, field.clone(), |it, pen| it.counter().add(pen, 1));
+        });
+        counted.unwrap();
+        cluster.until(5, "both have them", Cluster::is_same);
+
+        cluster.delete(2, &name);
+        cluster.kv(2).update(SHARED, b"map", |it, pen| it.map().remove(pen, &field)).unwrap();
+        cluster.run_for(Duration::from_millis(50));
+    }
+    cluster.heal();
+    assert_eq!(cluster.each(|node| node.kv().len()), [0; 2]);
+}
+
+#[test]
+fn the_record_of_a_forgotten_writer_goes_after_the_horizon_despite_restarts() {
+    let mut cluster = cluster_of(1, None);
+    cluster.boot(2, config(), None);
+    cluster.add(2, 1000, LASTING);
+    let counted = cluster.save(2);
+    cluster.crash(2);
+    cluster.load(1, &counted);
+    cluster.delete(1, "count");
+
+    cluster.tick = Duration::from_secs(3600);
+    for day in 1..=33 {
+        cluster.run(24 * 3600);
+        cluster.reboot(1);
+        assert!(day >= 30 || deleted_counters(&cluster) == [1], "day {day}");
+    }
+    assert_eq!(deleted_counters(&cluster), [0]);
+}
+
+#[test]
+fn an_older_deletion_is_not_subtracted_after_a_later_one_has_expired() {
+    // After the longer time node 3 has forgotten the hidden key.
+    for seconds in [100, 5] {
+        let mut cluster = cluster_of(3, None);
+        cluster.add(1, 1000, ttl(3));
+        cluster.run(1);
+        cluster.cut = |a, b| a == 2 || b == 2;
+        cluster.delete(2, "count");
+        cluster.run(4);
+        cluster.add(1, 100, LASTING);
+        cluster.run(1);
+
+        cluster.cut = |_, _| true;
+        cluster.delete(3, "count");
+        cluster.add(3, 5, ttl(3));
+        cluster.add(1, 10, LASTING);
+        cluster.run(seconds);
+        cluster.add(3, 1, LASTING);
+        cluster.heal();
+        assert!([[11; 3], [111; 3]].contains(&cluster.counts().try_into().unwrap()), "{:?}", cluster.counts());
+    }
+}
+
+#[test]
+fn a_counter_that_many_members_delete_at_once_frees_its_room() {
+    let mut cluster = cluster_of(2, None);
+    cluster.add(1, 1000, LASTING);
+    let counted = cluster.save(1);
+    for at in 10..80 {
+        cluster.boot(at, config(), None);
+        cluster.load(at, &counted);
+        cluster.delete(at, "count");
+        let deleted = cluster.save(at);
+        cluster.crash(at);
+        cluster.load(1, &deleted);
+    }
+    cluster.until(120, "it is purged", |cluster| deleted_counters(cluster) == [0; 2]);
+}

@@ -1,0 +1,150 @@
+//! One member's clock deletes nothing at the others.
+
+use super::*;
+
+#[test]
+fn a_reader_that_misses_a_renewal_deletes_nothing() {
+    // After the longer cut the reader has forgotten the hidden keys, too.
+    for seconds in [15, 200] {
+        let mut cluster = cluster_of(3, None);
+        cluster.add(2, 1000, ttl(10));
+        cluster.insert(2, "cart", "apples", ttl(10));
+        cluster.run(1);
+        cluster.cut = |a, b| a == 3 || b == 3;
+        cluster.add(1, 37, LASTING);
+        cluster.insert(1, "cart", "milk", ttl(1000));
+        cluster.run(seconds);
+        assert_eq!(cluster.counts(), [1037, 1037, 0]);
+
+        cluster.heal();
+        assert_eq!(cluster.counts(), [1037; 3]);
+        assert_eq!(cluster.sizes("cart"), [2; 3]);
+    }
+}
+
+#[test]
+fn a_total_stays_although_its_successor_has_expired_at_its_writer() {
+    let mut cluster = cluster_of(2, None);
+    cluster.add(1, 1000, ttl(10));
+    cluster.run(1);
+    cluster.cut = |_, _| true;
+    let expired = cluster.add(1, 100, ttl(10));
+    cluster.add(2, 10, LASTING);
+    cluster.run(15);
+    cluster.heal();
+    assert_eq!(cluster.counts(), [1010; 2]);
+    assert_ne!(cluster.add(1, 1, LASTING).life, expired.life, "its next total would contradict the expired one");
+}
+
+#[test]
+fn an_expired_key_is_absent_for_readers_and_writers() {
+    let mut cluster = cluster_of(2, None);
+    cluster.add(1, 1000, ttl(2));
+    cluster.run(3);
+    let kv = cluster.nodes[&2].kv();
+    assert_eq!((kv.len(), kv.tombstones(), kv.expires_in(SHARED, b"count")), (0, 0, None));
+    assert_eq!(kv.versions(SHARED, b"count"), []);
+
+    cluster.add(2, 1, WriteOptions { expect: Some(gossip_core::kv::Expect::Absent), ..LASTING });
+    cluster.run(1);
+    assert_eq!(cluster.counts(), [1; 2]);
+}
+
+#[test]
+fn a_count_starts_at_zero_although_a_slower_clock_still_shows_the_old_one() {
+    let mut cluster = cluster_of(2, None);
+    cluster.add(1, 1000, ttl(10));
+    cluster.run(1);
+    let now = cluster.now;
+    cluster.node(2).handle_sleep(now, Duration::from_secs(10));
+    cluster.add(2, 1, ttl(100));
+    cluster.add(1, 10, ttl(100));
+    cluster.heal();
+    assert_eq!(cluster.counts(), [11; 2]);
+}
+
+#[test]
+fn expired_content_does_not_flow_into_a_key_that_was_written_anew() {
+    let mut cluster = cluster_of(2, None);
+    cluster.cut = |_, _| true;
+    cluster.insert(1, "cart", "old", ttl(2));
+    cluster.run(20);
+    cluster.insert(2, "cart", "new", LASTING);
+    cluster.heal();
+    assert_eq!(cluster.sizes("cart"), [1; 2]);
+}
+
+#[test]
+fn a_deletion_has_no_say_in_the_expiry() {
+    let mut cluster = cluster_of(2, None);
+    cluster.kv(1).set_with(SHARED, b"session", b"old", &ttl(10)).unwrap();
+    cluster.run(1);
+    cluster.delete(2, "session");
+    cluster.kv(1).set_with(SHARED, b"session", b"renewed", &ttl(10)).unwrap();
+    cluster.run(5);
+    assert!(cluster.has(1, "session") && cluster.has(2, "session"));
+    cluster.run(6);
+    assert!(!cluster.has(1, "session") && !cluster.has(2, "session"));
+}
+
+#[test]
+fn an_update_renews_a_plain_value_that_it_keeps() {
+    let mut cluster = cluster_of(2, None);
+    cluster.kv(1).set_with(SHARED, b"session", b"v", &ttl(5)).unwrap();
+    cluster.run(1);
+    cluster.cut = |_, _| true;
+    cluster.kv(1).update(SHARED, b"session", |_, _| ()).unwrap();
+    cluster.run(10);
+    cluster.heal();
+    assert!(cluster.has(1, "session") && cluster.has(2, "session"));
+}
+
+#[test]
+fn a_restored_node_counts_the_time_for_which_it_was_off() {
+    let mut cluster = cluster_of(1, None);
+    cluster.kv(1).set_with(SHARED, b"short", b"v", &ttl(5)).unwrap();
+    let mut writes = gossip_core::kv::Writes::default();
+    let last = cluster.add(1, 1, ttl(100));
+    assert!(writes.push(cluster.nodes[&1].kv(), last));
+    let saved = [cluster.save(1), writes.take()];
+    cluster.run(10);
+
+    for bytes in saved {
+        cluster.boot(1, config(), None);
+        cluster.load(1, &bytes);
+        assert!(!cluster.has(1, "short"));
+        assert_eq!(cluster.nodes[&1].kv().expires_in(SHARED, b"count"), Some(Duration::from_secs(90)));
+    }
+}
+
+#[test]
+fn a_wrong_date_deletes_nothing_and_its_member_gets_the_keys_back() {
+    let mut cluster = cluster_of(2, None);
+    cluster.kv(2).set_with(SHARED, b"plain", b"v", &ttl(1000)).unwrap();
+    cluster.add(2, 5, ttl(1000));
+    cluster.run(1);
+    let snapshot = cluster.save(2);
+    cluster.boot(2, config(), None);
+    let now = cluster.now;
+    cluster.node(2).handle_wall_clock(now, 2 * START_UNIX_MS);
+    cluster.load(2, &snapshot);
+    assert!(cluster.nodes[&2].kv().is_empty());
+    cluster.heal();
+    assert_eq!(cluster.each(|node| node.kv().len()), [2; 2]);
+}
+
+#[test]
+fn a_deleted_write_does_not_prolong_a_key_that_was_written_anew() {
+    let mut cluster = cluster_of(2, None);
+    cluster.insert(2, "cart", "old", LASTING);
+    cluster.run(1);
+    cluster.cut = |_, _| true;
+    cluster.delete(1, "cart");
+    cluster.run(30);
+    let now = cluster.now;
+    cluster.node(1).force_leave(now, crate::cluster::id(2)).unwrap();
+    cluster.run(60);
+    cluster.insert(1, "cart", "new", ttl(100));
+    cluster.heal();
+    assert_eq!(cluster.each(|node| node.kv().expires_in(SHARED, b"cart").is_some()), [true; 2]);
+}
