@@ -33,15 +33,22 @@ pub struct Pen<'a, W: Writer> {
     writer: W,
     last: u64,
     context: &'a mut Context<W>,
-    /// Whether it writes a key of a store. Such a key travels whole, and its replicas may forget it.
-    pub(crate) is_in_store: bool,
+    /// See [`Self::allow_forgetting`].
+    pub(crate) may_forget: bool,
 }
 
 impl<'a, W: Writer> Pen<'a, W> {
     /// A pen that records its dots in `context`. None if the writer has fewer than about 2^32 counters left.
     pub fn new(writer: W, context: &'a mut Context<W>) -> Option<Self> {
         let last = context.last(&writer);
-        (last < u64::MAX - (1 << 32)).then_some(Self { writer, last, context, is_in_store: false })
+        (last < u64::MAX - (1 << 32)).then_some(Self { writer, last, context, may_forget: false })
+    }
+
+    /// Writes counters and sketches so that a replica may forget them: a count gets a start record, and a reset keeps
+    /// no totals. Such a value must travel whole, or as a [`Change`](crate::Change).
+    #[doc(hidden)]
+    pub fn allow_forgetting(&mut self) {
+        self.may_forget = true;
     }
 
     #[cfg(feature = "values")]

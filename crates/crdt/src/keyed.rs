@@ -185,7 +185,6 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         let mut context = Context::new();
         context.insert_run(me, 1, last);
         let mut pen = Pen::new(me, &mut context)?;
-        pen.is_in_store = true;
         let result = change(&mut self.content, &mut pen);
         // A change that only removes uses no dot in the content, but it is a write all the same.
         let counter = context.last(&me).max(last + 1);

@@ -102,7 +102,7 @@ impl<W: Writer, T: Total> Totals<W, T> {
     /// Changes the writer's total. The second argument of `change` is the writer's total at the last reset.
     pub(crate) fn change(&mut self, pen: &mut Pen<'_, W>, change: impl FnOnce(&mut T, &T)) {
         let mut tally = self.tally_of(pen.writer());
-        if pen.is_in_store {
+        if pen.may_forget {
             self.start(pen, &mut tally);
         }
         keep_later(&mut tally.last, &tally.removed);
@@ -215,10 +215,11 @@ impl<W: Writer, T: Total> Totals<W, T> {
         }
         let mut ledger = joined(self.frozen().chain(other.frozen())).map(Cow::into_owned);
         ledger.iter_mut().for_each(Ledger::reset);
-        self.records.replace(&pen.dot(), Record::new(removed, ledger.map(freeze)));
-        if pen.is_in_store {
-            self.totals.clear();
+        if pen.may_forget {
+            // A late total takes its writer out of an old batch. It must do so at each replica that folds the batch.
+            self.totals.retain(|dot, _| ledger.as_ref().is_some_and(|it| it.get(id_of(&dot.writer, 0)).is_some()));
         }
+        self.records.replace(&pen.dot(), Record::new(removed, ledger.map(freeze)));
     }
 
     /// Removes all, and records the totals on which other writers may still be counting.

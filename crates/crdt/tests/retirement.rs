@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use gossip_crdt::{Causal, Codec as _, Content, Retirement, Value as _};
+use gossip_crdt::{Causal, Codec as _, Content, Pen, Retirement, Value as _};
 use proptest::prelude::*;
 
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +52,14 @@ impl Replica {
     }
 }
 
+/// Replica 1 writes as version 0.1.4 does, and the others as today's store does.
+fn pen_of<'a, 'b>(replica: usize, pen: &'a mut Pen<'b, u64>) -> &'a mut Pen<'b, u64> {
+    if replica != 1 {
+        pen.allow_forgetting();
+    }
+    pen
+}
+
 #[derive(Clone)]
 struct World(Vec<Replica>);
 
@@ -68,12 +76,14 @@ impl World {
             Step::Add(at) => {
                 let amount = 1 + self.0.iter().fold(0, |all, replica| all | replica.added);
                 let replica = &mut self.0[at];
-                replica.state.write(replica.writer, |content, pen| content.counter().add(pen, amount as i64));
+                replica
+                    .state
+                    .write(replica.writer, |content, pen| content.counter().add(pen_of(at, pen), amount as i64));
                 replica.added |= amount;
             }
             Step::Reset(at) => {
                 let replica = &mut self.0[at];
-                replica.state.write(replica.writer, Content::reset);
+                replica.state.write(replica.writer, |content, pen| content.reset(pen_of(at, pen)));
                 replica.removed = replica.added;
             }
             Step::Retire(at) => {
@@ -164,6 +174,14 @@ proptest! {
         let state = &world.0[0].state;
         prop_assert_eq!(&Causal::from_bytes(&state.to_bytes()).unwrap(), state);
     }
+}
+
+#[test]
+fn a_reset_of_a_late_total_does_not_change_the_sum_of_a_batch() {
+    use Step::{Add, Horizon, Reset, Retire};
+    let late_total = [Add(2), Horizon(3), Add(2), Retire(1), Horizon(3)];
+    let concurrent_folds = [Reset(0), Retire(1), Retire(0), Horizon(3)];
+    assert!(World::after(3, &[&[Add(0)][..], &late_total, &concurrent_folds].concat()).is_exact());
 }
 
 /// The horizon is needed: a total of 3 does not tell how much of it a sum has.

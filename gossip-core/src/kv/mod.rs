@@ -50,6 +50,7 @@ pub(crate) use sending::hand_over::WriteHandOver;
 pub use version::{KvEvent, Pen, Scope, Version};
 pub use write::{Expect, KvMut, WriteOptions};
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use gossip_collections::BTreeSet;
@@ -172,7 +173,7 @@ pub(crate) struct KvState<P> {
     /// Another member is known to have this node's writes up to this counter.
     confirmed_through: u64,
     /// The progress of catching up with the keys of one chosen member, if the application has asked for that.
-    catching_up: Option<CatchingUp<P>>,
+    catching_up: Option<Box<CatchingUp<P>>>,
     /// Whether this node's probes announce that it is still joining, and so may lack keys.
     pub(crate) is_joining: bool,
     /// The writes that wait to be pushed to random members, if the broadcast tree is not in use.
@@ -207,7 +208,7 @@ pub(crate) struct KvState<P> {
     /// The application's functions for combining concurrent values, each with the key prefix that it applies to.
     merge_functions: Vec<(Vec<u8>, Merge)>,
     /// Tracks the changes for the next record of the journal on disk. `None` if the node keeps no journal.
-    pub(crate) tracking: Option<Tracking>,
+    pub(crate) tracking: Option<Box<Tracking>>,
 }
 
 impl<P: Peer> KvState<P> {
@@ -442,6 +443,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
         self.ask_if_due(cx);
         self.expire(cx);
         self.forget_old_remains(cx);
+        self.review_refusals(cx.now, cx.table.len() == 1);
         self.serving.encodings.drop_idle(cx.now);
         #[cfg(feature = "broadcast")]
         self.early_changes.trim(cx);

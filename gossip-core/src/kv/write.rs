@@ -24,7 +24,7 @@ use super::data::item::{Held, Item, counted_size};
 use super::data::join::Visibility;
 use super::data::key::Key;
 use super::data::lifetime::{THIS_RUN, ends_with_run, is_hidden, is_shown};
-use super::data::store::Size;
+use super::data::size::Size;
 use super::forget::room::Claim;
 #[cfg(feature = "values")]
 use super::forget::witnesses::may_be_running;
@@ -535,6 +535,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let expiring_value = item.expires.and(item.content().as_register()).and_then(|_| first_value(item.content()));
 
         item.write(writer, previous_counter, |content, pen| {
+            pen.allow_forgetting();
             #[cfg(feature = "values")]
             if was_hidden {
                 content.delete_expired(pen, &|other| !may_be_running(&self.cx, *other));

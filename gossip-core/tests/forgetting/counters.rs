@@ -155,3 +155,40 @@ fn a_counter_that_many_members_delete_at_once_frees_its_room() {
     }
     cluster.until(120, "it is purged", |cluster| deleted_counters(cluster) == [0; 2]);
 }
+
+#[test]
+fn a_record_stays_while_its_writer_lacks_the_last_total_of_a_witness() {
+    let mut cluster = cluster_of(1, None);
+    let mut small_values = config();
+    small_values.kv.max_value = 1000;
+    cluster.boot(2, small_values, None);
+    cluster.join(2, 1);
+    cluster.add(1, 1000, LASTING);
+    cluster.run(3);
+
+    // Member 2 refuses the key from now on.
+    cluster.delete(2, "count");
+    cluster.insert(1, "count", &"x".repeat(2000), LASTING);
+    cluster.add(1, 1, LASTING);
+    cluster.run(60);
+    assert_eq!(cluster.counts(), [1, 0]);
+}
+
+#[test]
+fn a_record_stays_while_a_witness_lacks_the_deletion() {
+    let mut config = config();
+    config.kv.max_entries = 16;
+    config.kv.sync_interval = Duration::from_secs(20);
+    let mut cluster = Cluster::joined(2, &config);
+    cluster.add(1, 1000, LASTING);
+    cluster.run(3);
+    cluster.cut = |_, _| true;
+    cluster.delete(2, "count");
+    cluster.run(1);
+
+    cluster.cut = |_, _| false;
+    cluster.until(120, "the record is purged", |cluster| deleted_counters(cluster)[1] == 0);
+    cluster.add(1, 1, LASTING);
+    cluster.heal();
+    assert_eq!(cluster.counts(), [1; 2]);
+}

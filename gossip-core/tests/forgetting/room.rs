@@ -168,3 +168,34 @@ fn a_reserved_key_takes_no_place_from_a_concurrent_write() {
     cluster.heal();
     assert_eq!(cluster.each(|node| node.kv().len()), [17; 2]);
 }
+
+#[test]
+fn another_member_can_overwrite_all_keys_of_a_full_store() {
+    let mut cluster = cluster_of(2, MEMORY);
+    cluster.add(1, 1, ttl(100));
+    let keys = fill(&mut cluster, 1);
+    cluster.heal();
+    for number in 0..keys {
+        cluster.kv(2).set(SHARED, format!("k{number}").as_bytes(), b"w").unwrap();
+    }
+    cluster.add(2, 1, ttl(100));
+    cluster.heal();
+    assert!(cluster.nodes[&1].kv().iter().all(|entry| entry.value == b"w"));
+}
+
+#[test]
+fn a_partial_view_outlasts_a_restart() {
+    let mut cluster = with_full_member(|_| ());
+    cluster.crash(1);
+    let now = cluster.now;
+    let record = cluster.node(2).take_changes(now);
+    cluster.reboot(2);
+    cluster.run(60);
+    assert!(cluster.node(2).has_refused_keys());
+
+    cluster.boot(2, config(), None);
+    let mut recovery = cluster.node(2).recover(now);
+    recovery.record(&record).unwrap();
+    recovery.finish();
+    assert!(cluster.node(2).has_refused_keys());
+}

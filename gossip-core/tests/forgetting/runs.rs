@@ -102,3 +102,14 @@ fn new_members_do_not_keep_the_key_of_a_dead_owner_alive() {
 fn a_shared_key_has_no_run() {
     assert_eq!(cluster_of(1, None).kv(1).set_with(SHARED, b"key", b"", &THIS_RUN), Err(KvError::NotOwnKey));
 }
+
+#[test]
+fn a_key_of_a_run_goes_when_its_owner_is_removed() {
+    let mut cluster = serving();
+    cluster.crash(2);
+    cluster.run(10);
+    let now = cluster.now;
+    cluster.node(1).force_leave(now, id(2)).unwrap();
+    cluster.run(7);
+    assert_eq!(values(&cluster), [""]);
+}

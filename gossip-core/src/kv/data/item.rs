@@ -53,11 +53,25 @@ pub(crate) fn counted_size(item: &Item, max_value: usize) -> usize {
 }
 
 /// An item as the store keeps it. `Plain` holds one value from one write without an expiry time, in a quarter of the
-/// space. `Rich` holds any other item.
+/// space. `Successor` is such a value that has replaced those of other writers. `Rich` holds any other item.
 #[derive(Debug)]
 pub(crate) enum Held {
     Plain { writer: Arc<Identity>, counter: u64, stamp: Stamp, value: Value },
+    Successor(Box<Successor>),
     Rich(Box<Item>),
+}
+
+#[derive(Debug)]
+pub(crate) struct Successor {
+    plain: Held,
+    past: Box<[Dot<Identity>]>,
+}
+
+/// Returns the write, the stamp and the value of an item that holds just one value, for ever.
+pub(super) fn lasting_value(item: &Item) -> Option<(Dot<Identity>, Stamp, &Blob)> {
+    let mut values = item.content().as_register().filter(|_| item.expires.is_none())?.values();
+    let (dot, stamp, value) = values.next()?;
+    (values.next().is_none() && item.heads() == [*dot]).then_some((*dot, stamp, value))
 }
 
 /// The bytes of a [`Held::Plain`] item.
@@ -116,12 +130,11 @@ impl Deref for Value {
 impl Held {
     /// Converts an item to its stored form. `intern_writer` returns the shared copy of a writer's identity.
     pub(crate) fn new(item: Item, intern_writer: impl FnOnce(Identity) -> Arc<Identity>) -> Self {
-        match item.as_plain() {
-            Some((dot, Some((stamp, value)))) if item.expires.is_none() => {
-                Self::Plain { writer: intern_writer(dot.writer), counter: dot.counter, stamp, value: Value::new(value) }
-            }
-            _ => Self::Rich(Box::new(item)),
-        }
+        let Some((dot, stamp, value)) = lasting_value(&item) else { return Self::Rich(Box::new(item)) };
+        let plain =
+            Self::Plain { writer: intern_writer(dot.writer), counter: dot.counter, stamp, value: Value::new(value) };
+        let past: Box<[_]> = item.past().collect();
+        if past.is_empty() { plain } else { Self::Successor(Box::new(Successor { plain, past })) }
     }
 
     /// Returns a copy of the item in its full form, which can be changed or merged.
@@ -130,6 +143,11 @@ impl Held {
             Self::Plain { writer, counter, stamp, value } => {
                 Item::value(Dot::new(**writer, *counter), *stamp, value.to_blob())
             }
+            Self::Successor(successor) => {
+                let mut item = successor.plain.open();
+                successor.past.iter().for_each(|dot| item.outlived(dot));
+                item
+            }
             Self::Rich(item) => Item::clone(item),
         }
     }
@@ -137,6 +155,7 @@ impl Held {
     pub(crate) fn heads(&self) -> SmallVec<[Dot<Identity>; 2]> {
         match self {
             Self::Plain { writer, counter, .. } => SmallVec::from_iter([Dot::new(**writer, *counter)]),
+            Self::Successor(successor) => successor.plain.heads(),
             Self::Rich(item) => SmallVec::from_slice(item.heads()),
         }
     }
@@ -144,14 +163,14 @@ impl Held {
     /// Returns the item's latest writes, and all earlier ones that still contribute to its content.
     pub(crate) fn dots(&self) -> SmallVec<[Dot<Identity>; 2]> {
         match self {
-            Self::Plain { .. } => self.heads(),
+            Self::Plain { .. } | Self::Successor(_) => self.heads(),
             Self::Rich(item) => item.dots(),
         }
     }
 
     pub(crate) fn is_visible(&self) -> bool {
         match self {
-            Self::Plain { .. } => true,
+            Self::Plain { .. } | Self::Successor(_) => true,
             Self::Rich(item) => item.is_visible(),
         }
     }
@@ -160,6 +179,7 @@ impl Held {
     pub(crate) fn bytes(&self, own: bool) -> Option<Bytes> {
         let blob = match self {
             Self::Plain { value, .. } => value.to_blob(),
+            Self::Successor(successor) => return successor.plain.bytes(own),
             Self::Rich(item) => winner(item.content().siblings()?, own)?.1.clone(),
         };
         let len = own::seen(own, &blob).len();
@@ -171,6 +191,7 @@ impl Held {
     pub(crate) fn value(&self, own: bool) -> Option<(Dot<Identity>, &[u8])> {
         match self {
             Self::Plain { writer, counter, value, .. } => Some((Dot::new(**writer, *counter), own::seen(own, value))),
+            Self::Successor(successor) => successor.plain.value(own),
             Self::Rich(item) => {
                 winner(item.content().siblings()?, own).map(|(dot, value)| (*dot, own::seen(own, value)))
             }

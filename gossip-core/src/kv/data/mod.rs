@@ -8,5 +8,6 @@ pub(super) mod key;
 pub(super) mod lifetime;
 pub(super) mod remains;
 pub(super) mod shown;
+pub(super) mod size;
 pub(super) mod stable;
 pub(super) mod store;

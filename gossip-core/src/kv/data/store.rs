@@ -5,13 +5,14 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use gossip_collections::{BTreeSet, SmallVec};
-use gossip_crdt::{Codec as _, Dot, Stamp};
+use gossip_crdt::{Dot, Stamp};
 use gossip_reconcile::{HashKey, Index, KeyRange, Slot};
 
 use super::item::{Held, Item};
 use super::key::Key;
 use super::remains::{Remains, Remnant};
 use super::shown::{EntryPlace, Shown, WRITER_BYTES};
+use super::size::{Size, memory_of};
 use crate::budget::KEY_SLOT_BYTES;
 use crate::identity::Identity;
 use crate::kv::{Scope, Version};
@@ -20,21 +21,11 @@ use crate::wire::ClusterKey;
 use crate::wire::kv::inquiry::Fate;
 use crate::wire::kv::{Entry, State};
 
-/// Memory of a write that a set, a map or a counter holds, beyond its encoding.
-const DOT_BYTES: usize = 192;
-
 /// The place of a plain value that needs no merge.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum PlainPlace {
     New,
     Replaces(Slot),
-}
-
-/// The room that keys with content take. The bytes are 0 unless the store counts them.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Size {
-    pub(crate) keys: usize,
-    pub(crate) bytes: usize,
 }
 
 /// All that is known of every key.
@@ -130,7 +121,7 @@ impl Store {
         match held {
             _ if self.content_bytes.is_none() => 0,
             Held::Rich(item) => memory_of(key, item),
-            Held::Plain { .. } => memory_of(key, &held.open()),
+            _ => memory_of(key, &held.open()),
         }
     }
 
@@ -503,26 +494,6 @@ impl Store {
         }
         version
     }
-}
-
-/// Approximate memory of a key with content.
-fn memory_of(key: &Key, item: &Item) -> usize {
-    let heap = match item.as_plain() {
-        Some((_, Some((_, value)))) if key.is_record() => 2 * (size_of::<Item>() + DOT_BYTES + value.len()),
-        Some((_, Some((_, value)))) if item.expires.is_none() => key.as_ref().len() + value.len(),
-        // Expiring keys are in a further tree, whose nodes may be half empty.
-        _ => 2 * (key.as_ref().len() + size_of::<Item>()) + item.size() + counted_writes(item) * DOT_BYTES,
-    };
-    KEY_SLOT_BYTES + heap
-}
-
-/// Returns the number of writes that an item shows. A total and its start record count as one.
-fn counted_writes(item: &Item) -> usize {
-    #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
-    let mut writes = item.dots().len();
-    #[cfg(feature = "values")]
-    item.content().each_total(&mut |_, start| writes = writes.saturating_sub(usize::from(start.is_some())));
-    writes
 }
 
 /// Adds a key to the changed ones. Repeated keys are dropped before the list grows.

@@ -144,7 +144,7 @@ impl<P: Peer> KvState<P> {
             let covers = |head: &Dot<Identity>| match self.store.get(&key_of(listed)) {
                 Some(Held::Rich(item)) => item.covers(head),
                 // This node holds no total, or only one that has expired.
-                Some(Held::Plain { .. }) | None => true,
+                _ => true,
             };
             heads_of(listed).is_some_and(|heads| heads.iter().all(covers))
         };

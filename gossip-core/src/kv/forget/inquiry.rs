@@ -5,6 +5,7 @@
 //! with one member. It asks for the fates of the skipped writes, and then for that member's context, whose writes it
 //! awaits. That also ends under constant writes. Received probes drive the rounds, so they need no timer.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -60,7 +61,7 @@ pub(crate) enum Intent {
 
 #[derive(Debug)]
 pub(in crate::kv) struct Inquirer<P> {
-    round: Option<Round<P>>,
+    round: Option<Box<Round<P>>>,
     /// The end of the last round, or the last probe at which no write was skipped.
     idle_since: Instant,
     /// The number of rounds since the last write was skipped.
@@ -141,7 +142,7 @@ impl<P: Peer> KvState<P> {
         };
         if cx.now >= self.inquirer.idle_since + pause {
             self.inquirer.futile_rounds = self.inquirer.futile_rounds.saturating_add(1);
-            self.inquirer.round = Some(Round {
+            self.inquirer.round = Some(Box::new(Round {
                 with: member.clone(),
                 number: cx.rng.u32(),
                 open: runs_of(&self.doubts.skipped),
@@ -150,7 +151,7 @@ impl<P: Peer> KvState<P> {
                 began: cx.now,
                 retry_at: cx.now,
                 tries: 0,
-            });
+            }));
             self.continue_round(cx);
         }
     }
@@ -217,7 +218,7 @@ impl<P: Peer> KvState<P> {
         is_same: bool,
         stretches: List<'_, Stretch>,
     ) {
-        let is_asked = |round: &mut Round<P>| round.with == *from.addr && round.number == number;
+        let is_asked = |round: &mut Box<Round<P>>| round.with == *from.addr && round.number == number;
         let Some(mut round) = self.inquirer.round.take_if(is_asked) else { return };
         let mut dropped = Context::new();
         let mut steps = 0..MAX_STEPS;
@@ -255,7 +256,7 @@ impl<P: Peer> KvState<P> {
 
     /// Notes a page of the member's context. Only a page that follows the fates lists the writes behind them.
     pub(in crate::kv) fn note_inquired_page(&mut self, cx: &mut Cx<'_, P>, from: &P, page: &ContextPage<'_>) {
-        let is_asked = |round: &&mut Round<P>| round.with == *from && round.open.is_empty();
+        let is_asked = |round: &&mut Box<Round<P>>| round.with == *from && round.open.is_empty();
         let Some(round) = self.inquirer.round.as_mut().filter(is_asked) else { return };
         if round.coverage.note_page(page, max_writers(cx.config, cx.budget)) {
             round.tries = 0;

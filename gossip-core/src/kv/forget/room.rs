@@ -12,7 +12,8 @@ use crate::identity::Identity;
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
 use crate::kv::data::lifetime::is_hidden;
-use crate::kv::data::store::{Size, Store};
+use crate::kv::data::size::Size;
+use crate::kv::data::store::Store;
 use crate::kv::{KvError, KvState, Scope};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -84,6 +85,8 @@ impl<P: Peer> KvState<P> {
     ) -> Result<(), KvError> {
         // Other members have filled the store of a node that refuses keys. It must still be able to write.
         let sixteenths = if claim == Claim::Local && self.has_refused_keys() { 16 } else { claim as usize };
+        // A renewal or a removal may add a little, so it gets half a sixteenth more than a new key.
+        let margin = if growth.keys == 0 && sixteenths < 16 { cx.budget.keys / 32 } else { 0 };
         let mut max_entries = cx.config.kv.max_entries;
         let mut used = self.store.size();
         if claim == Claim::Remote {
@@ -94,7 +97,7 @@ impl<P: Peer> KvState<P> {
         if growth.keys > 0 && used.keys + growth.keys > max_entries {
             return Err(KvError::Full { max: max_entries });
         }
-        if growth.bytes > 0 && used.bytes + growth.bytes > cx.budget.keys / 16 * sixteenths {
+        if growth.bytes > 0 && used.bytes + growth.bytes > cx.budget.keys / 16 * sixteenths + margin {
             return Err(KvError::OverBudget { max: cx.budget.keys });
         }
 

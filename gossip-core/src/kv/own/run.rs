@@ -16,11 +16,12 @@ use crate::kv::data::key::Key;
 use crate::kv::data::lifetime::{THIS_RUN, ends_with_run};
 use crate::kv::version::generation_of;
 use crate::kv::{KvMut, KvState, Scope, WriteOptions};
+use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Time for which the keys of a run outlast an owner that is not alive.
+/// Time for which the keys of a run outlast an owner that is down or unknown.
 const GRACE: Duration = Duration::from_secs(60);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -110,7 +111,8 @@ impl<P: Peer> KvState<P> {
             if is_alive(cx, *owner) {
                 *alive_at = cx.now;
             }
-            if cx.now < *alive_at + GRACE {
+            let has_left = cx.table.find(*owner).is_some_and(|index| cx.table.row(index).status == Status::Left);
+            if cx.now < *alive_at + GRACE && !has_left {
                 return true;
             }
             for key in self.keys_of_run(*owner, cx.now) {

@@ -1,8 +1,8 @@
-//! The date and the doubts of a saved state. They are the value of its last key, `@annex`. That item has no heads, so
-//! versions up to 0.1.4 skip it.
+//! The date, the doubts and the refused writes of a saved state. They are the value of its last key, `@annex`. That
+//! item has no heads, so versions up to 0.1.4 skip it.
 //!
 //! ```text
-//! Unix time in milliseconds, or 0 | for the skipped and the dropped writes: capacity, removed, older, recent
+//! Unix time in milliseconds, or 0 | refused | for the skipped and the dropped writes: capacity, removed, older, recent
 //! ```
 //! The numbers are varints, and the rest are causal contexts. Only a record of a journal removes writes.
 
@@ -14,7 +14,7 @@ use super::put_item;
 use crate::identity::{Identity, NodeId};
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
-use crate::kv::forget::doubts::Doubts;
+use crate::kv::repair::partial::PartialView;
 use crate::kv::{Blob, KvState, Scope};
 use crate::peer::Peer;
 use crate::time::Instant;
@@ -25,6 +25,7 @@ const NOBODY: Identity = Identity::new(NodeId::from_bytes([0; 16]), 0);
 #[derive(Debug, Default)]
 pub(super) struct Annex {
     pub(super) unix_ms: Option<u64>,
+    refused: Context<Identity>,
     lists: [SavedList; 2],
 }
 
@@ -40,18 +41,22 @@ impl Annex {
         Self { unix_ms, ..Self::default() }
     }
 
-    pub(super) fn with_all(mut self, doubts: &Doubts) -> Self {
-        for (saved, list) in self.lists.iter_mut().zip(doubts.lists()) {
+    pub(super) fn with_all<P>(mut self, state: &KvState<P>) -> Self {
+        self.add_refused(&state.partial);
+        for (saved, list) in self.lists.iter_mut().zip(state.doubts.lists()) {
             saved.capacity = list.capacity;
             saved.halves = list.halves().map(Context::clone);
         }
         self
     }
 
-    /// Takes the changes of the doubts since the last record.
-    pub(super) fn of_changes(doubts: &mut Doubts) -> Self {
+    /// Takes the changes since the last record.
+    pub(super) fn of_changes<P>(state: &mut KvState<P>) -> Self {
         let mut annex = Self::default();
-        for (saved, list) in annex.lists.iter_mut().zip(doubts.lists_mut()) {
+        if core::mem::take(&mut state.partial.is_unsaved) {
+            annex.add_refused(&state.partial);
+        }
+        for (saved, list) in annex.lists.iter_mut().zip(state.doubts.lists_mut()) {
             saved.capacity = list.capacity;
             saved.removed = list.changed.as_mut().map(core::mem::take).unwrap_or_default();
             for (writer, first, last) in saved.removed.runs() {
@@ -61,10 +66,15 @@ impl Annex {
         annex
     }
 
+    fn add_refused(&mut self, partial: &PartialView) {
+        partial.refused.iter().for_each(|(writer, first, last)| self.refused.insert_run(*writer, *first, *last));
+    }
+
     /// Adds the annex to a list of keys, unless it is empty. Returns the number of added keys.
     pub(super) fn put(&self, out: &mut Vec<u8>) -> u32 {
-        let mut is_empty = self.unix_ms.is_none();
+        let mut is_empty = self.unix_ms.is_none() && self.refused.is_empty();
         let mut value = self.unix_ms.unwrap_or(0).to_bytes();
+        value.extend(self.refused.to_bytes());
         for list in &self.lists {
             value.extend((list.capacity as u64).to_bytes());
             for context in [&list.removed, &list.halves[0], &list.halves[1]] {
@@ -86,6 +96,7 @@ impl Annex {
         let register = item.content().as_register().filter(|_| item.heads().is_empty() && key.name() == KEY)?;
         let reader = &mut Reader::new(register.values().next()?.2);
         let mut annex = Self::of_date(Some(<u64 as Codec>::decode(reader).ok()?).filter(|unix_ms| *unix_ms > 0));
+        annex.refused = Context::decode(reader).ok()?;
         for SavedList { capacity, removed, halves: [older, recent] } in &mut annex.lists {
             *capacity = usize::try_from(<u64 as Codec>::decode(reader).ok()?).ok()?;
             for context in [removed, older, recent] {
@@ -108,7 +119,11 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    pub(super) fn restore_doubts(&mut self, annex: &Annex) {
+    pub(super) fn restore_annex(&mut self, now: Instant, annex: &Annex) {
+        for (writer, first, last) in annex.refused.runs() {
+            self.note_refusal(now, Dot::new(*writer, first));
+            self.note_refusal(now, Dot::new(*writer, last));
+        }
         for (saved, list) in annex.lists.iter().zip(self.doubts.lists_mut()) {
             list.capacity = list.capacity.max(saved.capacity);
             saved.removed.runs().for_each(|(writer, first, last)| list.remove((*writer, first, last)));

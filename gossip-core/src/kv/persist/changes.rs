@@ -6,6 +6,7 @@
 //! While keys can expire, the first writer of a record is the date: the id is zero, the generation is the Unix time in
 //! milliseconds, and there are no runs. Versions up to 0.1.2 read that as a writer without writes.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -119,7 +120,10 @@ impl Replay {
 impl<P: Peer> KvState<P> {
     pub(crate) fn has_changes(&self) -> bool {
         let has_changed_doubts = self.doubts.lists().iter().flat_map(|list| &list.changed).any(|it| !it.is_empty());
-        self.store.changed() > 0 || self.context.has_changed() || has_changed_doubts
+        self.store.changed() > 0
+            || self.context.has_changed()
+            || has_changed_doubts
+            || self.partial.is_unsaved && self.tracking.is_some()
     }
 
     /// Adds the changed writers and keys to a record, and begins the next one.
@@ -135,7 +139,7 @@ impl<P: Peer> KvState<P> {
         });
         let keys = self.store.take_changed();
         let mut annex = Vec::new();
-        let count = keys.len() as u32 + Annex::of_changes(&mut self.doubts).put(&mut annex);
+        let count = keys.len() as u32 + Annex::of_changes(self).put(&mut annex);
         out.extend_from_slice(&count.to_be_bytes());
         keys.iter().for_each(|key| put_item(out, now, key, &self.store.open(key).unwrap_or_default()));
         out.extend_from_slice(&annex);
@@ -146,14 +150,14 @@ impl<P: Peer> KvState<P> {
     pub(crate) fn shed_changes(&mut self, max_entries: usize) -> bool {
         let is_full = self.store.changed() > max_entries;
         if is_full {
-            drop((self.context.take_changed(), self.store.take_changed(), Annex::of_changes(&mut self.doubts)));
+            drop((self.context.take_changed(), self.store.take_changed(), Annex::of_changes(self)));
             self.end_record();
         }
         is_full
     }
 
     fn end_record(&mut self) {
-        if let Some(Tracking { position, .. }) = &mut self.tracking {
+        if let Some(Tracking { position, .. }) = self.tracking.as_deref_mut() {
             position.number = position.number.saturating_add(2);
         }
     }
@@ -199,7 +203,7 @@ impl<P: Peer> KvState<P> {
         let (key, mut item, ttl) = item(reader).ok_or(SnapshotError::Damaged)?;
         if let Some(annex) = Annex::read(&key, &item) {
             replay.date = annex.unix_ms.map(|unix_ms| (replay.position.running_ms, unix_ms)).or(replay.date);
-            self.restore_doubts(&annex);
+            self.restore_annex(cx.now, &annex);
             return Ok(true);
         }
         if item.heads().is_empty() {
@@ -276,6 +280,6 @@ impl<P: Peer> KvState<P> {
             }
         }
         self.expire(cx);
-        self.tracking = Some(Tracking { position: replay.position, began: cx.now, members });
+        self.tracking = Some(Box::new(Tracking { position: replay.position, began: cx.now, members }));
     }
 }

@@ -104,7 +104,7 @@ impl<P: Peer> KvState<P> {
                 count += 1;
             }
             *place = SnapshotCursor::End;
-            count += Annex::of_date(date).with_all(&self.doubts).put(out);
+            count += Annex::of_date(date).with_all(self).put(out);
         }
         count
     }
@@ -113,7 +113,7 @@ impl<P: Peer> KvState<P> {
     pub(crate) fn persist(&self, now: Instant, date: Option<u64>, out: &mut Vec<u8>) {
         self.persist_runs(out);
         let mut annex = Vec::new();
-        let count = self.store.len() as u32 + Annex::of_date(date).with_all(&self.doubts).put(&mut annex);
+        let count = self.store.len() as u32 + Annex::of_date(date).with_all(self).put(&mut annex);
         // Reserve all space now. A large map would be copied, and held twice, each time the vector grows.
         let size = |(key, item): (&Key, Item)| 26 + key.as_ref().len() + item.size();
         out.reserve_exact(self.store.iter().map(size).sum::<usize>() + annex.len() + 16);
@@ -148,7 +148,7 @@ impl<P: Peer> KvState<P> {
                 cx.stats.kv_dropped += 1;
             }
         }
-        self.restore_doubts(&map.annex);
+        self.restore_annex(cx.now, &map.annex);
         dated.into_iter().for_each(|key| self.count_absence(cx, key, absence));
         self.expire(cx);
         self.pass_former_lives(cx);

@@ -5,6 +5,8 @@
 //!
 //! A node with older state may then still hold a value that one of these writes has replaced. So it also compares entries.
 
+use alloc::boxed::Box;
+
 use super::coverage::Coverage;
 use crate::identity::Identity;
 use crate::kv::KvState;
@@ -60,14 +62,16 @@ pub(in crate::kv) struct CatchingUp<P> {
 
 impl<P: Peer> KvState<P> {
     pub(crate) fn catch_up(&mut self, source: Identity) -> CatchUp {
-        let mut state = self.catching_up.take().filter(|state| state.source == source).unwrap_or(CatchingUp {
-            track: Self::track_catch_up,
-            source,
-            has_answered: false,
-            is_joining: None,
-            coverage: Coverage::new(),
-            entries: if self.context.writers() > 0 { Entries::Unchecked } else { Entries::Checked },
-            comparisons: 0,
+        let mut state = self.catching_up.take().filter(|state| state.source == source).unwrap_or_else(|| {
+            Box::new(CatchingUp {
+                track: Self::track_catch_up,
+                source,
+                has_answered: false,
+                is_joining: None,
+                coverage: Coverage::new(),
+                entries: if self.context.writers() > 0 { Entries::Unchecked } else { Entries::Checked },
+                comparisons: 0,
+            })
         });
         state.coverage.update(&self.context);
         if state.coverage.is_complete() && state.entries == Entries::Checked {

@@ -79,7 +79,7 @@ impl Intent {
 /// The comparison that this node has begun.
 #[derive(Debug)]
 pub(in crate::kv) struct Comparison<P> {
-    pub(in crate::kv) running: Option<Running<P>>,
+    pub(in crate::kv) running: Option<Box<Running<P>>>,
     /// Whether a comparison has found entries that only this node has. They may be outdated. Catching up clears it.
     pub(in crate::kv) has_found_own: bool,
     /// A comparison that the application has requested. It waits until no other one runs.
@@ -152,7 +152,8 @@ impl<P: Peer> KvState<P> {
         cx.stats.kv_comparisons += 1;
         let session = Session::new(cx.rng.u32());
         let to = with.clone();
-        self.comparison.running = Some(Running { session, with, due: cx.now + patience(cx, &to), retries: 0, report });
+        self.comparison.running =
+            Some(Box::new(Running { session, with, due: cx.now + patience(cx, &to), retries: 0, report }));
         self.send(cx, to, Intent::Question);
     }
 

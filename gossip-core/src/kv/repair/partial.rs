@@ -32,7 +32,9 @@ const MAX_COMPARISON_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 #[derive(Debug, Default)]
 pub(in crate::kv) struct PartialView {
     /// The first and the last refused write of some writers.
-    refused: Vec<Range>,
+    pub(in crate::kv) refused: Vec<Range>,
+    /// Whether they have changed since the last record of the journal.
+    pub(in crate::kv) is_unsaved: bool,
     refused_at: Instant,
     request_at: Instant,
     compared_at: Instant,
@@ -54,6 +56,7 @@ impl<P: Peer> KvState<P> {
         let partial = &mut self.partial;
         partial.refused_at = now;
         if let Some(range) = partial.refused.iter_mut().find(|range| range.0 == writer) {
+            partial.is_unsaved |= counter > range.2;
             *range = (writer, range.1.min(counter), range.2.max(counter));
             return;
         }
@@ -62,11 +65,12 @@ impl<P: Peer> KvState<P> {
             MAX_WRITERS => _ = partial.refused.remove(0),
             _ => (),
         }
+        partial.is_unsaved = true;
         partial.refused.push((writer, counter, counter));
     }
 
-    /// Forgets the refusals that are over. `is_same` says that a member has just shown an equal fingerprint. That proves
-    /// little, since it may have refused the same keys.
+    /// Forgets the refusals that are over. `is_same` says that no member is left, or that one has just shown an equal
+    /// fingerprint. That proves little, since it may have refused the same keys.
     pub(in crate::kv) fn review_refusals(&mut self, now: Instant, is_same: bool) {
         if !self.has_refused_keys() || is_same && now >= self.partial.refused_at + MAX_SILENCE {
             self.partial.refused.clear();

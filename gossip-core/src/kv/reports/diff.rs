@@ -209,7 +209,7 @@ impl<P: Peer> KvState<P> {
         if let Some(running) = over {
             let has_found = running.report.as_ref().is_some_and(|report| report.round.number > 1);
             let end = if has_found || running.session.is_done() { End::Partial } else { End::NoAnswer };
-            end_diff(cx, &self.store, running, end);
+            end_diff(cx, &self.store, *running, end);
         }
         if let Some((_, report)) = self.comparison.asked_for.take_if(|(_, report)| report.deadline <= cx.now) {
             cx.events.push(Event::Compared(Arc::new(report.finish(cx.now, End::NoAnswer))));
@@ -310,7 +310,7 @@ impl<P: Peer> KvState<P> {
             let end = if report.is_sent { End::Complete } else { End::Partial };
             self.send_ours(cx);
             if let Some(running) = self.comparison.running.take() {
-                end_diff(cx, &self.store, running, end);
+                end_diff(cx, &self.store, *running, end);
             }
             return;
         }
