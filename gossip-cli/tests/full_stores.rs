@@ -41,6 +41,13 @@ fn a_partial_snapshot_says_so_and_replaces_a_file_only_by_force() {
 }
 
 #[test]
+fn a_partial_export_comes_with_a_warning() {
+    let site = Site::new();
+    let agents = start(&site);
+    assert_eq!(agents.each_ref().map(|agent| agent.run(&["export"]).ok().stderr.contains("partial")), [false, true]);
+}
+
+#[test]
 fn a_founding_is_not_advised_and_needs_force() {
     let site = Site::new();
     let [_whole, small] = start(&site);

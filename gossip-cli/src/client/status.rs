@@ -20,6 +20,12 @@ pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {
     if answer.healthy { Ok(()) } else { Err(Failure::failed("this agent does not work")) }
 }
 
+/// Whether the agent has refused keys, and still lacks them.
+pub(super) async fn has_partial_view(client: &Client) -> bool {
+    let kind = gossip_member::Kind::PartialView.name();
+    client.call(&GetStatus).await.is_ok_and(|health| health.problems.iter().any(|problem| problem.kind == kind))
+}
+
 fn lines(health: &Health) -> Vec<String> {
     let Health { name, convergence, traffic, .. } = health;
     let verdict = match health.status {
@@ -65,7 +71,7 @@ fn lines(health: &Health) -> Vec<String> {
             counters.used, counters.max
         ));
         lines.push(
-            "               if they stay, start or `force-leave` writers that are down, and upgrade old ones".into(),
+            "               if they stay for over a minute, start or `force-leave` members that are down, and upgrade old ones".into(),
         );
     }
     for problem in &health.problems {

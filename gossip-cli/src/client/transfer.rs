@@ -6,6 +6,7 @@ use gossip_api::current::{self as api, ImportKeysWith, ImportOutcome, Imported, 
 use serde_json::json;
 
 use super::http::Client;
+use super::status::has_partial_view;
 use crate::args::{ExportArgs, ImportArgs};
 use crate::change::{Both, Change, Edit, Stored};
 use crate::entries::{self, Entry, Parsed, Writer};
@@ -117,6 +118,9 @@ fn show(total: &Imported, json: bool) -> Result<(), Failure> {
 }
 
 pub(super) async fn export(client: &Client, args: &ExportArgs) -> Result<(), Failure> {
+    if has_partial_view(client).await {
+        output::warn("the export may be partial: this agent has refused keys; export at another member");
+    }
     let mut out = Export::default();
     let keys = |prefix: &str| ListKeys { prefix: Some(prefix.into()), own: false };
     // The agent lists own keys after the shared ones. In the file all keys are sorted together.

@@ -1,11 +1,12 @@
 //! Commands `committee` and `locks`.
 
 use gossip_api::current::{
-    Committee, CommitteeMember, GetCommittee, GetStatus, Liar, ListLocks, ListMembers, Lock, Mode, SetCommittee, millis,
+    Committee, CommitteeMember, GetCommittee, Liar, ListLocks, ListMembers, Lock, Mode, SetCommittee, millis,
 };
 
 use crate::args::CommitteeArgs;
 use crate::client::http::Client;
+use crate::client::status::has_partial_view;
 use crate::declared::TWO_SEATS;
 use crate::exit::Failure;
 use crate::output::{self, printable};
@@ -45,11 +46,6 @@ pub(in crate::client) async fn committee(client: &Client, args: CommitteeArgs, j
             .hint("it decides again once a majority is back; `gossip status` says if it needs a restore"));
     }
     Ok(())
-}
-
-async fn has_partial_view(client: &Client) -> bool {
-    let kind = gossip_member::Kind::PartialView.name();
-    client.call(&GetStatus).await.is_ok_and(|health| health.problems.iter().any(|problem| problem.kind == kind))
 }
 
 /// The size that a single number stands for, as in `--committee 3`. A member with that name goes first.
