@@ -46,6 +46,16 @@ class DataTest(Case):
 
         await eventually(is_gone)
 
+    async def test_a_counter_starts_at_zero_after_its_expiry(self) -> None:
+        a = await self.member("a")
+        await a.increment("requests", 5, expires=0.1)
+
+        async def is_gone() -> bool:
+            return await a.get("requests") is None
+
+        await eventually(is_gone)
+        self.assertEqual(await a.increment("requests"), 1)
+
     async def test_a_kind_decides_how_a_value_is_read(self) -> None:
         a = await self.member("a")
         await a.set("k", b"[1]")

@@ -60,9 +60,13 @@ class Keys(Session):
         for batch in batches(entries):
             await self.api.call("POST /v1/keys", entries=batch)
 
-    async def increment(self, key: str, amount: int = 1) -> int:
-        """Adds to a counter that all members may change at once. Returns the sum that this member knows."""
-        written = await self.api.call("POST /v1/key", key=key, change={"type": "counter", "value": amount})
+    async def increment(self, key: str, amount: int = 1, *, expires: float | None = None) -> int:
+        """Adds to a counter that all members may change at once. Returns the sum that this member knows.
+
+        The counter ends `expires` seconds after its last change, and then starts at zero.
+        """
+        change = {"type": "counter", "value": amount}
+        written = await self.api.call("POST /v1/key", key=key, change=change, expires_ms=millis(expires))
         return int(written["value"])
 
     async def delete(self, key: str, *, own: bool = False) -> bool:
