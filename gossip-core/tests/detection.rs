@@ -225,12 +225,17 @@ fn a_node_that_wakes_does_not_follow_the_old_searches_for_it() {
 }
 
 #[test]
-fn a_lone_accuser_waits_longer_than_the_patience() {
-    // Node 3 could confirm the suspicion of node 2, and the other way round.
+fn a_verdict_waits_for_the_last_confirmation() {
     let mut cluster = Cluster::joined(3, &Config::lan());
-    cluster.crash(2);
+    let mut patient = Config::lan();
+    patient.membership.suspicion.patience = Duration::from_secs(8);
+    cluster.start(4, 1, patient);
+    let now = cluster.now;
+    cluster.node(4).join(now, 1).unwrap();
+    cluster.run(10);
+
     cluster.crash(3);
-    cluster.run_for(Config::lan().membership.suspicion.patience * 2);
-    assert_eq!(verdicts(&cluster), 0);
-    cluster.until(60, "it decides alone", |cluster| held_down_by(cluster, 1) == 2);
+    cluster.run(7);
+    assert_eq!(cluster.status(3, 1), Some(Status::Suspect));
+    cluster.until(5, "node 4 confirms", |cluster| cluster.status(3, 1) == Some(Status::Down));
 }

@@ -49,7 +49,14 @@ impl Replica {
             6 => _ = content.map().remove(pen, &with),
             _ => content.strict_set().add(pen, with),
         };
-        let (_, counter) = self.key.write(writer, last, change).expect("counters are left");
+        let written = self.key.write(writer, last, |content, pen| {
+            // Writer 0 writes as version 0.1.4 does.
+            if writer > 0 {
+                pen.allow_forgetting();
+            }
+            change(content, pen);
+        });
+        let (_, counter) = written.expect("counters are left");
         self.seen.insert_run(writer, last + 1, counter);
         let dots = |key: &Key| key.dots().into_iter().collect::<BTreeSet<_>>();
         let base = before.heads().iter().copied().collect();

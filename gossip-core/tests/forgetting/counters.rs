@@ -156,32 +156,33 @@ fn a_counter_that_many_members_delete_at_once_frees_its_room() {
     cluster.until(120, "it is purged", |cluster| deleted_counters(cluster) == [0; 2]);
 }
 
-#[test]
-fn a_record_stays_while_its_writer_lacks_the_last_total_of_a_witness() {
-    let mut cluster = cluster_of(1, None);
-    let mut small_values = config();
-    small_values.kv.max_value = 1000;
-    cluster.boot(2, small_values, None);
-    cluster.join(2, 1);
-    cluster.add(1, 1000, LASTING);
-    cluster.run(3);
-
-    // Member 2 refuses the key from now on.
-    cluster.delete(2, "count");
-    cluster.insert(1, "count", &"x".repeat(2000), LASTING);
-    cluster.add(1, 1, LASTING);
-    cluster.run(60);
-    assert_eq!(cluster.counts(), [1, 0]);
-}
-
-#[test]
-fn a_record_stays_while_a_witness_lacks_the_deletion() {
+/// Node 1 has counted, and room is short. Questions to witnesses are faster than the repair of a lost write.
+fn with_slow_repairs() -> Cluster {
     let mut config = config();
     config.kv.max_entries = 16;
     config.kv.sync_interval = Duration::from_secs(20);
     let mut cluster = Cluster::joined(2, &config);
     cluster.add(1, 1000, LASTING);
     cluster.run(3);
+    cluster
+}
+
+#[test]
+fn a_record_stays_while_its_writer_lacks_the_last_total_of_a_witness() {
+    let mut cluster = with_slow_repairs();
+    // The key becomes too long for the path, and the answer of the witness is short.
+    cluster.mtu = 300;
+    cluster.lost_frame = |_| true;
+    cluster.insert(1, "count", &"x".repeat(5000), LASTING);
+    cluster.add(1, 1, LASTING);
+    cluster.delete(2, "count");
+    cluster.run(30);
+    assert_eq!(cluster.counts(), [1, 0]);
+}
+
+#[test]
+fn a_record_stays_while_a_witness_lacks_the_deletion() {
+    let mut cluster = with_slow_repairs();
     cluster.cut = |_, _| true;
     cluster.delete(2, "count");
     cluster.run(1);

@@ -14,8 +14,8 @@ fn renewed_behind_a_cut(prepare: impl FnOnce(&mut Cluster)) -> Cluster {
     cluster
 }
 
-#[test]
-fn a_lost_write_takes_no_earlier_one_with_it() {
+/// Node 2 has replaced a value that node 1 holds behind a cut. It has crashed before node 3 got the new one.
+fn with_half_done_copy() -> Cluster {
     let mut cluster = cluster_of(2, None);
     cluster.put(2, "config");
     (0..1000).for_each(|number| cluster.put(2, &format!("filler/{number}")));
@@ -30,8 +30,24 @@ fn a_lost_write_takes_no_earlier_one_with_it() {
     cluster.crash(2);
     cluster.run(1);
     assert!(!cluster.has(3, "config"));
+    cluster
+}
+
+#[test]
+fn a_lost_write_takes_no_earlier_one_with_it() {
+    let mut cluster = with_half_done_copy();
     cluster.heal();
     assert!(cluster.has(1, "config") && cluster.has(3, "config"));
+}
+
+#[test]
+fn two_members_with_the_same_doubt_do_not_make_each_other_sure() {
+    let mut cluster = with_half_done_copy();
+    cluster.boot(4, config(), None);
+    cluster.join(4, 3);
+    cluster.run(60);
+    cluster.heal();
+    assert!([1, 3, 4].into_iter().all(|at| cluster.has(at, "config")));
 }
 
 #[test]

@@ -63,6 +63,19 @@ fn a_full_store_fits_at_its_twin_and_can_be_emptied() {
 }
 
 #[test]
+fn a_store_that_is_fuller_than_its_own_writes_may_make_it_takes_deletions() {
+    let mut cluster = cluster_of(2, MEMORY);
+    // The entries of a ledger grow when they are deleted.
+    cluster.retire_jobs(1, 20);
+    cluster.heal();
+    cluster.cut = |_, _| true;
+    let keys = fill(&mut cluster, 1);
+    (0..keys / 20).for_each(|number| cluster.put(2, &format!("m{number}")));
+    cluster.heal();
+    assert_eq!(cluster.kv(1).delete(SHARED, b"count").err(), None);
+}
+
+#[test]
 fn a_tombstone_stays_until_it_is_sent() {
     let mut cluster = with_few_entries();
     assert_eq!(fill(&mut cluster, 1), 16);

@@ -52,9 +52,9 @@ fn a_key_of_a_run_ends_with_the_next_start() {
     for has_disk in [false, true] {
         let mut cluster = serving();
         if has_disk {
-            cluster.reboot(2)
+            cluster.reboot(2);
         } else {
-            cluster.boot(2, config(), None)
+            cluster.boot(2, config(), None);
         }
         cluster.heal();
         assert_eq!(values(&cluster), [""; 2]);
@@ -83,7 +83,10 @@ fn a_key_of_a_run_goes_while_its_owner_is_down_and_returns_with_it() {
     assert_eq!(values(&cluster), ["old"; 2]);
     cluster.run(30);
     assert_eq!(values(&cluster), ["", "old"]);
+
+    let written = cluster.nodes[&2].kv().siblings(Scope::Own(id(2)), b"shard");
     cluster.heal();
+    assert_eq!(cluster.nodes[&1].kv().siblings(Scope::Own(id(2)), b"shard"), written);
     assert_eq!(values(&cluster), ["old"; 2]);
 }
 
