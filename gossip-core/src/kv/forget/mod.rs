@@ -1,6 +1,7 @@
 //! Expiry, deletion and room. Only a write deletes: a member that drops its own copy proves nothing to the others.
 //!
-//! - `doubts` lists the seen writes whose end this node cannot prove. `inquiry` asks other members for that proof.
+//! - `doubts` lists the seen writes whose end this node cannot prove. `inquiry` asks other members for that proof,
+//!   and `fates` answers them.
 //! - `expiry` hides or drops keys whose time is over.
 //! - `remains` forgets tombstones and hidden keys in time, and `room` does so early if the store needs their room.
 //! - `counters` frees the room of deleted counters, after the members that `witnesses` names have confirmed the deletion.
