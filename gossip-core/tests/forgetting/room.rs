@@ -212,3 +212,18 @@ fn a_partial_view_outlasts_a_restart() {
     recovery.finish();
     assert!(cluster.node(2).has_refused_keys());
 }
+
+#[test]
+fn a_member_that_returns_full_of_deleted_keys_soon_has_the_new_ones() {
+    let mut cluster = cluster_of(2, MEMORY);
+    let keys = fill(&mut cluster, 1);
+    cluster.heal();
+    cluster.cut = |_, _| true;
+    (0..keys).for_each(|number| _ = cluster.delete(1, &format!("k{number}")));
+    cluster.run(5);
+    (0..keys * 9 / 10).for_each(|number| cluster.put(1, &format!("m{number}")));
+    cluster.run(5);
+
+    cluster.heal();
+    assert!(!cluster.has(2, "k0") && cluster.has(2, "m0"));
+}

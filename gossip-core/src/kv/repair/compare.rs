@@ -304,7 +304,11 @@ impl<P: Peer> KvState<P> {
         for dot in item.dots() {
             self.check_identity_conflict(cx, dot.writer, dot.counter);
         }
+        let was_held = self.store.get(key).is_some();
         let outcome = self.join_remote(cx, key, item);
+        if was_held && !self.store.contains(key) {
+            self.partial.compare_soon(cx.now);
+        }
         if outcome.is_rejected() || told.len() >= cx.budget.cap_small(usize::MAX) {
             return outcome;
         }

@@ -37,7 +37,15 @@ pub(in crate::kv) struct PartialView {
     pub(in crate::kv) is_unsaved: bool,
     refused_at: Instant,
     request_at: Instant,
-    compared_at: Instant,
+    compare_at: Instant,
+}
+
+impl PartialView {
+    /// Keys that the others have deleted may fill the store, and one comparison may find only some of them. So the long
+    /// pause follows only a comparison that has removed no key.
+    pub(super) fn compare_soon(&mut self, now: Instant) {
+        self.compare_at = now + REQUEST_INTERVAL;
+    }
 }
 
 fn want(key: &Key) -> Want {
@@ -61,7 +69,7 @@ impl<P: Peer> KvState<P> {
             return;
         }
         match partial.refused.len() {
-            0 => partial.compared_at = now,
+            0 => partial.compare_soon(now),
             MAX_WRITERS => _ = partial.refused.remove(0),
             _ => (),
         }
@@ -92,8 +100,8 @@ impl<P: Peer> KvState<P> {
         }
 
         let interval = COMPARISON_INTERVAL + INTERVAL_PER_WRITE * u32::try_from(lacking).unwrap_or(u32::MAX);
-        if cx.now >= self.partial.compared_at + interval.min(MAX_COMPARISON_INTERVAL) {
-            self.partial.compared_at = cx.now;
+        if cx.now >= self.partial.compare_at {
+            self.partial.compare_at = cx.now + interval.min(MAX_COMPARISON_INTERVAL);
             self.compare(cx, from);
         }
     }
