@@ -26,9 +26,11 @@ mod rounds;
 mod slow;
 pub(crate) mod stage;
 mod streams;
+pub(crate) mod thin;
 mod typed;
 mod workloads;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -105,7 +107,7 @@ pub(crate) fn run_with_waits(
     seed: u64,
     progress: &mut dyn FnMut(Progress),
     mut trace: Option<Tracer<'_>>,
-) -> Result<(SeedReport, std::collections::BTreeMap<&'static str, String>), RunError> {
+) -> Result<(SeedReport, BTreeMap<&'static str, String>), RunError> {
     let spec = &scenario.spec;
     let _named = SeedOnPanic { scenario: &spec.name, seed };
     let mut world = World::new(spec, seed);
@@ -130,18 +132,24 @@ pub(crate) fn run_with_waits(
         }
     }
     world.stage.now = end;
+    let first_event = spec.events.iter().map(|event| event.at).min().unwrap_or_default();
+    let thin_link = world.stage.network.thin.as_ref().map(|link| link.metrics(first_event));
+    let report = |mut metrics: BTreeMap<_, _>| {
+        metrics.extend(thin_link.into_iter().flatten());
+        SeedReport { seed, metrics }
+    };
     if spec.member.is_some() {
         progress(Progress { seed, at: spec.duration, of: spec.duration });
-        return Ok((SeedReport { seed, metrics: world.member_metrics() }, world.members.recovery.waits));
+        return Ok((report(world.member_metrics()), world.members.recovery.waits));
     }
     if let Some(lasting) = world.lasting.take() {
         let findings = world.conclude(lasting).map_err(|what| error(end, what))?;
-        return Ok((SeedReport { seed, metrics: findings.metrics }, findings.places));
+        return Ok((report(findings.metrics), findings.places));
     }
     world.audit().map_err(|what| error(end, what))?;
     world.estimate();
     progress(Progress { seed, at: spec.duration, of: spec.duration });
-    Ok((SeedReport { seed, metrics: world.stage.into_metrics().finish(end) }, [].into()))
+    Ok((report(world.stage.into_metrics().finish(end)), [].into()))
 }
 
 /// Prints scenario and seed if a node panics.

@@ -14,6 +14,7 @@ use super::latency::Distances;
 use super::links::Links;
 use super::obstacles::Obstacles;
 use super::pipe::Pipes;
+use super::thin::ThinLink;
 use crate::random::{Random, Stream, mix};
 use crate::scenario::spec::{Latency, Network as Spec};
 use crate::trace::Uplinks;
@@ -28,6 +29,7 @@ pub(crate) struct Network {
     distances: Distances,
     uplinks: Option<Pipes>,
     downlinks: Option<Pipes>,
+    pub(super) thin: Option<ThinLink>,
     sites: Option<Sites>,
     bursts: Option<Bursts>,
     /// Source of jitter, and the last arrival on each path, to keep packets in order. Looked up only.
@@ -91,6 +93,7 @@ impl Network {
             random: Random::new(seed, Stream::Network),
             uplinks: spec.rate.map(|rate| Pipes::new(rate, nodes)),
             downlinks: spec.downlink.map(|rate| Pipes::new(rate, nodes)),
+            thin: spec.thin.as_ref().map(ThinLink::new),
             sites: spec.site_rate.map(|rate| Sites::new(rate, &distances, nodes)),
             bursts: spec.bursts.as_ref().map(|bursts| Bursts::new(bursts, seed)),
             jitter: Random::new(seed, Stream::Jitter),
@@ -111,6 +114,8 @@ impl Network {
     pub(super) fn send(&mut self, now: Instant, from: usize, to: usize, len: usize) -> [Option<Delivery>; 2] {
         let departs = self.uplinks.as_mut().map_or(Some(now), |uplinks| uplinks.carry(now, from, len, Lane::Datagram));
         let Some(departs) = departs else { return [None; 2] };
+        let Some(crossed) = self.cross_thin_link(now, (from, to), len, Lane::Datagram) else { return [None; 2] };
+        let departs = departs.max(crossed);
         // Every packet draws its fate, even if a partition stops it, so that partitions do not change other fates.
         let lost = match self.round {
             Some(round) => self.loses_contact(round, from, to),
@@ -259,8 +264,13 @@ impl Network {
     }
 
     /// Time at which a piece of a stream has left the uplink.
-    pub(super) fn stream_out(&mut self, now: Instant, from: usize, len: usize) -> Instant {
-        self.uplinks.as_mut().and_then(|uplinks| uplinks.carry(now, from, len, Lane::Stream)).unwrap_or(now)
+    pub(super) fn stream_out(&mut self, now: Instant, (from, to): (usize, usize), len: usize) -> Instant {
+        let departs = self.uplinks.as_mut().and_then(|uplinks| uplinks.carry(now, from, len, Lane::Stream));
+        departs.max(self.cross_thin_link(now, (from, to), len, Lane::Stream)).unwrap_or(now)
+    }
+
+    fn cross_thin_link(&mut self, now: Instant, path: (usize, usize), len: usize, lane: Lane) -> Option<Instant> {
+        self.thin.as_mut().map_or(Some(now), |thin| thin.carry(now, path, len, lane))
     }
 
     fn travel(&mut self, departs: Instant, from: usize, to: usize, len: usize) -> Delivery {
@@ -330,6 +340,7 @@ mod tests {
             downlink: None,
             site_rate: None,
             has_zones: false,
+            thin: None,
         }
     }
 

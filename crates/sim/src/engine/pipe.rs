@@ -24,12 +24,17 @@ impl Pipes {
         Self { bits_per_second: bits_per_second.into(), idle: vec![0; links], queues }
     }
 
+    pub(super) fn with_limit(mut self, bytes: u64) -> Self {
+        self.queues.limit_bytes = bytes;
+        self
+    }
+
     /// Queues a packet, and returns when it has left the link. `None` if there is no room. Streams always have room.
     pub(super) fn carry(&mut self, now: Instant, link: usize, len: usize, lane: Lane) -> Option<Instant> {
         let now_ns = u128::from(now.as_micros()) * 1000;
         let idle = self.idle[link].max(now_ns);
         let waiting = (idle - now_ns) * self.bits_per_second / 8_000_000_000;
-        if lane == Lane::Datagram && waiting + len as u128 > u128::from(LIMIT_BYTES) {
+        if lane == Lane::Datagram && waiting + len as u128 > u128::from(self.queues.limit_bytes) {
             self.queues.dropped += 1;
             return None;
         }

@@ -26,8 +26,9 @@ const WINDOW: u64 = 32_000;
 const TRIES: u32 = 10;
 /// Time without an acknowledgement that breaks the stream, as the adapters set it on Linux.
 const ACK_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of frames queued for one peer. Further frames are dropped.
+/// Further frames for a peer are dropped if both this many frames and this many bytes are queued.
 const MAX_FRAMES: usize = 64;
+const MAX_BYTES: usize = 1 << 20;
 /// Time after which a sender gives up a connection without an answer.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -79,7 +80,8 @@ impl Stage {
         let opened = Connection { frames: VecDeque::new(), last: self.now + round_trip };
         let connection = self.streams.open.entry((from, to)).or_insert(opened);
         let is_idle = connection.frames.is_empty();
-        if connection.frames.len() < MAX_FRAMES {
+        let queued_bytes = || connection.frames.iter().map(|frame| frame.bytes.len()).sum::<usize>();
+        if connection.frames.len() < MAX_FRAMES || queued_bytes() < MAX_BYTES {
             connection.frames.push_back(Frame { bytes: frame.to_vec(), sent: 0, arrives: self.now });
         }
         if is_idle {
@@ -91,11 +93,16 @@ impl Stage {
     pub(super) fn pump(&mut self, from: usize, to: usize) {
         while let Some(connection) = self.streams.open.get_mut(&(from, to)) {
             let Some(frame) = connection.frames.front_mut() else { return };
-            if let Some(wait) = self.network.uplink_wait(self.now, from, WINDOW) {
+            let thin = self.network.thin.as_ref().filter(|thin| thin.pipe(from, to).is_some());
+            let thin_wait = thin.and_then(|thin| thin.stream_wait(self.now, from, to));
+            // Chance decides which of several streams finds the room.
+            let thin_wait = thin_wait.map(|wait| self.streams.random.between(wait, wait * 9 / 8));
+            if let Some(wait) = self.network.uplink_wait(self.now, from, WINDOW).max(thin_wait) {
                 self.queue.push(self.now + wait, 1, Due::At(from, Input::Pump { to }));
                 return;
             }
-            let piece = PIECE.min(frame.bytes.len() - frame.sent);
+            let piece = if thin.is_some() { SEGMENT } else { PIECE };
+            let piece = piece.min(frame.bytes.len() - frame.sent);
             let round_trip = self.network.sample_latency(from, to) * 2;
             let delay_after = |losses: u32| round_trip * ((1 << losses) - 1);
             let (mut resent, mut delay) = (0, Duration::ZERO);
@@ -113,7 +120,7 @@ impl Stage {
                 resent += losses as usize * SEGMENT.min(piece);
                 delay = delay.max(delay_after(losses));
             }
-            let departs = self.network.stream_out(self.now, from, piece + resent);
+            let departs = self.network.stream_out(self.now, (from, to), piece + resent);
             frame.arrives = frame.arrives.max(departs + round_trip / 2 + delay);
             frame.sent += piece;
             if frame.sent == frame.bytes.len() {

@@ -11,7 +11,7 @@ use super::lasting;
 use super::read_event::read_events;
 use super::read_member::{misfit, read_member};
 use super::reader::{Field, Section};
-use super::spec::{Bursts, Join, Latency, Network, Order, Spec};
+use super::spec::{Bursts, Join, Latency, Network, Order, Spec, Thin};
 use crate::config;
 
 /// Maximum number of nodes. Memory grows with the number of pairs, so a larger value is probably a typing error.
@@ -30,15 +30,12 @@ pub(super) fn read(document: &Document) -> Result<Spec, ScenarioError> {
         return Err(duration_field.error("must be longer than nothing"));
     }
     let mut config = read_config(&mut root)?;
-    let network = read_network(&mut root, &mut config)?;
+    let network = read_network(&mut root, nodes, &mut config)?;
     let driver = read_driver(&mut root)?;
     let round = driver.rounds.then_some(config.broadcast.gossip_interval);
     let join = read_join(&mut root, nodes, &config)?;
     let keyring = root.optional("keyring").map_or(Ok(Vec::new()), |field| read_keyring(&field))?;
     let member = root.optional("member").map(|field| read_member(&field, nodes)).transpose()?;
-    if member.is_some() {
-        config.transport.stream.get_or_insert(TransportConfig::FRAME);
-    }
     let is_lasting = root.optional("lasting").map_or(Ok(false), |field| field.boolean())?;
     let misfit = |action: &_| match &member {
         Some(member) if is_lasting => lasting::member_misfit(action, member),
@@ -103,7 +100,7 @@ fn read_config(root: &mut Section<'_>) -> Result<Config, ScenarioError> {
 }
 
 /// Reads the network section. `network.stream` adds a stream lane to the configuration if it has none.
-fn read_network(root: &mut Section<'_>, config: &mut Config) -> Result<Network, ScenarioError> {
+fn read_network(root: &mut Section<'_>, nodes: usize, config: &mut Config) -> Result<Network, ScenarioError> {
     let mut section = root.required("network")?.section()?;
     let share = |field: Option<Field<'_>>| field.map_or(Ok(0.0), |field| field.share());
     let network = Network {
@@ -118,6 +115,7 @@ fn read_network(root: &mut Section<'_>, config: &mut Config) -> Result<Network, 
         downlink: section.optional("downlink").map(|field| field.rate()).transpose()?,
         site_rate: None,
         has_zones: false,
+        thin: section.optional("thin").map(|field| read_thin(&field, nodes)).transpose()?,
     };
     let site_rate = section.optional("site_rate");
     let site_rate = match (site_rate, &network.latency) {
@@ -130,11 +128,23 @@ fn read_network(root: &mut Section<'_>, config: &mut Config) -> Result<Network, 
         (Some(field), _) => return Err(field.error(NEEDS_SITES)),
         (None, _) => false,
     };
-    if section.optional("stream").map_or(Ok(false), |field| field.boolean())? {
+    let has_members = root.keys().any(|key| key == "member");
+    if section.optional("stream").map_or(Ok(has_members), |field| field.boolean())? {
         config.transport.stream.get_or_insert(TransportConfig::FRAME);
     }
     section.finish()?;
     Ok(Network { site_rate, has_zones, ..network })
+}
+
+fn read_thin(field: &Field<'_>, nodes: usize) -> Result<Thin, ScenarioError> {
+    let mut section = field.section()?;
+    let thin = Thin {
+        node: read_node(&section.required("node")?, nodes)?,
+        rate: section.required("rate")?.rate()?,
+        buffer: section.required("buffer")?.positive()?,
+    };
+    section.finish()?;
+    Ok(thin)
 }
 
 fn read_bursts(field: &Field<'_>) -> Result<Bursts, ScenarioError> {

@@ -122,6 +122,17 @@ pub(crate) struct Network {
     pub(crate) site_rate: Option<u64>,
     /// Whether each node has its site as its zone.
     pub(crate) has_zones: bool,
+    pub(crate) thin: Option<Thin>,
+}
+
+/// A link that all packets of one node cross.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Thin {
+    pub(crate) node: usize,
+    /// Bits per second in each direction.
+    pub(crate) rate: u64,
+    /// Time in which the link sends a full queue.
+    pub(crate) buffer: Duration,
 }
 
 /// The Gilbert-Elliott model: each path, in one direction, alternates between a good and a bad state.

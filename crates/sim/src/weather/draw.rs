@@ -2,6 +2,7 @@
 
 use super::conditions::{Conditions, Event};
 use crate::random::{Random, Stream};
+use crate::weather::thin::{self, Mode};
 
 /// Maximum number of deliveries that the load of a run may cause, so that a thousand runs end in minutes.
 const DELIVERIES: f64 = 10_000.0;
@@ -37,6 +38,9 @@ pub(super) const LIMITS: [(&str, &[&str]); 8] = [
 
 /// Draws the conditions of a network from a seed.
 pub fn draw(seed: u64) -> Conditions {
+    if let Some(drawn) = thin::draw(seed, Mode::Nodes) {
+        return drawn;
+    }
     let mut dice = Dice(Random::new(seed, Stream::Weather));
     let nodes = dice.nodes();
     let (latency, far_ms) = dice.latency();

@@ -50,6 +50,15 @@ impl Bound {
 /// Returns all bounds of a run, the most important ones first: wrong data, wrong verdicts, time, bytes.
 pub fn judge(scenario: &Scenario, report: &SeedReport) -> Vec<Bound> {
     let spec = &scenario.spec;
+    let mut bounds = judge_cluster(spec, report);
+    if let Some(thin) = &spec.network.thin {
+        bounds.retain(|bound| bound.metric != crate::engine::thin::BUSY);
+        bounds.extend(super::thin::judge(spec, thin, report));
+    }
+    bounds
+}
+
+fn judge_cluster(spec: &Spec, report: &SeedReport) -> Vec<Bound> {
     let judge =
         Judge { spec, physics: Physics::new(spec, report.seed), disturbed_until: last_disturbance(spec), report };
     if spec.member.is_some() {
@@ -66,8 +75,8 @@ pub fn judge(scenario: &Scenario, report: &SeedReport) -> Vec<Bound> {
         judge.map(&mut bounds);
         judge.traffic(&mut bounds);
     }
-    if judge.any(|action| matches!(action, Action::Obstacle(_))) {
-        // The bounds of speed and bytes are those of direct paths.
+    if spec.network.thin.is_some() || judge.any(|action| matches!(action, Action::Obstacle(_))) {
+        // The bounds of speed and bytes are those of direct paths that have room.
         bounds.retain(|bound| bound.limit == 0.0 || bound.metric == "heal_s" || bound.metric == "detect.all_down_s");
     }
     bounds

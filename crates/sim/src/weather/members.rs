@@ -8,6 +8,7 @@ use crate::random::{Random, Stream};
 use crate::report::{SeedReport, Value};
 use crate::scenario::Spec;
 use crate::scenario::spec::Kind;
+use crate::weather::thin::{self, Mode};
 
 /// The second at which the committee is founded. Workloads begin one second later.
 pub(super) const FOUNDING: u64 = 3;
@@ -16,6 +17,9 @@ pub(super) const FOUNDING: u64 = 3;
 /// Two seeds in five draw the troubles of a long service: absences, wrong dates, slow disks and old copies. Of the
 /// others, an even seed draws late starts, orderly stops, scripts and rollouts, and fewer faults.
 pub fn draw_members(seed: u64) -> Conditions {
+    if let Some(drawn) = thin::draw(seed, Mode::Members) {
+        return drawn;
+    }
     let mut dice = Dice(Random::new(seed, Stream::Weather));
     let nodes = dice.one_of(&[3, 3, 3, 4, 4, 5, 5, 5, 6, 7, 9]);
     let far = dice.scale(0.5, 40.0);

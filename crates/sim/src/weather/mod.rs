@@ -14,6 +14,7 @@ mod obstacles;
 mod physics;
 mod service;
 mod shrink;
+mod thin;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

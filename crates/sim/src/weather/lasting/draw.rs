@@ -3,6 +3,7 @@
 use crate::random::{Random, Stream};
 use crate::weather::conditions::{Conditions, Event};
 use crate::weather::draw::{Dice, millis};
+use crate::weather::thin::{self, Mode};
 
 // The course of a run, in seconds with the presets `local` and `lan`.
 const WORK_BEGINS: u64 = 15;
@@ -41,6 +42,9 @@ const THEMES: [(Theme, usize, f64, f64); 7] = [
 
 /// Draws a scenario of plain nodes whose faults stay. Only its healthy part is judged.
 pub fn draw_lasting(seed: u64) -> Conditions {
+    if let Some(drawn) = thin::draw(seed, Mode::LastingNodes) {
+        return drawn;
+    }
     let mut dice = Dice(Random::new(seed, Stream::Weather));
     let themes = THEMES.iter().flat_map(|theme| std::iter::repeat_n(*theme, theme.1)).collect::<Vec<_>>();
     let (theme, _, fewest, most) = dice.one_of(&themes);

@@ -5,6 +5,7 @@ use crate::engine::PATIENCE;
 use crate::random::{Random, Stream};
 use crate::weather::conditions::Conditions;
 use crate::weather::draw::{Dice, millis};
+use crate::weather::thin::{self, Mode};
 
 // The course of a run, in seconds.
 const WORK_BEGINS: u64 = 4;
@@ -39,6 +40,9 @@ const THEMES: [(Theme, usize); 8] = [
 /// Draws a scenario of three to six whole members with tasks, whose faults may stay. Tasks have to keep their promises
 /// at all members, and have to end in the healthy part.
 pub fn draw_lasting_members(seed: u64) -> Conditions {
+    if let Some(drawn) = thin::draw(seed, Mode::LastingMembers) {
+        return drawn;
+    }
     let mut dice = Dice(Random::new(seed, Stream::Weather));
     let themes = THEMES.iter().flat_map(|(theme, share)| std::iter::repeat_n(*theme, *share)).collect::<Vec<_>>();
     let theme = dice.one_of(&themes);
