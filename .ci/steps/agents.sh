@@ -138,7 +138,7 @@ need_namespaces() {
     need nft "Debian has it in nftables"
 }
 
-# Runs a module of .ci/nemesis. Takes its name and its options.
+# Runs a module of .ci/nemesis, or .ci/thin_link. Takes its name and its options.
 in_namespaces() {
     need_namespaces
     python3 -c 'from asyncio import TaskGroup' 2> /dev/null || skip "Python 3.11 is missing"
@@ -195,4 +195,16 @@ networks_places() {
     need_namespaces
     build_binary
     seq "$seed" $((seed + $(size 1 5))) | GOSSIP_BIN=$gossip xargs -P 6 -n 1 .ci/networks --seed
+}
+
+networks_thin() {
+    [ -c /dev/net/tun ] || skip "the shaped link needs /dev/net/tun"
+    if $long; then
+        in_namespaces thin_link --links 256:0.05,256:2,1000:0.05,1000:2
+        # Fast links need more processor time, and a late shaper drops packets that a real link would carry.
+        in_namespaces thin_link --links 5000:0.05,5000:2,20000:0.05,20000:2 --jobs 2
+        in_namespaces thin_link --links 1000:0.1 --variants sealed,relay,nat
+    else
+        in_namespaces thin_link --links 256:0.05,1000:2 --jobs 10
+    fi
 }
