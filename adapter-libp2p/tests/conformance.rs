@@ -1,7 +1,7 @@
 //! The behaviours that all adapters share.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 
 use futures_util::StreamExt as _;
 use gossip_adapter_libp2p::{Behaviour, Config, Handle, JoinFailure, Libp2pPeer};
@@ -68,8 +68,10 @@ impl Adapter for Libp2p {
         let at = start.at.unwrap_or_else(|| unused().parse().unwrap());
         let tcp: Multiaddr = at.iter().filter(|part| !matches!(part, Protocol::P2p(_))).collect();
         if let Some(port) = stream_address(&tcp) {
+            gossip_conformance::await_release(port);
             // libp2p sets `SO_REUSEPORT`, and would listen on a port that is already in use.
-            TcpListener::bind(port).map_err(|error| io::Error::other(format!("cannot listen at {at}: {error}")))?;
+            gossip_conformance::probe_tcp(port)
+                .map_err(|error| io::Error::other(format!("cannot listen at {at}: {error}")))?;
         }
         swarm.listen_on(tcp).map_err(|error| io::Error::other(format!("cannot listen at {at}: {error}")))?;
         let place = loop {

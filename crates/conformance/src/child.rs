@@ -4,6 +4,10 @@
 
 use std::ffi::OsStr;
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+/// Whether this process has begun to start children.
+pub(crate) static HAS_CHILDREN: AtomicBool = AtomicBool::new(false);
 
 /// Like [`Command::new`], but the child neither ignores nor blocks signals.
 ///
@@ -12,6 +16,7 @@ use std::process::Command;
 /// # Panics
 /// Panics if the system refuses to change the signals.
 pub fn child_command(program: impl AsRef<OsStr>) -> Command {
+    HAS_CHILDREN.store(true, Relaxed);
     #[cfg(unix)]
     unix::prepare_signals();
     Command::new(program)

@@ -80,7 +80,7 @@ mod udp_adapter;
 
 pub use adapter::{Adapter, Start};
 pub use mixed::{Either, Mixed};
-pub use ports::unused_addr;
+pub use ports::{await_release, probe_tcp, unused_addr};
 pub use udp_adapter::{Bind, Udp};
 
 /// Creates a test for each behaviour that every adapter must have.

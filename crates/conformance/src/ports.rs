@@ -1,11 +1,16 @@
 //! Ports that stay free while a test does not use them.
+//!
+//! A child that any thread starts holds copies of all sockets until its exec. So a closed socket may keep its port a moment.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::ops::Range;
 use std::process;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use socket2::{Domain, Socket, Type};
 
 /// Linux, macOS and Windows take ephemeral ports from above this range.
 const PORTS: Range<u16> = 10_000..32_768;
@@ -13,13 +18,35 @@ const PORTS: Range<u16> = 10_000..32_768;
 const PORTS_PER_PROCESS: usize = 1009;
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
-fn is_free(addr: SocketAddr) -> bool {
-    UdpSocket::bind(addr).is_ok() && TcpListener::bind(addr).is_ok()
+/// Checks that nobody listens at a TCP address. The socket does not listen itself, so a copy of it blocks nobody.
+///
+/// # Errors
+/// If the address is in use.
+pub fn probe_tcp(addr: SocketAddr) -> io::Result<()> {
+    let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None)?;
+    socket.set_reuse_address(cfg!(unix))?;
+    socket.bind(&addr.into())
 }
 
-/// Under wine, waits for the port of a node that has stopped. Wine frees the port of a closed socket some milliseconds late.
-pub(crate) fn await_release(addr: SocketAddr) {
-    if cfg!(windows) && std::env::var_os("WINEPREFIX").is_some() {
+/// A copy of a UDP socket would block its port, so Linux is asked for its list.
+fn is_udp_free(addr: SocketAddr) -> bool {
+    let Ok(ipv4) = std::fs::read_to_string("/proc/net/udp") else { return UdpSocket::bind(addr).is_ok() };
+    let ipv6 = std::fs::read_to_string("/proc/net/udp6").unwrap_or_default();
+    let port = format!(":{:04X}", addr.port());
+    !ipv4
+        .lines()
+        .chain(ipv6.lines())
+        .filter_map(|line| line.split_whitespace().nth(1))
+        .any(|local| local.ends_with(&port))
+}
+
+fn is_free(addr: SocketAddr) -> bool {
+    is_udp_free(addr) && probe_tcp(addr).is_ok()
+}
+
+/// Waits for the port of a node that has stopped, if a child may hold it. Wine also frees ports some milliseconds late.
+pub fn await_release(addr: SocketAddr) {
+    if crate::child::HAS_CHILDREN.load(Relaxed) || cfg!(windows) && std::env::var_os("WINEPREFIX").is_some() {
         let deadline = Instant::now() + RELEASE_TIMEOUT;
         while !is_free(addr) && Instant::now() < deadline {
             thread::yield_now();
@@ -45,4 +72,21 @@ pub fn unused_addr() -> SocketAddr {
         }
     }
     panic!("no port in {PORTS:?} is free on the loopback address")
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn an_unused_address_is_free_while_other_threads_start_children() {
+        let starter = thread::spawn(|| (0..200).all(|_| crate::child::child_command("true").status().is_ok()));
+        for addr in (0..5000).take_while(|_| !starter.is_finished()).map(|_| unused_addr()) {
+            let _sockets = (UdpSocket::bind(addr).unwrap(), TcpListener::bind(addr).unwrap());
+            assert!(probe_tcp(addr).is_err());
+        }
+        assert!(starter.join().unwrap());
+    }
 }
