@@ -34,7 +34,7 @@ fn max_value<P>(cx: &Cx<'_, P>) -> usize {
 
 /// Whether a key is about to outgrow `kv.max_value`.
 fn is_tight<P>(cx: &Cx<'_, P>, watched: &Watched) -> bool {
-    watched.value_bytes > max_value(cx) / 4 * 3
+    watched.value_bytes - watched.start_bytes > max_value(cx) / 4 * 3
 }
 
 /// Returns the bytes of totals that are worth a write of the whole ledger.
@@ -114,10 +114,11 @@ impl<P: Peer> KvState<P> {
             ledger_bytes: census.ledger_bytes,
             is_open: census.selected_bytes > 0 || census.has_siblings,
             value_bytes: item.content().size() - census.ledger_bytes,
-            reserve_bytes: census.start_bytes,
+            start_bytes: census.start_bytes,
+            reserve_bytes: 0,
         };
         if is_tight(cx, &watched) {
-            watched.reserve_bytes += self.reserve_bytes(cx, item);
+            watched.reserve_bytes = self.reserve_bytes(cx, item);
         }
         self.retiring.watched.insert(key.clone(), watched);
     }

@@ -71,7 +71,8 @@ struct Watched {
     ledger_bytes: usize,
     /// The size of its content without the ledgers. Older members count all of it against the limit.
     value_bytes: usize,
-    /// The part of that size which this node does not count.
+    /// The parts of that size which this node does not count.
+    start_bytes: usize,
     reserve_bytes: usize,
     /// Whether it has totals outside of its ledgers, or sibling ledgers.
     is_open: bool,

@@ -52,7 +52,9 @@ impl<P: Peer> KvState<P> {
             active: self.context.writers(),
             max_active: max_writers_for_local_write(config),
             retired: self.context.records.writers(),
-            value_bytes: self.retiring.largest(|watched| watched.value_bytes - watched.reserve_bytes),
+            value_bytes: self
+                .retiring
+                .largest(|watched| watched.value_bytes - watched.start_bytes - watched.reserve_bytes),
             ledger_bytes: self.retiring.largest(|watched| watched.ledger_bytes),
             max_ledger_bytes: max_ledger_bytes(config),
             waits_for: self.retiring.roll_call.older.map(|(member, _)| member),
