@@ -50,6 +50,34 @@ fn two_members_with_the_same_doubt_do_not_make_each_other_sure() {
     assert!([1, 3, 4].into_iter().all(|at| cluster.has(at, "config")));
 }
 
+/// The only member that was sure crashes during the copy. The state of the key is then the only proof.
+#[test]
+fn a_skipped_write_stays_gone_if_its_replacement_has_arrived() {
+    for is_deleted in [false, true] {
+        let mut cluster = cluster_of(1, None);
+        cluster.put(1, "key");
+        let stale = cluster.save(1);
+        cluster.reboot(1);
+        if is_deleted {
+            cluster.delete(1, "key");
+        } else {
+            cluster.put(1, "key");
+        }
+        (0..1000).for_each(|number| cluster.put(1, &format!("filler/{number}")));
+
+        cluster.boot(2, config(), None);
+        cluster.join(2, 1);
+        cluster.until(10, "the copy has begun", |cluster| cluster.has(2, "filler/0"));
+        cluster.crash(1);
+        cluster.tick = Duration::from_secs(10);
+        cluster.run(4 * 24 * 3600);
+        assert_eq!(cluster.nodes[&2].kv().tombstones(), 0);
+
+        cluster.load(2, &stale);
+        assert_eq!(cluster.nodes[&2].kv().siblings(SHARED, b"key").len(), usize::from(!is_deleted));
+    }
+}
+
 #[test]
 fn doubts_are_in_the_snapshot() {
     let mut cluster = renewed_behind_a_cut(|_| ());

@@ -185,7 +185,7 @@ impl<P: Peer> KvState<P> {
         // `prune` makes the item forget the writers whose writes are all overwritten. It does so only while all heads
         // are stable, and an incoming head is not stable yet. So prune before the join as well as after it. Otherwise a
         // busy key would remember every generation that ever wrote it.
-        item.prune(|dot| self.stability.is_stable(dot));
+        self.prune_stable(&mut item);
         // The context keeps a deleted key from coming back. Simulations can turn that safeguard off to show its effect.
         let should_use_context = !local.is_nothing() || cx.config.keeps(Safeguard::Covering);
         let judged = if should_use_context { self.judged(local, incoming) } else { Context::new() };
@@ -256,9 +256,18 @@ impl<P: Peer> KvState<P> {
 
     /// Drops an item's record of overwritten writes, as far as they are stable or retired.
     pub(in crate::kv) fn prune(&self, item: &mut Item) {
-        item.prune(|dot| self.stability.is_stable(dot));
+        self.prune_stable(item);
         if !self.context.records.all.is_empty() {
             item.forget_past(&|dot| self.context.is_retired(dot));
+        }
+    }
+
+    /// The context replaces the record of a stable item. It cannot do so for skipped writes, which it accepts again.
+    fn prune_stable(&self, item: &mut Item) {
+        item.prune(|_| false);
+        let has_heads_and_past = !item.heads().is_empty() && item.past().next().is_some();
+        if has_heads_and_past && item.heads().iter().all(|head| self.stability.is_stable(head)) {
+            item.forget_past(&|last| !self.doubts.skipped.has_any_through(last));
         }
     }
 

@@ -93,6 +93,11 @@ impl DoubtList {
         self.recent.contains(dot) || self.older.contains(dot)
     }
 
+    /// Whether the list has this write, or an earlier one of its writer.
+    pub(in crate::kv) fn has_any_through(&self, last: &Dot<Identity>) -> bool {
+        self.halves().iter().any(|half| half.of(&last.writer).first().is_some_and(|run| run.0 <= last.counter))
+    }
+
     /// Returns whether the list has a write, and a counter up to which the same holds.
     pub(super) fn stretch(&self, writer: Identity, counter: u64) -> (bool, u64) {
         let older = stretch(self.older.of(&writer), counter);

@@ -66,6 +66,9 @@ impl<P: Peer> KvState<P> {
         if self.store.is_hidden(key) {
             self.drop_and_doubt(cx, key);
         } else {
+            // The tombstone may be the only proof that these writes are gone.
+            let tombstone = self.store.open(key).unwrap_or_default();
+            tombstone.past().for_each(|deleted| self.doubts.remove(&deleted));
             self.store_item(cx, key, Item::default());
         }
     }
