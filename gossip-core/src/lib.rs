@@ -107,6 +107,9 @@ pub use node::Unconfirmed;
 pub use node::{Node, Transmit};
 #[cfg(feature = "direct")]
 pub use path::StreamHealth;
+#[cfg(any(feature = "direct", feature = "kv"))]
+#[doc(hidden)]
+pub use path::link::Link;
 pub use peer::{InvalidPeer, Peer};
 pub use relay::{DEFAULT_RELAY_LIMIT, Route};
 #[cfg(feature = "sealed")]

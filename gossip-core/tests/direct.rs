@@ -275,6 +275,31 @@ fn a_frame_that_is_lost_is_sent_again_until_the_message_is_given_up() {
 }
 
 #[test]
+fn a_silent_lane_gets_pings_and_the_frame_goes_again_once_one_is_answered() {
+    let mut cluster = Cluster::joined(2, &with_stream());
+    let copies = |cluster: &Cluster| cluster.frames.iter().filter(|(.., len)| *len > 100).count();
+    cluster.lost_frame = |_| true;
+    let sent = send(&mut cluster, 1, 2, &[0; 40_000]);
+    cluster.run(2);
+    assert_eq!(copies(&cluster), 1);
+    cluster.lost_frame = |_| false;
+    assert_eq!(fate(&mut cluster, 1, sent), Ok(()));
+    assert_eq!(copies(&cluster), 2);
+}
+
+#[test]
+fn a_short_message_passes_those_that_wait_for_room() {
+    let mut cluster = Cluster::joined(2, &Config::lan());
+    cluster.cut = |from, _| from == 2;
+    (0..100).for_each(|_| _ = send(&mut cluster, 1, 2, &[0; 1000]));
+    send(&mut cluster, 1, 2, b"vote");
+    cluster.run(1);
+    let arrived = received(&cluster, 2);
+    assert!(arrived.len() < 40, "{}", arrived.len());
+    assert!(arrived.iter().any(|direct| *direct.data == *b"vote"));
+}
+
+#[test]
 fn the_longest_message_arrives_and_an_empty_one() {
     for mtu in [508, 1200] {
         let mut config = Config::lan();

@@ -21,7 +21,7 @@ use crate::udp_adapter::{Bind, Udp};
 type FromSockets = fn(UdpSocket, Option<TcpListener>, Options) -> Result<UdpNode, BindError>;
 
 impl<A: Adapter> Lab<'_, A> {
-    fn expect<T>(&self, outcome: Result<T, impl Display>) -> T {
+    pub(crate) fn expect<T>(&self, outcome: Result<T, impl Display>) -> T {
         outcome.unwrap_or_else(|error| panic!("{}: {error}", self.title()))
     }
 

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use async_io::Async;
 use futures_lite::{AsyncReadExt as _, AsyncWriteExt as _};
+use gossip_core::config::TransportConfig;
 use gossip_core::{MemberChange, Status};
 use gossip_handle::JoinFailure;
 use gossip_handle::frame::{PREAMBLE_LEN, Preamble};
+use socket2::{Domain, Socket, Type};
 
 use crate::adapter::Adapter;
 use crate::behaviour::{delivered_once, set_read_and_deleted};
@@ -118,7 +120,9 @@ where
     run(adapter, "a peer that never reads is disconnected and delays no other", async |lab| {
         let mut parameters = lab.parameters("a");
         parameters.write_timeout = Some(Duration::from_millis(200));
-        // Each long message is sent once, as a frame. A repetition would go in datagrams, past the stalled connection.
+        // The node sends no further frames without an ack, so a single one has to exceed the buffers of the system.
+        parameters.config.transport.stream = Some(TransportConfig::MAX_FRAME);
+        parameters.config.direct.max_payload = TransportConfig::MAX_FRAME;
         parameters.config.direct.timeout = Duration::from_secs(600);
         parameters.config.membership.probe_interval = Duration::from_secs(60);
         parameters.config.membership.suspicion.patience = Duration::from_secs(60);
@@ -134,10 +138,8 @@ where
         let _inboxes = [&victim, &other].map(|member| lab.handle(member).inbox(0, 512).expect("an inbox"));
         let sender = lab.handle(&node);
         let send = |to, data: &[u8]| sender.send_to(to, 0, data).expect("the node accepts the message");
-        let mut lost = Vec::new();
-        // The backlog has to exceed the buffers of the system. One burst would overflow the node's queue before that.
-        while sender.transport().closed_not_reading == 0 && lost.len() < 240 {
-            lost.extend((0..8).map(|_| send(victim.id, &[7; 60_000])));
+        let lost = send(victim.id, &vec![7; 1_000_000]);
+        for _ in 0..10 {
             let short = send(victim.id, b"short");
             let long = send(other.id, &[7; 60_000]);
             let delivered = [
@@ -159,8 +161,13 @@ async fn impersonate<A>(lab: &Lab<'_, A>, node: &Member<A>, victim: &Member<A>) 
 where
     A: Adapter<Peer = SocketAddr, Place = SocketAddr>,
 {
-    let stream = Async::<std::net::TcpStream>::connect(lab.place(node)).await;
-    let mut stream = stream.expect("the node accepts connections");
+    let socket = lab.expect(Socket::new(Domain::for_address(lab.place(node)), Type::STREAM, None));
+    lab.expect(socket.set_recv_buffer_size(4096));
+    // The size of the node's send buffer follows that of the segments.
+    #[cfg(target_os = "linux")]
+    lab.expect(socket.set_tcp_mss(1000));
+    socket.connect(&lab.place(node).into()).expect("the node accepts connections");
+    let mut stream = lab.expect(Async::new(std::net::TcpStream::from(socket)));
     stream.write_all(&Preamble { port: lab.place(victim).port() }.encode()).await.expect("the node reads the preamble");
     let mut greeting = [0; PREAMBLE_LEN];
     stream.read_exact(&mut greeting).await.expect("the node sends its preamble");

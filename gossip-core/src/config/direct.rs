@@ -8,9 +8,11 @@ use super::{ConfigError, check, check_interval};
 pub struct DirectConfig {
     /// Whether the node takes part. If not, it neither sends nor acknowledges direct messages.
     pub enabled: bool,
-    /// How long a message is tried before the node gives up. The first repetition comes after half of
-    /// `membership.probe_timeout`, each further one after twice the time, up to `membership.probe_interval`. Over the
-    /// stream lane the interval is always `membership.probe_interval`. Default 5 s.
+    /// How long a message is tried before the node gives up. The time begins anew whenever a message ahead of it
+    /// arrives. A frame on a slow link gets up to twice as long. Default 5 s.
+    ///
+    /// A datagram is repeated after the measured round trip, but at least half of `membership.probe_timeout`. Each
+    /// further wait doubles, up to `membership.probe_interval`. A frame is repeated only if it is known to be lost.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub timeout: Duration,
     /// Maximum number of messages in flight to all members: 1 to 65 536, default 1 024. Further ones are refused.

@@ -1,6 +1,7 @@
 //! Acknowledgements that wait a moment for a message in their direction, to share its packet (RFC 9293 §3.8.6.3).
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
@@ -14,6 +15,11 @@ use crate::wire::{Item as _, NoSpace, Writer, tag};
 const MAX_SENDERS: usize = 16;
 /// Maximum number of answers to one sender in one packet.
 pub(super) const MAX_WAITING: usize = 8;
+
+/// The longest wait of an acknowledgement: an eighth of the least time after which the sender repeats its message.
+pub(super) fn delay(config: &Config) -> Duration {
+    config.membership.probe_timeout / 16
+}
 
 /// Answers to one sender, which share a packet.
 #[derive(Clone, Debug)]
@@ -61,8 +67,7 @@ impl<P: PartialEq> Delayed<P> {
         let index = known.unwrap_or(self.waiting.len());
         match self.waiting.get_mut(index) {
             Some((_, _, batch)) => new.answers.iter().for_each(|answer| batch.answers.push(*answer)),
-            // That is an eighth of the time after which the sender repeats its message.
-            None => self.waiting.push((now + config.membership.probe_timeout / 16, target, new)),
+            None => self.waiting.push((now + delay(config), target, new)),
         }
 
         // Most of the sender's window has to stay free.

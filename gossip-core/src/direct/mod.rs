@@ -4,8 +4,11 @@
 mod delayed;
 mod facade;
 mod inbox;
+mod lane_watch;
 mod message;
 mod outbox;
+mod pending;
+mod receiver;
 mod send_queue;
 mod unsaved;
 
@@ -41,7 +44,12 @@ const OVERHEAD: usize = 64;
 /// A packet to send. Its content is written when it is polled.
 #[derive(Clone, Debug)]
 pub(crate) enum Intent {
-    Message { to: NodeId, sequence: u64 },
+    Message {
+        to: NodeId,
+        sequence: u64,
+    },
+    /// A test of the stream lane.
+    Ping(NodeId),
     Answers(Batch),
     Held(Held),
 }
@@ -119,6 +127,18 @@ impl<P: Peer> DirectState<P> {
         self.outbox.repeat_now(now, to);
     }
 
+    /// Handles a broken connection.
+    pub(crate) fn handle_no_stream(&mut self, cx: &mut Cx<'_, P>, addr: &P) {
+        if let Some(row) = cx.table.find_addr(addr) {
+            self.outbox.handle_no_stream(cx, cx.table.row(row).member.id);
+        }
+    }
+
+    /// Handles the ack of a ping that came over the stream lane.
+    pub(crate) fn handle_ping_ack(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, number: u32) {
+        self.outbox.handle_ping_ack(cx, from.sender.id, number);
+    }
+
     pub(crate) fn send(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -171,7 +191,7 @@ impl<P: Peer> DirectState<P> {
     pub(crate) fn handle_held(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, body: &[u8]) {
         match Held::read(body) {
             Ok(held) if from.is_known() && held.to == cx.hashes.short(*cx.me) => {
-                self.outbox.note_held(from.sender, held.sequence);
+                self.outbox.answered(cx, from.sender, held.sequence, Err(Undelivered::NotSaved));
             }
             _ => cx.stats.direct_ignored += 1,
         }
@@ -190,7 +210,8 @@ impl<P: Peer> DirectState<P> {
 
     fn handle_answers(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, answers: List<'_, Answer>) {
         for answer in answers.iter() {
-            self.outbox.answered(cx, from.sender, answer);
+            let result = if answer.taken { Ok(()) } else { Err(Undelivered::InboxFull) };
+            self.outbox.answered(cx, from.sender, answer.sequence, result);
         }
     }
 }
@@ -250,6 +271,7 @@ impl<P: Peer> Protocol<P> for DirectState<P> {
                     self.delayed.write(&target.addr, packet);
                 }
             }
+            Intent::Ping(to) => self.outbox.write_ping(cx, to, packet),
             Intent::Held(held) => _ = packet.section(tag::DIRECT_HELD, |w| held.write(w)),
             // Answers that do not fit are left out, and the messages come again.
             Intent::Answers(batch) => _ = batch.write(packet),

@@ -4,6 +4,7 @@
 use gossip_collections::BTreeMap;
 
 use super::{DirectId, Intent};
+use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::protocol::{Intents, MAX_FRAMES, Target};
 use crate::stats::Stats;
@@ -15,6 +16,8 @@ pub(super) type Round = u64;
 pub(super) struct SendQueue<P> {
     datagrams: Intents<P, Intent>,
     frames: BTreeMap<(Round, DirectId), Target<P>>,
+    /// Tests of the lane, which go ahead of all frames. A receiver has at most one.
+    pings: BTreeMap<NodeId, Target<P>>,
     /// The round of the frame that left last.
     round: Round,
     max_per_lane: usize,
@@ -22,7 +25,13 @@ pub(super) struct SendQueue<P> {
 
 impl<P> SendQueue<P> {
     pub(super) fn new(max_per_lane: usize) -> Self {
-        Self { datagrams: Intents::new(max_per_lane), frames: BTreeMap::new(), round: 0, max_per_lane }
+        Self {
+            datagrams: Intents::new(max_per_lane),
+            frames: BTreeMap::new(),
+            pings: BTreeMap::new(),
+            round: 0,
+            max_per_lane,
+        }
     }
 
     /// Queues a message, and returns whether there was room. `last_round` is that of the receiver's last frame.
@@ -42,9 +51,19 @@ impl<P> SendQueue<P> {
         true
     }
 
+    pub(super) fn push_ping(&mut self, to: NodeId, target: Target<P>) {
+        if self.pings.len() < self.max_per_lane {
+            self.pings.insert(to, Target { lane: Lane::Stream, ..target });
+        }
+    }
+
     pub(super) fn pop(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
         if lane == Lane::Datagram {
             return self.datagrams.pop(lane);
+        }
+        let pinged = self.pings.iter().next().map(|(to, _)| *to);
+        if let Some(to) = pinged {
+            return Some((self.pings.remove(&to)?, Intent::Ping(to)));
         }
         let (&(round, id), _) = self.frames.iter().next()?;
         let target = self.frames.remove(&(round, id))?;
@@ -53,6 +72,6 @@ impl<P> SendQueue<P> {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.datagrams.is_empty() && self.frames.is_empty()
+        self.datagrams.is_empty() && self.frames.is_empty() && self.pings.is_empty()
     }
 }

@@ -66,6 +66,7 @@ use self::large::fetch::Fetching;
 use self::large::parts::Serving;
 use self::own::run::RunKeys;
 use self::own::signed::OwnKeys;
+use self::repair::arrival::Frame;
 use self::repair::catch_up::CatchingUp;
 use self::repair::compare::{self, Comparison};
 use self::repair::frames_in_flight::FramesInFlight;
@@ -338,6 +339,7 @@ impl<P: Peer> KvState<P> {
 
     /// Compares the fingerprint of another member's store with the local one. Schedules anti-entropy if they differ.
     fn handle_fingerprint(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u64) {
+        self.note_frame(cx, from, Frame::End);
         self.update_stability(cx);
         let is_same = fingerprint == self.fingerprint();
         if from.is_known() {
@@ -407,6 +409,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
 
         // Writes and fingerprints are accepted from any sender. All other sections are ignored unless it is known.
         match section {
+            Section::Entries(entries) if entries.bytes() == 0 => self.note_frame(cx, from, Frame::Opening),
             Section::Entries(entries) => self.handle_entries(cx, from, entries),
             Section::Delta(delta) => self.handle_repair_delta(cx, from, delta),
             Section::Summary(fingerprint) => self.handle_fingerprint(cx, from, fingerprint),

@@ -399,8 +399,8 @@ fn a_request_that_was_a_guess_does_not_hold_up_one_for_writes_that_are_known_to_
     for (is_guess, asked) in [(true, &[2, 3][..]), (false, &[2])] {
         let mut node = node("a");
         let mut kv = node.kv_mut(Instant::from_micros(10_000_000));
-        // Answers took seconds during an overload.
-        kv.state.pull.answers.sample(core::time::Duration::from_secs(3));
+        // Unanswered requests have lengthened the wait.
+        kv.state.pull.unheard = 2;
         if is_guess {
             kv.state.leave();
             kv.state.on_fingerprint_mismatch(&mut kv.cx, &2);
@@ -408,7 +408,7 @@ fn a_request_that_was_a_guess_does_not_hold_up_one_for_writes_that_are_known_to_
         } else {
             kv.state.pull_from(&mut kv.cx, &Source { addr: &2, ..from }, Span::default());
         }
-        let mut kv = node.kv_mut(Instant::from_micros(12_000_000));
+        let mut kv = node.kv_mut(Instant::from_micros(11_000_000));
         kv.state.pull_from(&mut kv.cx, &from, Span::default());
         let sent = core::iter::from_fn(|| kv.state.intents.pop(Lane::Datagram)).map(|(to, _)| to.addr);
         assert_eq!(sent.collect::<Vec<_>>(), asked);

@@ -409,6 +409,13 @@ impl<P: Peer> Node<P> {
         }
     }
 
+    /// The measured link to a member. A layer takes its waits and its limit of bytes in flight from it.
+    #[cfg(feature = "direct")]
+    #[doc(hidden)]
+    pub fn link(&self, to: NodeId) -> crate::Link {
+        self.shared.table.link_to(self.shared.table.find(to))
+    }
+
     /// Maximum length in bytes of a direct message to one member. It is that of a frame if both have a stream lane.
     #[cfg(feature = "direct")]
     pub fn max_direct_len(&self, to: NodeId) -> usize {

@@ -449,6 +449,8 @@ impl<P: Peer> Node<P> {
     pub fn handle_no_stream(&mut self, now: Instant, peer: &P) {
         self.membership.no_stream(&mut self.shared.cx(now), peer);
         self.relay.no_stream(self.shared.now, peer);
+        #[cfg(feature = "direct")]
+        self.direct.handle_no_stream(&mut self.shared.cx(now), peer);
     }
 
     /// Returns the next event. The answer may change after any call that takes `&mut self`.

@@ -290,6 +290,10 @@ impl<P: Peer> Node<P> {
                 self.membership.handle_possible_replay(cx, source, section);
             }
             Section::Membership(section) if trust.is_accepted || section.is_conversation() => {
+                #[cfg(feature = "direct")]
+                if let (membership::Section::Ack(ack), Lane::Stream) = (&section, source.lane) {
+                    self.direct.handle_ping_ack(cx, source, ack.number);
+                }
                 self.membership.handle(cx, source, section);
             }
             // The cluster's id and this node's observed address are also read from unknown senders, which may be

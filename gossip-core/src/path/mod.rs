@@ -1,11 +1,12 @@
 //! This node's paths to other members. These rules are below all protocols, and depend on none.
 //! The protocols report what they observe, and ask before they send. The layers above the node ask
-//! `Node::stream_health`.
+//! `Node::link` and `Node::stream_health`.
 //!
 //! | module | knows | kept |
 //! |---|---|---|
 //! | `round_trip` | the smoothed round trip to a member | for each member, in the member table |
 //! | `stream` | whether frames reach a member | there too, once a protocol has reported on it |
+//! | `link` | the rates to and from a member, and so the time for any transfer | there too |
 //! | `size` | whether datagrams to a peer must be short | in [`Paths`], for the few such peers |
 //! | `route` | the address or relay that reaches a member | by the relay layer, for the members that need one |
 //! | `typical` | the round trip to members that were not measured | in [`Paths`] |
@@ -19,7 +20,9 @@
 pub(crate) mod congestion;
 pub(crate) mod connectivity;
 pub(crate) mod lag;
-mod round_trip;
+#[cfg(any(feature = "direct", feature = "kv"))]
+pub(crate) mod link;
+pub(crate) mod round_trip;
 pub(crate) mod route;
 pub(crate) mod size;
 mod stream;

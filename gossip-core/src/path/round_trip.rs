@@ -14,7 +14,7 @@ const SMOOTHED_GAIN_DIVISOR: u32 = 8;
 /// Each sample moves the variation by one part in this many (the RFC's beta).
 const VARIATION_GAIN_DIVISOR: u32 = 4;
 /// The RFC's clock granularity G. Timers and schedulers may be late by this much, however short the path is.
-const TIMER_GRANULARITY: Duration = Duration::from_millis(10);
+pub(crate) const TIMER_GRANULARITY: Duration = Duration::from_millis(10);
 
 /// A smoothed round trip and its mean deviation. Both are 0 until the first sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -9,9 +9,6 @@ use crate::time::Instant;
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Time for which frames go in pieces after one was not answered. By then the transport has reported a dead connection.
 const DOUBT: Duration = Duration::from_secs(10);
-/// Time without an acknowledgement after which frames count as stalled.
-#[cfg(feature = "direct")]
-const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The fate of the direct messages to a member that need a frame, from [`Node::stream_health`](crate::Node::stream_health).
 #[cfg(feature = "direct")]
@@ -26,7 +23,7 @@ pub enum StreamHealth {
     Testing,
     /// The member has acknowledged a frame, and none was lost since.
     Working,
-    /// Frames are in flight, and none was acknowledged for a second. The lane is slow or blocked.
+    /// Frames are in flight, and none was acknowledged in the time that the link needs for them.
     Stalled,
     /// A frame was given up in the last 30 seconds, and none was acknowledged since.
     Failed,
@@ -39,17 +36,21 @@ pub(crate) struct Stream {
     refused_until: Instant,
     /// Frames are not answered, so they go as datagrams in pieces before this time.
     doubted_until: Instant,
-    /// A missing answer before this time belongs to the earlier choice between frames and pieces.
-    judged_from: Instant,
+    /// When a frame last went straight to the member as datagrams.
+    #[cfg(feature = "kv")]
+    pub(crate) in_pieces_at: Option<Instant>,
     /// Frames that the member was asked for did not come, and no payload is ordered from it before this time.
     #[cfg(feature = "broadcast")]
     silent_until: Instant,
-    /// When a frame was last acknowledged, unless one was given up since.
+    /// Whether a frame was acknowledged, and none was given up since.
     #[cfg(feature = "direct")]
-    acknowledged: Option<Instant>,
-    /// Since when frames have been in flight without an acknowledgement.
+    has_worked: bool,
+    /// When the frames in flight count as stalled, if there are any.
     #[cfg(feature = "direct")]
-    waiting_since: Option<Instant>,
+    stalls_at: Option<Instant>,
+    /// When the frames of the key-value store will have arrived. Nothing acknowledges them.
+    #[cfg(feature = "direct")]
+    pub(crate) busy_until: Instant,
     #[cfg(feature = "direct")]
     failed_until: Instant,
 }
@@ -57,6 +58,10 @@ pub(crate) struct Stream {
 impl Stream {
     pub(crate) fn handle_refused(&mut self, now: Instant) {
         self.refused_until = now + RETRY_DELAY;
+        #[cfg(feature = "direct")]
+        {
+            self.busy_until = now;
+        }
     }
 
     /// Whether the transport has lately failed to connect. Direct messages are still tried: they may pass through a relay.
@@ -64,15 +69,9 @@ impl Stream {
         now < self.refused_until
     }
 
-    /// Changes between frames and pieces, because frames get no answer. Pieces may fail too: one lost datagram spoils
-    /// the frame. The new choice is kept for at least `trial`. Returns whether it has changed.
-    pub(crate) fn handle_unanswered(&mut self, now: Instant, trial: Duration) -> bool {
-        let changes = self.judged_from <= now;
-        if changes {
-            self.doubted_until = if self.is_doubted(now) { now } else { now + DOUBT };
-            self.judged_from = now + trial;
-        }
-        changes
+    /// Notes that frames get no answer. They go in pieces until a test over a connection succeeds.
+    pub(crate) fn handle_unanswered(&mut self, now: Instant) {
+        self.doubted_until = now + DOUBT;
     }
 
     /// Notes that the member has answered a test over a connection.
@@ -110,38 +109,33 @@ impl Stream {
 
 #[cfg(feature = "direct")]
 impl Stream {
-    pub(crate) fn handle_sent(&mut self, now: Instant) {
-        self.waiting_since.get_or_insert(now);
+    /// Sets the time at which the frames in flight count as stalled. `None` if there are none.
+    pub(crate) fn set_stall_time(&mut self, at: Option<Instant>) {
+        self.stalls_at = at;
     }
 
-    pub(crate) fn handle_acknowledged(&mut self, now: Instant) {
-        self.acknowledged = Some(now);
-        self.waiting_since = Some(now);
+    pub(crate) fn handle_acknowledged(&mut self) {
+        self.has_worked = true;
         self.failed_until = Instant::ZERO;
     }
 
     /// Notes a frame that a live member has never answered.
     pub(crate) fn handle_lost(&mut self, now: Instant) {
-        self.acknowledged = None;
+        self.has_worked = false;
         self.failed_until = now + RETRY_DELAY;
     }
 
-    /// Notes that no frame is in flight any more.
-    pub(crate) fn handle_idle(&mut self) {
-        self.waiting_since = None;
-    }
-
-    pub(crate) fn has_acknowledged_within(&self, now: Instant, time: Duration) -> bool {
-        self.acknowledged.is_some_and(|at| now < at + time)
+    pub(crate) fn has_worked(&self) -> bool {
+        self.has_worked
     }
 
     pub(crate) fn health(&self, now: Instant) -> StreamHealth {
-        match (self.waiting_since, self.acknowledged) {
+        match self.stalls_at {
             _ if now < self.failed_until => StreamHealth::Failed,
-            (Some(since), _) if now.since(since) >= STALL_TIMEOUT => StreamHealth::Stalled,
-            (_, Some(_)) => StreamHealth::Working,
-            (Some(_), None) => StreamHealth::Testing,
-            (None, None) => StreamHealth::Untested,
+            Some(at) if at <= now => StreamHealth::Stalled,
+            _ if self.has_worked => StreamHealth::Working,
+            Some(_) => StreamHealth::Testing,
+            None => StreamHealth::Untested,
         }
     }
 }
@@ -155,13 +149,11 @@ mod tests {
     }
 
     #[test]
-    fn frames_and_pieces_take_turns_while_neither_is_answered() {
+    fn frames_go_in_pieces_until_a_connection_passes_its_test() {
         let mut stream = Stream::default();
-        let in_pieces = [10, 11, 12, 14].map(|second| {
-            stream.handle_unanswered(at(second), Duration::from_secs(2));
-            stream.is_doubted(at(second))
-        });
-        assert_eq!(in_pieces, [true, true, false, true]);
+        stream.handle_unanswered(at(10));
+        stream.handle_unanswered(at(12));
+        assert!(stream.is_doubted(at(14)));
         stream.handle_tested();
         assert!(!stream.is_doubted(at(14)));
     }
@@ -169,7 +161,7 @@ mod tests {
     #[test]
     fn the_trouble_of_any_protocol_keeps_payloads_off_the_lane_for_a_while() {
         let troubles: [fn(&mut Stream, Instant); 3] =
-            [Stream::handle_lost, Stream::handle_silence, |stream, now| _ = stream.handle_unanswered(now, DOUBT)];
+            [Stream::handle_lost, Stream::handle_silence, Stream::handle_unanswered];
         for trouble in troubles {
             let mut stream = Stream::default();
             assert!(stream.is_fit_for_payloads(at(10)));

@@ -144,6 +144,8 @@ impl<P: Peer> Relay<P> {
             ways.choose(now, relay);
             (ways.route.bound[0], ways.route.is_stream_only, ways.proved) = (None, false, None);
             ways.search.end(now);
+            // The frames were lost with the whole path, which says nothing about the connections of the relay.
+            cx.table.stream_mut(row).handle_tested();
             self.favour(cx, relay);
         }
     }

@@ -22,26 +22,30 @@ pub(super) struct StreamTests {
 }
 
 impl<P: Peer> Relay<P> {
-    /// Handles a frame that got no answer. A change of the lane allows the next test at once.
-    pub(super) fn frame_lost(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
+    /// Handles frames that got no answer, and allows the next test at once. Returns whether they take a detour.
+    pub(super) fn frame_lost(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) -> bool {
         if cx.table.live_row(row).is_none() {
-            return;
+            return false;
         }
-        let now = cx.now;
-        let has_changed = cx.table.stream_mut(row).handle_unanswered(now, cx.config.membership.probe_interval * 3 / 4);
-        let tests = &mut self.ways(cx, row).stream_tests;
-        if has_changed {
-            tests.allowed_from = now;
+        let is_relayed = matches!(self.way(cx.table, cx.now, row, Lane::Datagram), Way::Via(_));
+        let stream = cx.table.stream_mut(row);
+        if is_relayed && stream.is_doubted(cx.now) {
+            // Pieces have failed too, and no test covers the connections of a relay.
+            stream.handle_tested();
+        } else {
+            stream.handle_unanswered(cx.now);
         }
+        self.ways(cx, row).stream_tests.allowed_from = cx.now;
+        matches!(self.way(cx.table, cx.now, row, Lane::Stream), Way::Via(_))
     }
 
-    /// Notes a frame that goes in pieces or through a relay.
+    /// Notes a frame that goes through a relay, or that goes or comes in pieces.
     pub(crate) fn frame_detoured(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
         let (now, wait) = (cx.now, cx.config.membership.probe_timeout);
         let tests = &mut self.ways(cx, row).stream_tests;
         if tests.allowed_from <= now {
             // A test must not overtake this frame: sealed frames count only in their order.
-            tests.next = Some(now + wait);
+            tests.next.get_or_insert(now + wait);
             tests.allowed_from = now + TEST_PAUSE;
         }
     }

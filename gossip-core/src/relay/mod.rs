@@ -221,12 +221,16 @@ impl<P: Peer> Relay<P> {
         self.timer = earliest([self.timer, Some(at)]);
     }
 
-    /// Acts on the observations of the protocols.
-    pub(crate) fn settle(&mut self, cx: &mut Cx<'_, P>) {
+    /// Acts on the observations of the protocols. `on_pieces` gets the members whose frames have to be sent again.
+    pub(crate) fn settle(&mut self, cx: &mut Cx<'_, P>, on_pieces: &mut dyn FnMut(&mut Cx<'_, P>, MemberIndex)) {
         while let Some(signal) = cx.table.signals.raised.pop() {
             match signal {
                 Signal::Silent(row) => self.search(cx, row, true),
-                Signal::FrameLost(row) => self.frame_lost(cx, row),
+                Signal::FrameLost(row) => {
+                    if self.frame_lost(cx, row) {
+                        on_pieces(cx, row);
+                    }
+                }
                 Signal::Reached { row, helper } => self.try_helper(cx, row, helper),
                 Signal::Welcomed { row, addr, hidden } => self.welcomed(cx, row, addr, hidden),
                 Signal::Refuted => self.forget_relays(cx, Instant::ZERO),

@@ -55,7 +55,9 @@ impl<P: Peer> Bulk<P> {
             cx.stats.bulk_refused += 1;
             return self.lose(cx, head.id);
         };
-        self.note_writes(cx.now, &head, &manifest);
+        if super::has_bulk_writes(&head, &manifest) {
+            self.writes_at = Some(cx.now);
+        }
         self.review_zone(cx, is_filtered);
         let stale = cx.now >= born + IDLE;
         let supplier = bearer.filter(|(slot, _, path)| {

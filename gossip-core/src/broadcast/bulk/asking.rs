@@ -233,8 +233,9 @@ impl<P: Peer> Bulk<P> {
     /// Chooses parts to request from a partner, as many as its window has room for. Unless `now` is set, a few parts
     /// wait until there are more, and payloads that had nothing to request the last time are skipped.
     pub(super) fn ask_more(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, now: bool) {
+        let shared_room = self.downlink.parts().saturating_sub(self.parts_in_flight());
         let Some(partner) = self.partners.get_mut(slot).filter(|partner| partner.mine) else { return };
-        let mut room = partner.room();
+        let mut room = partner.room().min(shared_room);
         if now {
             partner.cursor = 0;
         }
@@ -259,7 +260,7 @@ impl<P: Peer> Bulk<P> {
                 None => partner.cursor += 1,
             }
         }
-        let window = partner.window.parts();
+        let window = partner.window.parts().min(self.downlink.parts() / REQUEST_BATCH).max(1);
         let batch = (window / REQUESTS_PER_WINDOW).clamp(REQUEST_BATCH, MAX_REQUEST_BATCH);
         let enough = partner.to_get.len() >= batch.min(window.div_ceil(2));
         if enough || ((now || partner.asked.is_empty()) && !partner.to_get.is_empty()) {
@@ -305,6 +306,7 @@ impl<P: Peer> Bulk<P> {
 
     fn handle_part(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, part: &Part<'_>) {
         let Part { body: short, number, sent, bytes } = *part;
+        let in_flight = self.parts_in_flight();
         let (Some(partner), Some(body)) = (self.partners.get_mut(slot), self.bodies.get_mut(short)) else { return };
         let pushed = is_pushed(&body.manifest);
         if !(partner.mine || pushed) || body.count(number, bytes) != Some(1) {
@@ -316,7 +318,8 @@ impl<P: Peer> Bulk<P> {
             let took = cx.now.since(asked.at);
             if !(asked.pushed || asked.again) {
                 partner.way.sample(took);
-                partner.window.note_round_trip(took);
+                let delay = partner.window.note_round_trip(took, cx.table.round_trip(partner.row));
+                self.downlink.on_arrival(delay, in_flight);
             }
             self.jitter.sample(cx.now.since(partner.flowed), sent, partner.sent);
             partner.window.came(cx.now, sent, took);
@@ -360,6 +363,9 @@ impl<P: Peer> Bulk<P> {
     /// Passes new parts on, and delivers their payload if it is complete.
     pub(super) fn took(&mut self, cx: &mut Cx<'_, P>, short: ShortId, parts: Range<u32>, completion: Completion) {
         self.received_at = cx.now;
+        if self.bodies.get(short).is_some_and(|body| super::has_bulk_writes(&body.head, &body.manifest)) {
+            self.writes_at = Some(cx.now);
+        }
         match completion {
             Completion::Missing => {
                 if self.is_busy() {
@@ -372,9 +378,6 @@ impl<P: Peer> Bulk<P> {
                     self.add_news(short, ALL);
                 }
                 self.pass_on(cx, short, parts);
-                if let Some(manifest) = self.bodies.get(short).map(|body| body.manifest) {
-                    self.note_writes(cx.now, &message, &manifest);
-                }
                 self.bodies.cache(short);
                 self.awaited.remove(&message.id);
                 self.complete.push(message);

@@ -61,7 +61,11 @@ impl Bodies {
 
     /// Number of payloads that are fetched from partners.
     pub(super) fn fetching(&self) -> usize {
-        self.all.len() - self.own.len() - self.cached[0].len() - self.cached[1].len() - self.ordered
+        self.incomplete() - self.ordered
+    }
+
+    pub(super) fn incomplete(&self) -> usize {
+        self.all.len() - self.own.len() - self.cached[0].len() - self.cached[1].len()
     }
 
     pub(super) fn get(&self, short: ShortId) -> Option<&Body> {

@@ -61,7 +61,7 @@ pub(super) struct Body {
     pub(super) announced: Instant,
     /// Whether any member may request any part. An own payload is open once each part was requested.
     pub(super) open: bool,
-    /// When the payload came. For an own payload, when a new part was last requested.
+    /// When the payload came. For an own payload, when a new part was last requested while others were not yet offered.
     pub(super) since: Instant,
     /// When the payload was last requested, or a part came.
     pub(super) touched: Instant,
@@ -215,7 +215,10 @@ impl Body {
         if self.open || !self.asked.insert(part) {
             return false;
         }
-        self.since = now;
+        // Once all parts are offered, a slow partner must not keep the last ones to itself.
+        if self.shown.iter().any(|shown| (1..self.parts()).contains(shown)) {
+            self.since = now;
+        }
         self.open = self.asked.is_full();
         self.open
     }

@@ -17,6 +17,7 @@ mod bits;
 mod bodies;
 mod body;
 mod confirm;
+mod downlink;
 mod neighbours;
 mod partners;
 mod payloads;
@@ -39,6 +40,7 @@ use self::backlog::Backlog;
 use self::bodies::Bodies;
 use self::body::Body;
 use self::confirm::Confirmations;
+use self::downlink::Downlink;
 use self::neighbours::Neighbours;
 use self::partners::{Partner, PartnerSlot, Partners};
 use self::pushed::{Early, is_pushed};
@@ -113,7 +115,7 @@ pub(super) struct Bulk<P> {
     is_cramped: bool,
     /// When the last new part came.
     received_at: Instant,
-    /// When a payload of the key-value store last began or was completed, other than a pushed one.
+    /// When a payload of the key-value store last began or got a part, other than a pushed one.
     writes_at: Option<Instant>,
     pub(super) skipped: Skipped,
     zone: Zone<MemberIndex>,
@@ -139,6 +141,7 @@ pub(super) struct Bulk<P> {
     lost_at: Option<Instant>,
     /// When the next paced request is due.
     paced_at: Option<Instant>,
+    downlink: Downlink,
     jitter: Jitter,
     lenience: Lenience,
     slack: Slack,
@@ -177,6 +180,7 @@ impl<P: Peer> Bulk<P> {
             forget_at: Instant::ZERO,
             lost_at: None,
             paced_at: None,
+            downlink: Downlink::new(),
             jitter: Jitter::default(),
             lenience: Lenience::default(),
             slack: Slack::default(),
@@ -261,12 +265,6 @@ impl<P: Peer> Bulk<P> {
         }
         self.confirm(cx.now);
         self.update_loss_deadline(cx);
-    }
-
-    fn note_writes(&mut self, now: Instant, head: &Message, manifest: &Manifest) {
-        if head.topic() == crate::reserved::topic::KV && !is_pushed(manifest) {
-            self.writes_at = Some(now);
-        }
     }
 
     /// Ranks this node in its zone again, if the members have changed.
@@ -453,4 +451,9 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
         }
         self.update_loss_deadline(cx);
     }
+}
+
+/// Whether a payload has many writes of the key-value store.
+fn has_bulk_writes(head: &Message, manifest: &Manifest) -> bool {
+    head.topic() == crate::reserved::topic::KV && !is_pushed(manifest)
 }

@@ -164,7 +164,11 @@ impl<P: Peer> Partner<P> {
 
     /// Returns how many more parts may be requested now.
     pub(super) fn room(&self) -> usize {
-        (self.window.parts() + self.expected).saturating_sub(self.asked.len() + self.to_get.len())
+        self.window.parts().saturating_sub(self.requested())
+    }
+
+    pub(super) fn requested(&self) -> usize {
+        (self.asked.len() + self.to_get.len()).saturating_sub(self.expected)
     }
 
     pub(super) fn take_asked(&mut self, at: usize) -> Option<Asked> {

@@ -167,10 +167,15 @@ impl<P: Peer> Broadcast<P> {
         open.filter_map(|place| Some(history.get(place)?.id))
     }
 
-    /// When this node last began or completed a payload of the key-value store that is too large to be pushed.
+    /// When this node last began or got a part of a payload of the key-value store that is too large to be pushed.
     #[cfg(feature = "kv")]
     pub(crate) fn last_bulk_writes(&self) -> Option<crate::time::Instant> {
         self.bulk.writes_at
+    }
+
+    #[cfg(feature = "kv")]
+    pub(crate) fn is_fetching_payloads(&self) -> bool {
+        self.bulk.bodies.incomplete() > 0
     }
 
     /// Returns the neighbour that delivered a message, if it came over a link.

@@ -143,9 +143,13 @@ impl<P: Peer> Bulk<P> {
         if due.is_none_or(|due| due > cx.now) {
             return false;
         }
+        let in_flight = self.parts_in_flight();
         let Some(partner) = self.partners.get_mut(slot) else { return false };
         let Some(asked) = partner.take_asked(0) else { return false };
         partner.window.lost(cx.now);
+        if !asked.pushed {
+            self.downlink.on_loss(cx.now, asked.at, in_flight);
+        }
         // Parts of one lost request count once.
         if asked.overtaken.is_none() && !asked.pushed && asked.at >= partner.doubled {
             partner.doublings = (partner.doublings + 1).min(MAX_DOUBLINGS);

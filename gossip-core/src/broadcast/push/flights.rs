@@ -210,12 +210,27 @@ impl Flights {
             return None;
         }
         flight.in_flight.remove(slot);
+        let is_only_copy = flight.attempts[usize::from(slot)] == 1;
+        if let Some(took) = flight.time_since_sent(now, slot).filter(|_| is_only_copy) {
+            self.window.on_arrival(slot, flight.size_bytes, took);
+        }
         self.window.acknowledged(now, place, slot, flight.size_bytes, times)
     }
 
     /// Starts the timer for an acknowledgement.
     pub(crate) fn start_ack_timer(&mut self, at: Instant, place: MessagePlace, slot: LinkSlot) {
         self.ack_timers.push(Reverse(AckTimer { at, place, slot, bytes_ahead: 0 }));
+    }
+
+    /// Takes a lost copy out of the window, which may shrink.
+    pub(crate) fn handle_loss(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot) {
+        let flight = self.get_mut(place).filter(|flight| flight.in_flight.contains(slot));
+        if let Some((age, bytes)) =
+            flight.and_then(|flight| Some((flight.time_since_sent(now, slot)?, flight.size_bytes)))
+        {
+            self.window.on_loss(now, slot, now.saturating_sub(age), bytes);
+        }
+        self.give_up(place, slot);
     }
 
     /// Stops waiting for an acknowledgement.

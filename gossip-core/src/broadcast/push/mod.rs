@@ -179,7 +179,7 @@ impl<P: Peer> Broadcast<P> {
             // Measure the round trip of the next ack from now, not from an earlier attempt.
             self.flights.retransmissions.record_attempt(cx.now, place, slot, None);
             // The request shows that any earlier copy was lost. Stop counting that copy against the send window.
-            self.flights.give_up(place, slot);
+            self.flights.handle_loss(cx.now, place, slot);
             self.push_to(cx, slot, class, place);
         }
     }
@@ -396,7 +396,7 @@ impl<P: Peer> Broadcast<P> {
             is_first_undelayed_copy.then_some(accepted_at),
         );
         if attempts < MAX_TRANSMISSIONS + u8::from(cx.table.loss.is_high()) && self.try_spend_retransmission() {
-            self.flights.give_up(place, slot);
+            self.flights.handle_loss(cx.now, place, slot);
             if let Some(flight) = self.flights.get_mut(place) {
                 flight.pending.remove(slot);
             }

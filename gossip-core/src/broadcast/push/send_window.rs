@@ -1,11 +1,14 @@
 //! The window limits how many bytes are on their way to neighbours unacknowledged. It allows a small delay of this
 //! node's uplink (as LEDBAT, RFC 6817 §2.4), so that adverts and probes never wait long behind messages. All other
 //! messages wait in this node, where they can still be dropped.
+//!
+//! Neighbours share no downlink. So each also has a limit of its own, which shrinks if its queue overflows.
 
 use core::time::Duration;
 
 use crate::broadcast::message::MessagePlace;
 use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
+use crate::path::congestion::limit::{Limit, QueueSensor};
 use crate::time::Instant;
 
 /// Delay of acknowledgements, compared to an idle path, that the window aims at.
@@ -28,9 +31,12 @@ struct LinkPath {
     timed: Option<(MessagePlace, Instant, u64)>,
     /// Shortest round trip in the current interval, and in the previous one.
     base: [Duration; 2],
+    limit: Limit,
+    sensor: QueueSensor,
 }
 
-const UNKNOWN: LinkPath = LinkPath { on_way: 0, timed: None, base: [Duration::MAX; 2] };
+const UNKNOWN: LinkPath =
+    LinkPath { on_way: 0, timed: None, base: [Duration::MAX; 2], limit: Limit::NONE, sensor: QueueSensor::NEW };
 
 /// A measured round trip.
 #[derive(Clone, Copy, Debug)]
@@ -82,8 +88,13 @@ impl Window {
 
     /// Whether another message may go to a neighbour. If not, the neighbour is noted as waiting.
     pub(crate) fn has_room(&mut self, slot: LinkSlot) -> bool {
+        let way = &self.ways[usize::from(slot)];
+        if way.on_way as usize >= way.limit.bytes() {
+            self.waiting.insert(slot);
+            return false;
+        }
         // A neighbour that does not answer must not block the others.
-        let room = self.on_way < self.limit && self.ways[usize::from(slot)].on_way < self.limit / 2;
+        let room = self.on_way < self.limit && way.on_way < self.limit / 2;
         if !room {
             self.waiting.insert(slot);
             self.was_full = true;
@@ -116,6 +127,18 @@ impl Window {
     pub(crate) fn gave_up(&mut self, place: MessagePlace, slot: LinkSlot, bytes: u32) {
         self.left(slot, bytes);
         self.ways[usize::from(slot)].timed.take_if(|(timed, ..)| *timed == place);
+    }
+
+    /// Notes that the only copy of a message has reached a neighbour.
+    pub(crate) fn on_arrival(&mut self, slot: LinkSlot, bytes: u32, took: Duration) {
+        let way = &mut self.ways[usize::from(slot)];
+        way.sensor.sample(took);
+        way.limit.on_arrival(bytes as usize, way.on_way as usize, way.sensor.has_queue());
+    }
+
+    pub(crate) fn on_loss(&mut self, now: Instant, slot: LinkSlot, sent_at: Instant, bytes: u32) {
+        let way = &mut self.ways[usize::from(slot)];
+        way.limit.on_loss(now, sent_at, bytes as usize, way.on_way as usize, way.sensor.has_queue());
     }
 
     pub(crate) fn forget(&mut self, slot: LinkSlot) {

@@ -12,20 +12,19 @@ use crate::identity::{Identity, NodeId};
 use crate::kv::data::join::JoinOutcome;
 use crate::kv::persist::read_item;
 use crate::kv::repair::futile::Refusals;
-use crate::kv::repair::pull::{patience, spread};
+use crate::kv::repair::pull::{packet_timeout, spread};
 use crate::kv::retire::max_ledger_bytes;
 use crate::kv::{Intent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
 use crate::membership::MemberIndex;
-use crate::path::RoundTrip;
+use crate::path::congestion::limit::{Limit, QueueSensor};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
 use crate::wire::kv::{Fetch, Part};
 
-/// Number of parts that may be on their way at once: at first, at least and at most. With their headers the first ones
+/// Number of parts that may be on their way at once: at first and at most. With their headers the first ones
 /// are about as long as the first window of a TCP connection (RFC 6928).
 const INITIAL_WINDOW: usize = 32;
-const MIN_WINDOW: usize = 8;
 const MAX_WINDOW: usize = 256;
 /// The limit holds for each such time of the round trip, up to `MAX_STRETCH` times. So the rate does not fall with it.
 const SHORT_PATH_MILLIS: usize = 32;
@@ -49,11 +48,9 @@ pub(in crate::kv) struct Fetching<P> {
     refusals: Refusals,
     /// Number of requests so far.
     requests: u64,
-    /// Maximum number of parts on their way. It grows with each part, until answers take longer than the path does.
-    window: usize,
-    is_slow: bool,
-    /// Time from a request to its first part, including delays at the other member and in queues on the way.
-    answers: RoundTrip,
+    /// Limits the bytes of the parts on their way.
+    limit: Limit,
+    sensor: QueueSensor,
 }
 
 /// A key that another member has, named by one of the writes that it shows.
@@ -85,8 +82,8 @@ struct Open<P> {
 struct Request {
     number: u64,
     first: usize,
-    /// When it was sent. None if a part has come since, or if it repeats another request.
-    at: Option<Instant>,
+    at: Instant,
+    is_repeat: bool,
 }
 
 impl<P> Open<P> {
@@ -126,22 +123,20 @@ impl<P> Default for Fetching<P> {
             open: Vec::new(),
             refusals: Refusals::default(),
             requests: 0,
-            window: INITIAL_WINDOW,
-            is_slow: false,
-            answers: RoundTrip::default(),
+            limit: Limit::new(INITIAL_WINDOW * PART),
+            sensor: QueueSensor::NEW,
         }
     }
 }
 
 impl<P> Fetching<P> {
-    /// Takes the time from a request to its first part.
-    fn sample(&mut self, took: Duration, patience: Duration) {
-        self.answers.sample(took);
-        self.is_slow = took > patience;
-        if self.is_slow {
-            // There is a queue at the other member or on the way.
-            self.window = (self.window * 3 / 4).max(MIN_WINDOW);
-        }
+    /// Whether announced keys wait for a link that is full. A further request would only announce them again.
+    pub(in crate::kv) fn has_backlog(&self) -> bool {
+        !self.waiting.is_empty() && self.parts_in_flight() > 0 && self.limit.bytes() < MAX_WINDOW * PART
+    }
+
+    fn parts_in_flight(&self) -> usize {
+        self.open.iter().filter(|open| !open.is_stalled()).map(|open| open.missing).sum()
     }
 
     /// Whether a member does not answer, so that its keys must not hold up those of others.
@@ -234,9 +229,12 @@ impl<P: Peer> KvState<P> {
     fn take_part(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, of: Wanted<P>, part: &Part<'_>) {
         let is_named = |open: &Open<P>| open.wanted.dot == of.dot && open.wanted.with == of.with;
         let Some(at) = self.fetching.open.iter().position(is_named) else { return };
-        let (sum, wait, disorder) = (of.sum, self.wait_for_parts(cx, from.addr), spread(cx, from.addr));
-        if !self.fetching.is_slow {
-            self.fetching.window = (self.fetching.window + 1).min(max_window(cx, from.row));
+        let sum = of.sum;
+        let wait = packet_timeout(cx, from.addr);
+        let disorder = spread(cx, from.addr);
+        let Fetching { limit, sensor, .. } = &mut self.fetching;
+        if limit.bytes() < max_window(cx, from.row) * PART && !sensor.has_queue() {
+            limit.on_arrival(PART, limit.bytes(), false);
         }
         let open = &mut self.fetching.open[at];
         if open.wanted != of {
@@ -251,11 +249,11 @@ impl<P: Peer> KvState<P> {
         }
         open.tries = 0;
         let answers_last = part.number >= open.request.first;
-        let asked_at = open.request.at.take_if(|_| answers_last);
+        let asked_at = (answers_last && !open.request.is_repeat).then_some(open.request.at);
         // Parts come in the order of the requests. So the missing parts of older requests are lost.
         let answered = if answers_last { open.request.number } else { 0 };
         if let Some(asked_at) = asked_at {
-            self.fetching.sample(cx.now.since(asked_at), patience(cx, from.addr));
+            self.fetching.sensor.sample(cx.now.since(asked_at));
         }
         for open in self.fetching.open.iter_mut().filter(|open| open.wanted.with == *from.addr) {
             let is_overtaken = open.request.number < answered;
@@ -294,9 +292,8 @@ impl<P: Peer> KvState<P> {
         if self.fetching.waiting.is_empty() && self.fetching.open.is_empty() {
             return;
         }
-        let window = self.fetching.window;
-        let on_their_way = self.fetching.open.iter().filter(|open| !open.is_stalled()).map(|open| open.missing);
-        let mut room = window.saturating_sub(on_their_way.sum());
+        let window = self.fetching.limit.bytes() / PART;
+        let mut room = window.saturating_sub(self.fetching.parts_in_flight());
         if room < window.min(MAX_WINDOW) / 2 {
             return;
         }
@@ -334,11 +331,11 @@ impl<P: Peer> KvState<P> {
 
     /// Requests the missing parts of a key, from this one to the last that is due.
     fn ask_for_parts(&mut self, cx: &mut Cx<'_, P>, at: usize, mut first: usize) {
-        let wait = self.wait_for_parts(cx, &self.fetching.open[at].wanted.with.clone());
+        let wait = packet_timeout(cx, &self.fetching.open[at].wanted.with);
         let Fetching { open, requests, .. } = &mut self.fetching;
         let open = &mut open[at];
         *requests += 1;
-        open.request = Request { number: *requests, first, at: (open.tries == 0).then_some(cx.now) };
+        open.request = Request { number: *requests, first, at: cx.now, is_repeat: open.tries > 0 };
         open.due = cx.now + backoff(wait, open.tries, MAX_DOUBLINGS);
         let Dot { writer, counter } = open.wanted.dot;
         while let Some(next) = (first..open.asked).find(|part| !open.has[*part]) {
@@ -355,9 +352,8 @@ impl<P: Peer> KvState<P> {
         while let Some(at) = self.fetching.open.iter().position(|open| open.due().is_some_and(|at| at <= cx.now)) {
             let open = &mut self.fetching.open[at];
             open.tries += 1;
-            if open.tries > 1 {
-                self.fetching.window = MIN_WINDOW;
-            }
+            let is_congested = open.is_stalled() || self.fetching.sensor.has_queue();
+            self.fetching.limit.on_loss(cx.now, open.request.at, PART, usize::MAX, is_congested);
             if open.tries > TRIES {
                 let with = self.fetching.open.remove(at).wanted.with;
                 self.fetching.waiting.retain(|wanted| wanted.with != with);
@@ -365,13 +361,6 @@ impl<P: Peer> KvState<P> {
                 self.ask_for_parts(cx, at, 0);
             }
         }
-    }
-
-    /// Returns how long to wait for the first of the requested parts.
-    fn wait_for_parts(&self, cx: &Cx<'_, P>, from: &P) -> Duration {
-        let answers = self.fetching.answers;
-        let usual = if answers.is_measured() { answers.timeout() } else { Duration::ZERO };
-        usual.max(patience(cx, from))
     }
 }
 

@@ -3,6 +3,7 @@
 use gossip_collections::SmallVec;
 use gossip_crdt::Dot;
 
+use super::arrival::Frame;
 use super::news::Refused;
 use super::sync::Range;
 use crate::identity::Identity;
@@ -25,6 +26,7 @@ impl<P: Peer> KvState<P> {
         let has_new_writes = self.context.fingerprint() != fingerprint_before;
         let preceding_write = Dot::new(delta.writer, delta.after);
         let missing_predecessor = Some(preceding_write).filter(|dot| dot.counter > 0 && !self.context.contains(dot));
+        self.note_frame(cx, from, if delta.more { Frame::End } else { Frame::Writes(delta.bytes()) });
         self.note_part(cx, from.addr, has_new_writes, delta.more, missing_predecessor);
     }
 

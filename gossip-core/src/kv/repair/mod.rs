@@ -1,6 +1,7 @@
 //! Anti-entropy, which finds and fetches the writes that a member missed.
 
 mod apply;
+pub(super) mod arrival;
 pub(super) mod catch_up;
 pub(super) mod compare;
 pub(super) mod coverage;

@@ -8,9 +8,14 @@ use core::time::Duration;
 
 use gossip_crdt::Dot;
 
+use super::arrival::{Arrival, Frame};
+use crate::config::TransportConfig;
 use crate::identity::Identity;
+#[cfg(feature = "broadcast")]
+use crate::kv::sending::spread::LONG_MESSAGE_LIFETIME;
 use crate::kv::{Intent, KvState};
-use crate::path::RoundTrip;
+use crate::lane::Lane;
+use crate::path::round_trip::TIMER_GRANULARITY;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::{Instant, earliest};
@@ -28,9 +33,8 @@ const LARGE: usize = 1536;
 /// Time after a large message with writes in which more of them are expected.
 #[cfg(feature = "broadcast")]
 const BULK_WRITES_PAUSE: Duration = Duration::from_secs(3);
-/// Interval of requests to other zones meanwhile. They repair the writes that the whole zone has missed.
-#[cfg(feature = "broadcast")]
-const ABROAD_INTERVAL: Duration = Duration::from_secs(15);
+/// Number of members that are tried as a nearer source.
+const NEAR_CANDIDATES: usize = 16;
 
 /// The writers that a page of the context lists: those after `after`, and at least up to `through`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -109,12 +113,11 @@ pub(in crate::kv) struct Pull<P> {
     open: Option<Open<P>>,
     /// When the last request was sent.
     last: Instant,
-    /// Time from a request to its answer, including delays at the other member and in queues on the way.
-    pub(in crate::kv) answers: RoundTrip,
+    arrival: Option<Arrival>,
     /// Number of requests in a row that brought nothing, up to [`MAX_DOUBLINGS`].
     pub(in crate::kv) idle: u32,
     /// Number of requests in a row that had no answer, up to [`MAX_BACKOFF`].
-    unheard: u32,
+    pub(in crate::kv) unheard: u32,
     /// Number of pages that a request may have. It doubles after each one with news, and is 1 after an unanswered one.
     pages: u8,
     /// The writer after which the next page begins.
@@ -123,10 +126,13 @@ pub(in crate::kv) struct Pull<P> {
     met: bool,
     /// Whether this node is leaving. Its requests show the others what they lack, so none waits for its turn.
     is_leaving: bool,
-    /// When a large message with writes last began or arrived.
+    /// When a large message with writes last made progress.
     #[cfg(feature = "broadcast")]
     pub(in crate::kv) bulk_writes_at: Option<Instant>,
-    /// Since when requests to other zones have been left out.
+    /// Whether broadcast has incomplete payloads.
+    #[cfg(feature = "broadcast")]
+    pub(in crate::kv) is_fetching_payloads: bool,
+    /// Since when requests have been left out for broadcast. Writes that it has lost need one after a while.
     #[cfg(feature = "broadcast")]
     yields_since: Option<Instant>,
 }
@@ -137,7 +143,7 @@ impl<P: Peer> Pull<P> {
             next: None,
             open: None,
             last: now,
-            answers: RoundTrip::default(),
+            arrival: None,
             idle: 0,
             unheard: 0,
             pages: 1,
@@ -146,6 +152,8 @@ impl<P: Peer> Pull<P> {
             is_leaving: false,
             #[cfg(feature = "broadcast")]
             bulk_writes_at: None,
+            #[cfg(feature = "broadcast")]
+            is_fetching_payloads: false,
             #[cfg(feature = "broadcast")]
             yields_since: None,
         }
@@ -261,13 +269,7 @@ impl<P: Peer> KvState<P> {
 
     /// Returns how long to wait for the first part of an answer.
     fn patience(&self, cx: &Cx<'_, P>, with: &P) -> Duration {
-        self.answer_timeout(cx, with) * (1 << self.pull.unheard)
-    }
-
-    /// Returns the same time without the backoff for unanswered requests.
-    fn answer_timeout(&self, cx: &Cx<'_, P>, with: &P) -> Duration {
-        let usual = if self.pull.answers.is_measured() { self.pull.answers.timeout() } else { Duration::ZERO };
-        usual.max(patience(cx, with))
+        packet_timeout(cx, with) * (1 << self.pull.unheard)
     }
 
     /// Plans the open request again if packets of it were lost. Otherwise each loss would stall a long transfer until the
@@ -307,8 +309,7 @@ impl<P: Peer> KvState<P> {
             self.pull.next = later(self.pull.last + wait);
             return;
         }
-        #[cfg(feature = "broadcast")]
-        if self.yields_to_broadcast(cx, &with) {
+        if self.are_writes_arriving(cx, &with) {
             return;
         }
         cx.stats.kv_syncs += 1;
@@ -320,10 +321,41 @@ impl<P: Peer> KvState<P> {
             }
             _ => Span { after: self.pull.after.take(), through: None },
         };
+        if let Some(near) = (why == Why::More).then(|| nearer_member(cx, &with)).flatten() {
+            // The far member goes on if the near one has nothing.
+            self.pull.after = span.after;
+            self.pull.next = Some(Next { with, at: cx.now, why: Why::News });
+            return self.ask(cx, near, span, false, None);
+        }
         self.ask(cx, with, span, false, (why == Why::More).then_some(Owed::Answer));
     }
 
-    /// Whether to leave out a request to another zone, because broadcast is bringing the missing writes into this one.
+    /// Whether to leave out a request, because the missing writes are on their way.
+    #[cfg_attr(not(feature = "broadcast"), allow(unused_variables, reason = "only broadcast knows zones"))]
+    fn are_writes_arriving(&mut self, cx: &Cx<'_, P>, with: &P) -> bool {
+        #[cfg(feature = "broadcast")]
+        if self.yields_to_broadcast(cx, with) {
+            return true;
+        }
+        let is_answer_arriving = self.pull.arrival.is_some_and(|arrival| arrival.goes_on(cx));
+        !self.pull.is_leaving && (is_answer_arriving || self.fetching.has_backlog())
+    }
+
+    /// Follows an answer in frames.
+    pub(in crate::kv) fn note_frame(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, frame: Frame) {
+        let Some(row) = from.row.filter(|_| from.lane == Lane::Stream && from.is_known()) else { return };
+        self.pull.arrival.take_if(|arrival| !arrival.goes_on(cx) || arrival.source == row && frame == Frame::End);
+        let bytes = if let Frame::Writes(bytes) = frame { bytes } else { 0 };
+        // Released members send no opening.
+        if frame == Frame::Opening || bytes > TransportConfig::FRAME / 2 {
+            self.pull.arrival.get_or_insert(Arrival::new(row, cx.now));
+        }
+        if let Some(arrival) = self.pull.arrival.as_mut().filter(|_| frame != Frame::End) {
+            arrival.on_progress(cx, bytes);
+        }
+    }
+
+    /// Whether broadcast is bringing the missing writes to this node, or into its zone if `with` is in another one.
     #[cfg(feature = "broadcast")]
     fn yields_to_broadcast(&mut self, cx: &Cx<'_, P>, with: &P) -> bool {
         let is_arriving = self.pull.bulk_writes_at.is_some_and(|at| cx.now < at + BULK_WRITES_PAUSE);
@@ -331,11 +363,11 @@ impl<P: Peer> KvState<P> {
             self.pull.yields_since = None;
             return false;
         }
-        if !cx.table.find_addr(with).is_some_and(|row| cx.table.is_abroad(row)) {
+        if !self.pull.is_fetching_payloads && !cx.table.find_addr(with).is_some_and(|row| cx.table.is_abroad(row)) {
             return false;
         }
         self.pull.yields_since.get_or_insert(cx.now);
-        self.pull.yields_since.take_if(|since| cx.now >= *since + ABROAD_INTERVAL).is_none()
+        self.pull.yields_since.take_if(|since| cx.now >= *since + LONG_MESSAGE_LIFETIME).is_none()
     }
 
     fn ask(&mut self, cx: &mut Cx<'_, P>, with: P, span: Span, reply: bool, owed: Option<Owed>) {
@@ -374,7 +406,7 @@ impl<P: Peer> KvState<P> {
     /// Notes a page from another member. If that member was asked, anything that it has to send follows the page.
     /// So the backoff ends, which may be a minute long after a lag.
     pub(in crate::kv) fn note_page(&mut self, cx: &Cx<'_, P>, from: &P) {
-        let until = cx.now + self.answer_timeout(cx, from);
+        let until = cx.now + packet_timeout(cx, from);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) {
             open.is_heard = true;
             open.until = open.until.min(until);
@@ -384,8 +416,7 @@ impl<P: Peer> KvState<P> {
     /// Requests the writes that another member's page shows to be missing here, unless an answer is awaited. `span`
     /// covers the writers of these writes.
     pub(in crate::kv) fn pull_from(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, span: Span) {
-        #[cfg(feature = "broadcast")]
-        if self.yields_to_broadcast(cx, from.addr) {
+        if self.are_writes_arriving(cx, from.addr) {
             return;
         }
         // After an overload the wait takes seconds. A request that was only a guess must not block this one so long.
@@ -397,9 +428,7 @@ impl<P: Peer> KvState<P> {
         }
         _ = self.pull.close();
         self.pull.next = None;
-        // A lost request is repeated, unless answers wait in queues. Then it is more likely late.
-        let is_prompt = self.pull.answers.smoothed().is_none_or(|usual| usual <= patience(cx, from.addr));
-        self.ask(cx, from.addr.clone(), span, true, is_prompt.then_some(Owed::Answer));
+        self.ask(cx, from.addr.clone(), span, true, Some(Owed::Answer));
     }
 
     /// Notes a part of an answer. `more`: the sender has more to send. `torn`: the write before the part, if it
@@ -412,11 +441,10 @@ impl<P: Peer> KvState<P> {
         more: bool,
         torn: Option<Dot<Identity>>,
     ) {
-        let late = cx.now + spread(cx, from);
+        let disorder = spread(cx, from);
+        let late = cx.now + disorder + packet_time(cx, from);
         let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) else { return };
-        if !core::mem::replace(&mut open.is_heard, true) && self.pull.unheard == 0 {
-            self.pull.answers.sample(cx.now.since(self.pull.last));
-        }
+        open.is_heard = true;
         if is_new {
             (open.news, open.until) = (open.news + 1, late);
             open.owed = torn.map(Owed::Part).or(open.owed);
@@ -426,14 +454,39 @@ impl<P: Peer> KvState<P> {
             self.pull.next = other.map(|with| Next { with, at: late, why: Why::News });
         }
         if more && open.news > 0 {
-            open.until = if torn.is_some() { cx.now + late.since(cx.now) / 4 } else { cx.now };
+            open.until = if torn.is_some() { cx.now + disorder / 4 } else { cx.now };
             self.pull.after = open.after;
             self.pull.next = Some(Next { with: from.clone(), at: open.until, why: Why::More });
         }
     }
 }
 
-/// Returns how long an answer may take.
+/// Returns a member that is much nearer than this one, if a few tries find one.
+fn nearer_member<P: Peer>(cx: &mut Cx<'_, P>, than: &P) -> Option<P> {
+    let table = &*cx.table;
+    let far = table.find_addr(than)?;
+    let distance = |row| {
+        #[cfg(feature = "broadcast")]
+        if table.is_abroad(far) && !table.is_abroad(row) {
+            return Duration::ZERO;
+        }
+        table.round_trip(row) * 4 + TIMER_GRANULARITY
+    };
+    let near = table.sample(cx.rng, NEAR_CANDIDATES, |_| true).into_iter().min_by_key(|row| distance(*row))?;
+    (distance(near) < table.round_trip(far)).then(|| table.row(near).addr.clone())
+}
+
+/// Returns the time that the link from a member needs for a full datagram.
+fn packet_time<P: Peer>(cx: &Cx<'_, P>, from: &P) -> Duration {
+    cx.table.link_to(cx.table.find_addr(from)).rates.inbound.time_for(cx.config.transport.datagram_mtu)
+}
+
+/// Returns how long an answer may take that fills a datagram.
+pub(in crate::kv) fn packet_timeout<P: Peer>(cx: &Cx<'_, P>, from: &P) -> Duration {
+    patience(cx, from) + packet_time(cx, from)
+}
+
+/// Returns how long a short answer may take.
 pub(in crate::kv) fn patience<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
     cx.table.find_addr(of).map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row))
 }

@@ -16,14 +16,15 @@ use crate::kv::sending::push::with_entry;
 use crate::kv::{Intent, KvState};
 use crate::lane::Lane;
 use crate::peer::Peer;
-use crate::protocol::{Cx, Source, Target};
+use crate::protocol::{Cx, Protocol as _, Source, Target};
 use crate::time::Instant;
 use crate::wire::kv::{ContextPage, Entry, Previous, Seen, State};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
-/// Maximum number of datagrams that answer a page. `FRAMES_PER_PAGE` is the same for frames of the stream lane.
+/// Maximum number of datagrams that answer a page. `FRAMES_PER_PAGE` is the same for frames, of which the first
+/// is empty: see [`super::arrival`].
 pub(in crate::kv) const PACKETS_PER_PAGE: u8 = 12;
-const FRAMES_PER_PAGE: u8 = 4;
+const FRAMES_PER_PAGE: u8 = 5;
 /// Number of versions up to which a difference is small. About as many fit into the datagrams that answer a page.
 const MANY_VERSIONS: u64 = 64;
 /// Maximum number of bytes in a page for the writes of one writer that were seen beyond a hole.
@@ -217,7 +218,9 @@ impl<P: Peer> KvState<P> {
         if versions <= MANY_VERSIONS || self.frames_in_flight.is_awaited(cx.now, to, ranges) {
             return Target::to(to.clone());
         }
-        Target::preferring_stream(cx, to.clone())
+        let row = cx.table.find_addr(to).filter(|row| cx.table.takes_frames(*row, cx.now));
+        let lane = if cx.config.transport.stream.is_some() && row.is_some() { Lane::Stream } else { Lane::Datagram };
+        Target { lane, row, ..Target::to(to.clone()) }
     }
 
     /// Looks in a page for writes under this node's id and for acknowledgements.
@@ -253,15 +256,46 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Writes as many ranges as fit, and queues the rest.
+    /// Writes the next packet of an answer, and queues the rest.
     pub(in crate::kv) fn write_delta(
         &mut self,
         cx: &mut Cx<'_, P>,
         to: &Target<P>,
-        intent: DeltaIntent,
+        mut intent: DeltaIntent,
         packet: &mut Writer<'_>,
     ) {
-        let DeltaIntent { mut ranges, packets, more } = intent;
+        let is_frame = to.lane == Lane::Stream;
+        let row = cx.table.find_addr(&to.addr).filter(|_| is_frame);
+        let is_opening = is_frame && intent.packets == FRAMES_PER_PAGE;
+        let stream = row.and_then(|row| cx.table.stream(row));
+        if is_opening && stream.is_some_and(|stream| stream.in_pieces_at == Some(cx.now)) {
+            // So many pieces would overflow a thin link. This short frame makes the member connect for the next answer.
+            self.piggyback_on_probe(cx, packet);
+            intent.packets = PACKETS_PER_PAGE;
+            return self.intents.push(cx.stats, Target { lane: Lane::Datagram, ..to.clone() }, Intent::Delta(intent));
+        } else if is_opening {
+            _ = packet.section(tag::KV_ENTRIES, |_| Ok(()));
+        } else {
+            self.write_ranges(cx, to, &mut intent, packet);
+        }
+        #[cfg(feature = "direct")]
+        if let Some(row) = row {
+            let time = cx.table.link_to(Some(row)).send_time(packet.len());
+            let busy_until = &mut cx.table.stream_mut(row).busy_until;
+            *busy_until = if is_opening { cx.now } else { cx.now.max(*busy_until) } + time;
+        }
+
+        if !intent.ranges.is_empty() && intent.packets > 1 {
+            intent.packets -= 1;
+            self.intents.push(cx.stats, to.clone(), Intent::Delta(intent));
+        } else if is_frame && intent.ranges.is_empty() {
+            self.piggyback_on_probe(cx, packet);
+        }
+    }
+
+    /// Writes as many ranges as fit, and removes them from the intent.
+    fn write_ranges(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, intent: &mut DeltaIntent, packet: &mut Writer<'_>) {
+        let DeltaIntent { ref mut ranges, packets, more } = *intent;
         let (mut done, mut passed_over, mut empty) = (0, 0, packet.len());
         // A counter may show thousands of writers. One announcement of it brings them all.
         let mut announced = gossip_crdt::Context::new();
@@ -305,10 +339,6 @@ impl<P: Peer> KvState<P> {
             }
         }
         ranges.drain(..done);
-        if !ranges.is_empty() && packets > 1 {
-            let rest = Intent::Delta(DeltaIntent { ranges, packets: packets - 1, more });
-            self.intents.push(cx.stats, to.clone(), rest);
-        }
     }
 
     /// Writes a delta section with as many of the writer's writes from `first` to `last` as fit. Returns the last

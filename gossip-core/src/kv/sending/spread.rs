@@ -45,7 +45,7 @@ const DATAGRAM_MESSAGE_LIFETIME: Duration = Duration::from_secs(5);
 ///
 /// The time is long enough for slow links, because broadcast delivers such a message more cheaply than anti-entropy
 /// would. The time is limited so that outdated values do not pile up when writes exceed the capacity of the links.
-const LONG_MESSAGE_LIFETIME: Duration = Duration::from_secs(30);
+pub(in crate::kv) const LONG_MESSAGE_LIFETIME: Duration = Duration::from_secs(30);
 /// Members keep and forward every message for at least this many typical round-trip times of the cluster.
 const MIN_LIFETIME_IN_ROUND_TRIPS: u32 = 16;
 
@@ -148,6 +148,7 @@ impl<P: Peer> KvState<P> {
         }
 
         self.pull.bulk_writes_at = broadcast.last_bulk_writes();
+        self.pull.is_fetching_payloads = broadcast.is_fetching_payloads();
 
         // Go on fetching the keys that anti-entropy transfers in parts. A key need not be fetched while a broadcast
         // message of its writer is arriving in parts, because that message probably holds the key.

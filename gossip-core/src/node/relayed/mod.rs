@@ -120,7 +120,10 @@ impl<P: Peer> Node<P> {
     }
 
     fn settle_relay(&mut self, now: Instant) {
-        self.relay.settle(&mut self.shared.cx(now));
+        self.relay.settle(&mut self.shared.cx(now), &mut |_cx, _row| {
+            #[cfg(feature = "direct")]
+            self.direct.repeat_now(_cx.now, _cx.table.row(_row).member.id);
+        });
     }
 
     /// Reads the sections of this layer, and learns the way back to the sender.
@@ -171,6 +174,12 @@ impl<P: Peer> Node<P> {
                 let is_member = is_known || origin == Origin::Proved || self.relay.is_hidden(cx.table, row);
                 // A packet is relayed once.
                 let carried = Carried::read(body).filter(|_| is_member && relay.is_none());
+                let is_frame_in_pieces =
+                    lane == Lane::Datagram && carried.as_ref().is_some_and(|it| it.lane == Lane::Stream);
+                if is_frame_in_pieces && cx.config.transport.stream.is_some() {
+                    // The sender may be unable to connect to this node, which can connect to it.
+                    self.relay.frame_detoured(cx, row);
+                }
                 self.receive_carried(now, row, tag, carried);
             }
             None if !is_known => {

@@ -49,6 +49,10 @@ impl<P: Peer> Node<P> {
         if let Some(row) = row.filter(|_| to.lane == Lane::Stream && matches!(way, Way::Via(_))) {
             self.relay.frame_detoured(cx, row);
         }
+        #[cfg(feature = "kv")]
+        if let Some(row) = row.filter(|row| way == Way::Via(*row)) {
+            cx.table.stream_mut(row).in_pieces_at = Some(cx.now);
+        }
         let via = self.relay.via(cx.table).filter(|_| row.is_some());
         (via.is_some() || way != Way::At(to.addr.clone(), to.lane)).then_some(Detour { row, way, via })
     }

@@ -117,9 +117,14 @@ impl Window {
         self.size > BURST * PIECES
     }
 
-    /// Takes the time from the only request for a part to its arrival.
-    pub(crate) fn note_round_trip(&mut self, took: Duration) {
-        self.round_trip = Some(self.round_trip.map_or(took, |shortest| shortest.min(took)));
+    /// Takes the time from the only request for a part to its arrival. Returns its delay beyond the queue that this
+    /// window builds on purpose. `pings` is the round trip of pings.
+    pub(crate) fn note_round_trip(&mut self, took: Duration, pings: Duration) -> Duration {
+        let shortest = *self.round_trip.insert(self.round_trip.map_or(took, |shortest| shortest.min(took)));
+        // All parts of a late partner have waited behind those of the others.
+        let shortest = shortest.min(pings);
+        let least_target = Duration::from_micros(MIN_TARGET_DELAY as u64 * STAMP_MICROS as u64);
+        took.saturating_sub(shortest + least_target.max(shortest / TARGETS_PER_ROUND_TRIP))
     }
 
     /// Returns the time between two requests. A window takes four fifths of a round trip (RFC 9002 §7.7).

@@ -3,7 +3,7 @@
 //! A probe that waits behind a large value looks like a crash. So packets wait inside the node, where urgent ones can
 //! overtake them and newer state can replace them, and not in the network. The signal is always delay: an answer that
 //! comes later than over the idle path has waited in a queue (LEDBAT, RFC 6817). The shortest of several delays counts,
-//! and the rest is jitter. Loss alone lowers no rate, except that a partner's window shrinks if it is high.
+//! and the rest is jitter. Loss counts beside a queue. Alone it lowers no rate, unless it is very high.
 //!
 //! Each estimator sees a queue that the others cannot see, or sees it sooner:
 //!
@@ -14,8 +14,9 @@
 //! | `broadcast::push::send_window` | how late messages are acknowledged | unacknowledged messages, to a queue of 25 ms | a fast sender repeats messages that only wait |
 //! | `copy_time` | how much later each further copy of a message is acknowledged | the number of children in the tree | a slow member relays more than it can carry |
 //! | `fetch_window` | the one-way delay of parts, at the receiver | parts requested from one partner, to a queue of 10 ms or a tenth of the round trip | urgent messages wait behind large payloads |
+//! | `limit` | loss beside a queue, wherever that is | direct datagrams and pushes to one member; parts from all partners; parts of large keys | a thin link at the receiver overflows, and TCP beside it starves |
 //!
-//! The first two protect failure detection, and `Node::poll_transmit` applies them to every packet. The others belong
+//! The first two protect failure detection, and `Node::poll_transmit` applies them to every packet. The next three belong
 //! to broadcast. Their targets are shorter, so they usually act first. `pacing` estimates nothing: it is the token
 //! bucket for `max_bytes_per_second` and for the limit of `uplink`. The simulator's scenarios `congestion/*` need the
 //! estimator of their name, and `cliffs/map-overload` needs the backlog.
@@ -39,6 +40,8 @@
 pub(crate) mod copy_time;
 #[cfg(feature = "broadcast")]
 pub(crate) mod fetch_window;
+#[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
+pub(crate) mod limit;
 pub(crate) mod pacing;
 #[cfg(feature = "broadcast")]
 pub(crate) mod tally;

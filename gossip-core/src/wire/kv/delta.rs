@@ -56,6 +56,12 @@ impl<'a> Delta<'a> {
         self.entries().try_for_each(|entry| previous.write(&entry, writer))
     }
 
+    /// The length of the encoded entries.
+    #[cfg(feature = "kv")]
+    pub(crate) fn bytes(&self) -> usize {
+        self.entries.rest().len()
+    }
+
     /// The surviving entries, decoded as they are returned.
     pub fn entries(&self) -> impl Iterator<Item = Entry<'a>> + use<'a> {
         let (mut reader, writer, mut previous) = (self.entries, self.writer, Previous::new(self.after));

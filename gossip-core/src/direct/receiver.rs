@@ -1,0 +1,399 @@
+//! The messages from one generation of this node to one generation of a member: which may leave, and which are lost.
+//!
+//! Each lane has a limit of bytes in flight, which a few short messages pass. A message is lost once a later one on its
+//! lane has arrived (RACK, RFC 8985). A datagram is also lost after a silence of the measured round trip.
+
+use core::time::Duration;
+
+use bytes::Bytes;
+use gossip_collections::VecDeque;
+
+use super::lane_watch::LaneWatch;
+use super::pending::{Pending, Stage, retransmit_timeout};
+use super::send_queue::{Round, SendQueue};
+use super::{DirectId, Undelivered, max_len};
+use crate::identity::Identity;
+use crate::lane::Lane;
+use crate::membership::{MemberIndex, Status};
+use crate::path::congestion::limit::{Limit, QueueSensor};
+use crate::path::size::SHORT;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Target};
+use crate::relay::{SMALL, Signal};
+use crate::time::{Instant, earliest};
+
+/// Number of short messages that pass the limit at a time, such as votes and renewals.
+const MAX_EXEMPT: usize = 16;
+/// Bytes of datagrams that may be in flight before the first ack.
+const INITIAL_LIMIT: usize = 64 << 10;
+/// Bytes of datagrams that a path's rate allows at least. Only losses and queues lower the limit further.
+const MIN_BY_RATE: usize = 32 << 10;
+const DATAGRAMS: usize = Lane::Datagram as usize;
+const FRAMES: usize = Lane::Stream as usize;
+
+/// The messages on one lane that are not exempt.
+#[derive(Clone, Copy, Debug, Default)]
+struct Line {
+    in_flight: usize,
+    /// When one of them has last arrived.
+    progress_at: Instant,
+    /// The deadline of those that only wait behind others.
+    deadline: Instant,
+}
+
+/// A test of the stream lane: the number of the ping, and its place among the transmissions.
+#[derive(Clone, Copy, Debug)]
+struct OpenPing {
+    number: u32,
+    order: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Receiver {
+    pub(super) to: Identity,
+    /// Generation of this node.
+    pub(super) from: u64,
+    /// Number of the first message in the list.
+    pub(super) first: u64,
+    /// Messages in the order of their numbers. One that is settled before an older one leaves a hole.
+    pub(super) messages: VecDeque<Option<Pending>>,
+    pub(super) used: Instant,
+    /// No timer is due before this time.
+    pub(super) timer: Option<Instant>,
+    last_round: Round,
+    lines: [Line; 2],
+    /// Numbers of exempt messages, and of those that wait for room.
+    exempt: usize,
+    waiting: usize,
+    transmissions: u64,
+    /// Number of bytes that have arrived. It wraps around.
+    delivered: usize,
+    /// The time of the last answer, and whether that has refused its message.
+    answered_at: Instant,
+    obstacle: Option<Undelivered>,
+    /// The congestion window for datagrams. Frames have that of TCP.
+    limit: Limit,
+    sensor: QueueSensor,
+    watch: Option<LaneWatch>,
+    ping: Option<OpenPing>,
+    /// Whether the member has answered a ping over the stream lane.
+    is_connected: bool,
+}
+
+impl Receiver {
+    /// Numbers continue from the highest of all, so that a receiver that was forgotten here never sees one again.
+    pub(super) fn new<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex, last: u64) -> Self {
+        Self {
+            to: cx.table.row(row).member,
+            from: cx.me.generation,
+            first: last + 1,
+            messages: VecDeque::new(),
+            used: cx.now,
+            timer: None,
+            last_round: 0,
+            lines: Default::default(),
+            exempt: 0,
+            waiting: 0,
+            transmissions: 0,
+            delivered: 0,
+            answered_at: Instant::ZERO,
+            obstacle: None,
+            limit: Limit::new(INITIAL_LIMIT),
+            sensor: QueueSensor::NEW,
+            watch: None,
+            ping: None,
+            is_connected: false,
+        }
+    }
+
+    /// Returns the member's row, or why no message can reach it any more.
+    pub(super) fn row<P: Peer>(&self, cx: &Cx<'_, P>) -> Result<MemberIndex, Undelivered> {
+        let index = cx.table.find(self.to.id).ok_or(Undelivered::Down)?;
+        let row = cx.table.row(index);
+        match row.status {
+            _ if row.member != self.to || self.from != cx.me.generation => Err(Undelivered::Restarted),
+            Status::Alive | Status::Suspect => Ok(index),
+            Status::Down => Err(Undelivered::Down),
+            Status::Left => Err(Undelivered::Left),
+        }
+    }
+
+    /// The index of a message without an outcome.
+    pub(super) fn find(&self, sequence: u64) -> Option<usize> {
+        let at = usize::try_from(sequence.checked_sub(self.first)?).ok()?;
+        self.messages.get(at)?.is_some().then_some(at)
+    }
+
+    /// Adds a message, and returns its number.
+    pub(super) fn push<P>(&mut self, cx: &Cx<'_, P>, port: u8, data: Bytes) -> u64 {
+        let lane = if data.len() > max_len(cx.config, Lane::Datagram) { Lane::Stream } else { Lane::Datagram };
+        let is_exempt = data.len() <= SMALL && self.exempt < MAX_EXEMPT;
+        let deadline = cx.now + cx.config.direct.timeout;
+        self.messages.push_back(Some(Pending::new(port, data, lane, is_exempt, deadline)));
+        self.exempt += usize::from(is_exempt);
+        self.waiting += 1;
+        self.used = cx.now;
+        self.wake_by(deadline);
+        self.first + self.messages.len() as u64 - 1
+    }
+
+    /// Takes a message out, and leaves a hole.
+    pub(super) fn remove(&mut self, at: usize) -> Option<Pending> {
+        let message = self.messages[at].take()?;
+        self.lines[message.lane as usize].in_flight -= message.bytes_in_flight();
+        self.exempt -= usize::from(message.is_exempt);
+        self.waiting -= usize::from(message.stage == Stage::Waiting);
+        Some(message)
+    }
+
+    fn set_stage(&mut self, at: usize, stage: Stage) {
+        let Some(message) = &mut self.messages[at] else { return };
+        let line = &mut self.lines[message.lane as usize];
+        line.in_flight -= message.bytes_in_flight();
+        self.waiting -= usize::from(message.stage == Stage::Waiting);
+        message.stage = stage;
+        line.in_flight += message.bytes_in_flight();
+        self.waiting += usize::from(stage == Stage::Waiting);
+
+        if !matches!(stage, Stage::Queued | Stage::Sent(_)) && core::mem::take(&mut message.is_in_line) {
+            message.deadline = message.deadline.max(line.deadline);
+        }
+        self.timer = earliest([self.timer, self.repeat_at(at)]);
+    }
+
+    fn wake_by(&mut self, at: Instant) {
+        self.timer = earliest([self.timer, Some(at)]);
+    }
+
+    /// When a message is sent again, unless it is answered before.
+    fn repeat_at(&self, at: usize) -> Option<Instant> {
+        let message = self.messages[at].as_ref()?;
+        match message.stage {
+            Stage::Sent(wait) if message.is_exempt => Some(message.sent_at + wait),
+            Stage::Sent(wait) if message.lane == Lane::Datagram => {
+                Some(message.sent_at.max(self.lines[DATAGRAMS].progress_at) + wait)
+            }
+            Stage::Overtaken(at) | Stage::Paused(at) => Some(at),
+            Stage::Waiting | Stage::Queued | Stage::Sent(_) => None,
+        }
+    }
+
+    /// Why a message has to be given up, if its time is over. One that never left shares the fate of those ahead of it.
+    pub(super) fn overdue(&self, now: Instant, at: usize) -> Option<Undelivered> {
+        let message = self.messages[at].as_ref()?;
+        let obstacle = if message.transmissions == 0 { self.obstacle } else { message.obstacle };
+        (self.deadline(at)? <= now).then_some(obstacle.unwrap_or(Undelivered::NoAnswer))
+    }
+
+    fn deadline(&self, at: usize) -> Option<Instant> {
+        let message = self.messages[at].as_ref()?;
+        let postponed = if message.is_in_line { self.lines[message.lane as usize].deadline } else { Instant::ZERO };
+        Some(message.deadline.max(postponed))
+    }
+
+    /// Runs after each change: queues the messages that have room, and watches the frames among them.
+    pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, queue: &mut SendQueue<P>) {
+        while let Some(None) = self.messages.front() {
+            self.messages.pop_front();
+            self.first += 1;
+        }
+        if self.waiting == 0 && self.watch.is_none() && self.lines[FRAMES].in_flight == 0 {
+            return;
+        }
+        let Some(row) = cx.table.find(self.to.id) else { return };
+        self.queue_waiting(cx, row, queue);
+        self.watch_frames(cx, row, queue);
+    }
+
+    fn queue_waiting<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, queue: &mut SendQueue<P>) {
+        let max_in_flight = cx.table.link_to(Some(row)).max_in_flight();
+        let limits = [max_in_flight.max(MIN_BY_RATE).min(self.limit.bytes()), max_in_flight];
+        for at in 0..self.messages.len() {
+            let Some(message) = self.messages[at].as_ref().filter(|it| it.stage == Stage::Waiting) else { continue };
+            let lane = message.lane;
+            if !message.is_exempt && self.lines[lane as usize].in_flight >= limits[lane as usize] {
+                continue;
+            }
+            let id = DirectId { to: self.to.id, sequence: self.first + at as u64 };
+            let target = Target { lane, ..Target::member(cx.table, row) };
+            let has_lane = lane == Lane::Datagram || !cx.table.row(row).has_no_stream_lane();
+            let is_queued = has_lane && queue.push(cx.stats, target, id, &mut self.last_round);
+            let retry = Stage::Paused(cx.now + cx.config.membership.probe_timeout);
+            self.set_stage(at, if is_queued { Stage::Queued } else { retry });
+        }
+    }
+
+    fn watch_frames<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, queue: &mut SendQueue<P>) {
+        let line = &mut self.lines[FRAMES];
+        if line.in_flight == 0 {
+            if self.watch.take().is_some() {
+                cx.table.stream_mut(row).set_stall_time(None);
+            }
+            return;
+        }
+        let link = cx.table.link_to(Some(row));
+        let is_proven = self.is_connected || cx.table.stream_mut(row).has_worked();
+        if !is_proven && self.watch.is_none() {
+            queue.push_ping(self.to.id, Target::member(cx.table, row));
+        }
+
+        let stream = cx.table.stream_mut(row);
+        let watch = self.watch.get_or_insert_with(|| LaneWatch::new(cx.now, stream.busy_until));
+        let deadline = watch.expect(cx.now, cx.config, &link, line.in_flight, is_proven);
+        stream.set_stall_time(Some(watch.stalls_at));
+        line.deadline = line.deadline.max(deadline);
+        self.timer = earliest([self.timer, Some(watch.poll_timeout())]);
+    }
+
+    /// Notes that a message has left.
+    pub(super) fn on_sent<P: Peer>(&mut self, cx: &mut Cx<'_, P>, at: usize) {
+        let Some(message) = &mut self.messages[at] else { return };
+        let row = cx.table.find(self.to.id);
+        if let Some(row) = row.filter(|_| message.transmissions > 0 && message.data.len() > SHORT) {
+            cx.table.request_mtu_probe(row);
+        }
+        let link = cx.table.link_to(row);
+        let bytes = if message.is_exempt { 0 } else { self.lines[FRAMES].in_flight + message.packet_len() };
+        let wait =
+            retransmit_timeout(cx.config, link.response_timeout() + link.send_time(bytes), message.transmissions);
+
+        self.transmissions += 1;
+        message.order = self.transmissions;
+        message.transmissions = message.transmissions.saturating_add(1);
+        message.sent_at = cx.now;
+        message.delivered_before = self.delivered;
+        message.obstacle = None;
+        self.set_stage(at, Stage::Sent(wait));
+    }
+
+    /// Learns from an answer to a message. An `obstacle` means that the message is not settled yet.
+    pub(super) fn on_answer<P: Peer>(&mut self, cx: &mut Cx<'_, P>, at: usize, obstacle: Option<Undelivered>) {
+        self.answered_at = cx.now;
+        self.obstacle = obstacle.filter(|it| *it == Undelivered::InboxFull);
+        let Some(row) = cx.table.find(self.to.id) else { return };
+        let Some(message) = &mut self.messages[at] else { return };
+        let Pending { lane, order, transmissions, sent_at, is_exempt, .. } = *message;
+        if !is_exempt && obstacle.is_none() {
+            self.lines[lane as usize].deadline = cx.now + cx.config.direct.timeout;
+        }
+        if core::mem::replace(&mut message.obstacle, obstacle).is_some() {
+            return;
+        }
+
+        // The answer to a repeated message may belong to any of its copies (Karn's algorithm).
+        let took = (transmissions == 1).then(|| cx.now.since(sent_at));
+        if !is_exempt {
+            self.measure(cx, row, at, took);
+        }
+        if took.is_some() {
+            self.overtake(cx, lane, order, at);
+        }
+        if obstacle.is_some() {
+            let least = if lane == Lane::Stream { cx.config.membership.probe_interval } else { Duration::ZERO };
+            let pause = retransmit_timeout(cx.config, least, transmissions.saturating_sub(1));
+            self.set_stage(at, Stage::Paused(cx.now + pause));
+        }
+    }
+
+    /// Updates the rate, the limit and the state of the lane, because a message has arrived.
+    fn measure<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, at: usize, took: Option<Duration>) {
+        let Some(message) = &self.messages[at] else { return };
+        let line = &mut self.lines[message.lane as usize];
+        line.progress_at = cx.now;
+        self.delivered = self.delivered.wrapping_add(message.packet_len());
+        if let Some(took) = took {
+            cx.table.rates_mut(row).outbound.sample(self.delivered.wrapping_sub(message.delivered_before), took);
+        }
+
+        if message.lane == Lane::Stream {
+            let stream = cx.table.stream_mut(row);
+            stream.handle_acknowledged();
+            self.watch = Some(LaneWatch::new(cx.now, stream.busy_until));
+            self.ping = None;
+        } else {
+            took.into_iter().for_each(|took| self.sensor.sample(took));
+            self.limit.on_arrival(message.packet_len(), line.in_flight, self.sensor.has_queue());
+        }
+    }
+
+    /// Notes that a transmission has overtaken earlier ones among the first `count` messages. Their acks may still come.
+    fn overtake<P: Peer>(&mut self, cx: &Cx<'_, P>, lane: Lane, order: u64, count: usize) {
+        for at in 0..count {
+            let is_earlier = |it: &Pending| it.lane == lane && it.order < order && matches!(it.stage, Stage::Sent(_));
+            if self.messages[at].as_ref().is_some_and(is_earlier) {
+                let wait =
+                    cx.table.link_to(cx.table.find(self.to.id)).response_timeout() + super::delayed::delay(cx.config);
+                let lost_at = self.repeat_at(at).unwrap_or(Instant::FAR_FUTURE).min(cx.now + wait);
+                self.set_stage(at, Stage::Overtaken(lost_at));
+            }
+        }
+    }
+
+    /// Returns the number of a ping that leaves now. A repeated one keeps its number and its place.
+    pub(super) fn on_ping_sent<P>(&mut self, cx: &mut Cx<'_, P>) -> u32 {
+        self.transmissions += 1;
+        self.ping.get_or_insert_with(|| OpenPing { number: cx.rng.u32(), order: self.transmissions }).number
+    }
+
+    pub(super) fn on_ping_ack<P: Peer>(&mut self, cx: &Cx<'_, P>, number: u32) {
+        let Some(ping) = self.ping.take_if(|ping| ping.number == number) else { return };
+        if let (false, Some(watch)) = (core::mem::replace(&mut self.is_connected, true), &mut self.watch) {
+            // The wait for the connection is over, and that for the bytes takes its place.
+            watch.stalls_at = Instant::FAR_FUTURE;
+        }
+        self.overtake(cx, Lane::Stream, ping.order, self.messages.len());
+    }
+
+    pub(super) fn on_broken_connection(&mut self, now: Instant) {
+        self.ping = None;
+        if let Some(watch) = &mut self.watch {
+            watch.stall(now);
+        }
+    }
+
+    /// Sends all messages again, because there is a new way to the member.
+    pub(super) fn repeat_now(&mut self, now: Instant) {
+        for at in 0..self.messages.len() {
+            if self.messages[at].as_ref().is_some_and(|it| matches!(it.stage, Stage::Sent(_) | Stage::Overtaken(_))) {
+                self.set_stage(at, Stage::Paused(now));
+            }
+        }
+    }
+
+    /// Lets lost messages wait for another transmission, and reports a silent member or lane.
+    pub(super) fn handle_timeout<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, queue: &mut SendQueue<P>) {
+        let in_flight = self.lines[DATAGRAMS].in_flight;
+        let mut is_silent = false;
+        for at in 0..self.messages.len() {
+            let is_due = self.repeat_at(at).is_some_and(|due| due <= cx.now);
+            if let Some(message) = self.messages[at].as_ref().filter(|_| is_due) {
+                is_silent |= matches!(message.stage, Stage::Sent(_)) && self.answered_at <= message.sent_at;
+                if message.lane == Lane::Datagram && message.bytes_in_flight() > 0 {
+                    self.limit.on_loss(
+                        cx.now,
+                        message.sent_at,
+                        message.packet_len(),
+                        in_flight,
+                        self.sensor.has_queue(),
+                    );
+                }
+                self.set_stage(at, Stage::Waiting);
+            }
+            self.timer = earliest([self.timer, self.repeat_at(at), self.deadline(at)]);
+        }
+
+        let link = cx.table.link_to(Some(row));
+        if let Some(watch) = &mut self.watch {
+            if watch.take_ping(cx.now, cx.config, &link) {
+                queue.push_ping(self.to.id, Target::member(cx.table, row));
+            }
+            if watch.take_stall(cx.now, &link) {
+                cx.table.signals.raise(Signal::FrameLost(row));
+                is_silent = true;
+            }
+        }
+        if is_silent {
+            cx.table.signals.raise(Signal::Silent(row));
+        }
+    }
+}

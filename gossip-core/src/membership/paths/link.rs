@@ -1,0 +1,19 @@
+//! The rates to and from members. The protocols that move bytes measure them.
+
+use crate::membership::table::Table;
+use crate::membership::table::row::MemberIndex;
+use crate::path::link::{Link, Rates};
+use crate::peer::Peer;
+
+impl<P: Peer> Table<P> {
+    /// The link to a member, or to a node that is not in the table.
+    pub(crate) fn link_to(&self, index: Option<MemberIndex>) -> Link {
+        let round_trip = index.map_or(self.paths.typical.round_trip(), |index| self.path(index));
+        let trouble = index.and_then(|index| self.notes(index).trouble());
+        Link { round_trip, rates: trouble.map(|trouble| trouble.rates).unwrap_or_default() }
+    }
+
+    pub(crate) fn rates_mut(&mut self, index: MemberIndex) -> &mut Rates {
+        &mut self.notes_mut(index).trouble_mut().rates
+    }
+}

@@ -1,0 +1,125 @@
+//! Limits the datagrams in flight through one bottleneck that may be anywhere on the path, as TCP does (RFC 5681).
+//!
+//! A loss counts only beside a queue. So the limit never falls below the rate that arrives, however many packets are
+//! lost at random.
+
+use core::time::Duration;
+
+use crate::time::Instant;
+
+/// The usual length of a datagram.
+pub(crate) const PACKET: usize = 1200;
+const MIN_LIMIT: usize = 3 * PACKET;
+/// A shorter delay is no queue.
+const MIN_QUEUE_MICROS: u32 = 8000;
+/// On a thin link each packet changes the queue by tens of milliseconds, which looks like jitter. So this much is a queue.
+const CERTAIN_QUEUE_MICROS: u32 = 50_000;
+
+/// Tells a queue from jitter: a queue changes little from one packet to the next. Times are in microseconds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct QueueSensor {
+    /// It is 0 until the first sample.
+    shortest: u32,
+    smoothed: u32,
+    last: u32,
+    jitter: u32,
+}
+
+impl QueueSensor {
+    pub(crate) const NEW: Self = Self { shortest: 0, smoothed: 0, last: 0, jitter: 0 };
+
+    /// Takes the round trip of a packet that was sent once.
+    pub(crate) fn sample(&mut self, took: Duration) {
+        let took = took.as_micros().clamp(1, 1 << 26) as u32;
+        if self.shortest == 0 {
+            *self = Self { shortest: took, smoothed: took, last: took, jitter: 0 };
+        }
+        self.shortest = self.shortest.min(took);
+        self.smoothed = (self.smoothed * 3 + took) / 4;
+        self.jitter = (self.jitter * 7 + took.abs_diff(self.last)) / 8;
+        self.last = took;
+    }
+
+    pub(crate) fn has_queue(&self) -> bool {
+        self.smoothed > self.shortest + (2 * self.jitter).clamp(MIN_QUEUE_MICROS, CERTAIN_QUEUE_MICROS.max(self.jitter))
+    }
+}
+
+/// A congestion window in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limit {
+    bytes: usize,
+    /// Packets from before this time say nothing about the present limit.
+    cut_at: Option<Instant>,
+}
+
+impl Limit {
+    /// No limit until the first loss beside a queue.
+    #[cfg(feature = "broadcast")]
+    pub(crate) const NONE: Self = Self::new(usize::MAX);
+
+    pub(crate) const fn new(bytes: usize) -> Self {
+        Self { bytes, cut_at: None }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Notes that `len` of the bytes in flight have arrived. In a round trip the limit grows by half a packet beside a
+    /// queue. Otherwise it doubles until its first cut, and then grows by a further eighth.
+    pub(crate) fn on_arrival(&mut self, len: usize, in_flight: usize, has_queue: bool) {
+        if in_flight < self.bytes / 2 {
+            return;
+        }
+        let share = match self.cut_at {
+            _ if has_queue => 0,
+            None => len,
+            Some(_) => len / 8,
+        };
+        self.bytes = self.bytes.saturating_add(share + (PACKET / 2 * len).div_ceil(self.bytes));
+    }
+
+    /// Notes the loss of `len` bytes. Once in a round trip, the limit falls to seven tenths of the bytes that arrive in it.
+    /// That is CUBIC's factor (RFC 9438 §4.6).
+    pub(crate) fn on_loss(&mut self, now: Instant, sent_at: Instant, len: usize, in_flight: usize, has_queue: bool) {
+        if !has_queue {
+            return;
+        }
+        let bytes = if self.cut_at < Some(sent_at) {
+            self.cut_at = Some(now);
+            self.bytes.min(in_flight) / 10 * 7
+        } else {
+            self.bytes.saturating_sub(len / 10 * 7)
+        };
+        self.bytes = bytes.max(MIN_LIMIT);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::random::Rng;
+
+    #[test]
+    fn only_a_loss_beside_a_queue_counts_and_once_in_a_round_trip() {
+        let mut limit = Limit::new(100_000);
+        let limits = [(10, 1, false), (11, 2, true), (12, 3, true), (22, 12, true)].map(|(now, sent_at, has_queue)| {
+            limit.on_loss(Instant::from_micros(now), Instant::from_micros(sent_at), 1000, 100_000, has_queue);
+            limit.bytes()
+        });
+        assert_eq!(limits, [100_000, 70_000, 69_300, 48_510]);
+    }
+
+    #[test]
+    fn a_lasting_delay_is_a_queue_and_jitter_mostly_is_none() {
+        let mut rng = Rng::new([1; 32]);
+        let mut sensor = QueueSensor::NEW;
+        let mut shows_queue = |millis: usize| {
+            sensor.sample(Duration::from_millis(millis as u64));
+            sensor.has_queue()
+        };
+        assert!((0..1000).filter(|_| shows_queue(20 + rng.below(50))).count() < 300);
+        assert!((0..1000).filter(|_| shows_queue(60 + rng.below(10))).count() > 980);
+    }
+}
