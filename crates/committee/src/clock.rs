@@ -84,7 +84,6 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn start_clock(&mut self, now: Instant) {
         if !std::mem::replace(&mut self.clock.is_started, true) {
             self.clock.reset(now, self.moment().clock);
-            self.follower.hear(now);
             self.resume_restore(now);
         }
     }

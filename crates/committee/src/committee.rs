@@ -14,8 +14,10 @@ use std::sync::Arc;
 
 use gossip_core::{Instant, KeyPair, Node, NodeId, Peer};
 
+use crate::catch_up::feed::Feeds;
 use crate::catch_up::helper::Helper;
 use crate::catch_up::learner::Learner;
+use crate::catch_up::source::Source;
 use crate::census::table::Census;
 use crate::clock::Clock;
 use crate::discovery::Discovery;
@@ -23,6 +25,7 @@ use crate::discovery::notice::Notice;
 use crate::follower::Follower;
 use crate::heartbeat::Heartbeat;
 use crate::history::History;
+use crate::links::in_flight::{Content, InFlight};
 use crate::links::outbox::Outbox;
 use crate::links::versions::Versions;
 use crate::links::{Links, Mode};
@@ -72,8 +75,12 @@ pub struct Committee<M: Machine> {
     pub(crate) follower: Follower,
     /// Fetches missed decisions, or the whole state, from other members.
     pub(crate) learner: Learner,
+    /// Chooses the member that is asked for them.
+    pub(crate) source: Source,
     /// Serves recent decisions, or the whole state, to members that are behind.
     pub(crate) helper: Helper,
+    /// Sends them as fast as the link to each member allows.
+    pub(crate) feeds: Feeds,
     /// This member's own commands, from their submission to their result.
     pub(crate) requests: Requests,
     /// This member's linearizable reads, which usually need no decision.
@@ -94,8 +101,10 @@ pub struct Committee<M: Machine> {
     pub(crate) links: Links,
     /// Tracks which seats are able to vote.
     pub(crate) census: Census,
-    /// Packs messages into datagrams, and tracks those in flight.
+    /// Packs messages into datagrams.
     pub(crate) outbox: Outbox,
+    /// Tracks the messages that the node still carries.
+    pub(crate) in_flight: InFlight,
     /// Tracks which protocol version each other member speaks.
     pub(crate) versions: Versions,
 }
@@ -103,7 +112,9 @@ pub struct Committee<M: Machine> {
 /// Output that the journal holds back until the log records before it are on disk.
 pub(crate) enum HeldOutput<M: Machine> {
     /// An encoded message to a member. It may share a datagram with other messages.
-    Send(NodeId, Arc<[u8]>),
+    Send(NodeId, Arc<[u8]>, Content),
+    /// The permission to send a member the decisions and the state up to this height.
+    Feed(NodeId, u64),
     /// A complete datagram to a member.
     Datagram(NodeId, Vec<u8>),
     /// The list of seats, to be published in the key-value store.
@@ -150,7 +161,9 @@ impl<M: Machine> Committee<M> {
             voter: Voter::default(),
             follower: Follower::default(),
             learner: Learner::default(),
+            source: Source::default(),
             helper: Helper::default(),
+            feeds: Feeds::default(),
             requests: Requests::new(me.generation),
             reads: Reads::default(),
             discovery: Discovery::new(node),
@@ -161,6 +174,7 @@ impl<M: Machine> Committee<M> {
             links: Links::default(),
             census: Census::default(),
             outbox: Outbox::default(),
+            in_flight: InFlight::default(),
             versions: Versions::default(),
         }
     }

@@ -78,8 +78,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Handles buffered messages whose height is reached, starts new heights while there is work, and fetches missed
-    /// decisions.
+    /// Handles buffered messages whose height is reached, and starts new heights while there is work.
     #[inline(never)]
     pub(crate) fn advance_consensus(&mut self, now: Instant) {
         loop {
@@ -89,7 +88,7 @@ impl<M: Machine> Committee<M> {
                 break;
             }
         }
-        self.catch_up(now);
+        self.learner.drop_outdated(now, self.next_height());
     }
 
     /// Applies the decision of the next height, logs it, reports its results, and prepares the height after it.
@@ -103,7 +102,7 @@ impl<M: Machine> Committee<M> {
         let has_new_seats = state.changed == moment.height;
 
         self.clock.advance(now, decision.value.id, moment.clock);
-        self.learner.note_progress();
+        self.learner.note_progress(now);
         self.voter.discard_replay_inputs();
         self.voter.drop_decided(now, &batch, &applied);
         self.versions.decided(now, decision);
@@ -115,11 +114,13 @@ impl<M: Machine> Committee<M> {
         if !events.is_empty() {
             self.hold_news(News::Events(moment, events));
         }
-        self.tell_followers(decision);
+        self.note_progress(now, decision.value.bytes().len());
+        self.feed_decision();
         if has_new_seats {
             self.discovery.announce();
             self.send_seat_change(decision);
-            self.drop_seated_followers();
+            self.feeds.unfollow(&self.seats());
+            self.in_flight.forget_proposals();
             if self.has_vote() && self.own_place().is_none() {
                 // This member has just lost its seat. From now on it gets decisions only by polling for them.
                 self.heartbeat.schedule(now);

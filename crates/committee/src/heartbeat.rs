@@ -61,11 +61,11 @@ impl<M: Machine> Committee<M> {
         self.drop_outdated();
 
         let others = self.sources();
-        if self.is_outdated() {
+        if self.is_outdated() && !self.learner.is_receiving() {
             self.heartbeat.schedule(now + BEAT / 4);
             self.send(others, &self.missing());
         } else if !self.has_vote() {
-            self.poll_source(now, others);
+            self.poll_source();
         } else if !others.is_empty() {
             self.heartbeat.rotate();
             self.send([self.heartbeat.pick(&others)], &Message::At(self.next_height()));

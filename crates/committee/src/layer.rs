@@ -34,7 +34,9 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                 self.make_progress(node, now);
                 true
             }
-            Event::Sent { id, result } if self.outbox.on_send_result(*id) => {
+            Event::Sent { id, result } if self.in_flight.contains(*id) => {
+                self.on_send_result(*id, result.is_ok());
+                self.run_feeds(node, now);
                 self.note_link(node, now, id.to, *result);
                 self.note_mode(node, now);
                 true
@@ -45,7 +47,8 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                 false
             }
             Event::Lagged(_) => {
-                self.outbox.forget_sent();
+                // The outcomes of messages may be among the lost events.
+                self.in_flight = Default::default();
                 self.refresh_discovery(node, now);
                 self.make_progress(node, now);
                 false
@@ -67,7 +70,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
         self.start_clock(now);
         self.poll_during_stall(now);
         self.handle_round_timeout(now);
-        self.handle_command_timeouts(now, node.identity().generation);
+        self.handle_command_timeouts(node, now);
         self.beat(now);
         self.flush_if_due(now);
         if self.links.poll_timeout().is_some_and(|at| at <= now) {
@@ -84,6 +87,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
             self.heartbeat.poll_timeout(),
             self.voter_timeout(),
             self.learner.poll_timeout(),
+            self.source.poll_timeout(),
             self.requests.poll_timeout(),
             self.reads.poll_timeout(),
             self.discovery.poll_timeout(),
@@ -114,6 +118,7 @@ impl<M: Machine> Committee<M> {
             self.advance_consensus(now);
         }
         self.update_waiting_since(now);
+        self.review_source(node, now);
         self.publish();
         self.schedule_flush(now);
         self.release_held_output(node, now);

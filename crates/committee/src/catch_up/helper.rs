@@ -1,12 +1,15 @@
 //! The helper: a member that hands out its last decisions, and a copy of its state.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
 use crate::committee::Committee;
 use crate::heartbeat::BEAT;
+use crate::links::in_flight::Content;
+use crate::links::outbox::TARGET_DATAGRAM_BYTES;
 use crate::links::versions::Version;
 use crate::machine::Machine;
 use crate::signing::Faults;
@@ -14,6 +17,8 @@ use crate::wire::context::Id;
 use crate::wire::decision::Decision;
 use crate::wire::message::Message;
 
+use super::feed::Subject;
+use super::source::NOTHING;
 use super::transfer::Outgoing;
 
 /// Number of decisions that are always kept for members that are late.
@@ -22,10 +27,6 @@ const RECENT: usize = 128;
 const RECENT_BYTES: usize = 32 << 20;
 /// Memory that a decision takes besides its batch.
 const OVERHEAD: usize = 256;
-/// Number of decisions that are sent at a time.
-pub(super) const BURST: usize = 16;
-/// Maximum number of members that follow one seat.
-const MAX_FOLLOWERS: usize = 1024;
 /// Length of the longest batch that surely fits a datagram.
 const DATAGRAM: usize = 900;
 /// Number of decisions by which a copy of the state may be old when a transfer begins: at least, and one for this many bytes.
@@ -37,8 +38,6 @@ const LATE: Duration = Duration::from_millis(200);
 pub(crate) struct Helper {
     recent: Recent,
     outgoing: Option<Outgoing>,
-    /// Members without a seat that get each decision, and when they asked for it last.
-    followers: BTreeMap<NodeId, Instant>,
     /// When this member last answered a late vote with decisions.
     helped_at: Instant,
 }
@@ -51,33 +50,19 @@ struct Recent {
 }
 
 impl Helper {
-    pub(crate) fn followers(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.followers.keys().copied()
-    }
-
     /// Number of decisions that this member can hand out.
     pub(crate) fn decisions(&self) -> usize {
         self.recent.decisions.len()
     }
 
-    pub(crate) fn is_follower(&self, id: NodeId) -> bool {
-        self.followers.contains_key(&id)
-    }
-
-    pub(crate) fn drop_follower(&mut self, id: NodeId) {
-        self.followers.remove(&id);
+    pub(super) fn copy_at(&self, height: u64) -> Option<&Outgoing> {
+        self.outgoing.as_ref().filter(|outgoing| outgoing.height == height)
     }
 
     /// Drops the decisions and the copy, because the state does not follow from them any more.
     pub(crate) fn forget_history(&mut self) {
         self.recent = Recent::default();
         self.outgoing = None;
-    }
-
-    /// Drops all that belongs to a committee that is gone.
-    pub(crate) fn abandon(&mut self) {
-        self.forget_history();
-        self.followers.clear();
     }
 }
 
@@ -108,22 +93,9 @@ impl<M: Machine> Committee<M> {
             self.state.as_ref().map(|state| Outgoing::new(state.now.height, state.to_bytes(), state.faults));
     }
 
-    /// Sends the decision that was just applied to the followers.
-    pub(crate) fn tell_followers(&mut self, decision: &Decision) {
-        let followers: Vec<NodeId> = self.helper.followers().collect();
-        self.send(followers, &Message::Decided(self.moment().height, decision.clone()));
-    }
-
-    /// Stops sending decisions to followers that have got a seat. They have each batch from its proposal.
-    pub(crate) fn drop_seated_followers(&mut self) {
-        for seat in self.seats() {
-            self.helper.drop_follower(seat);
-        }
-    }
-
     /// Forgets the followers and the copy of the state that nobody has asked for lately.
     pub(crate) fn forget_idle_learners(&mut self, now: Instant) {
-        self.helper.followers.retain(|_, asked| now.since(*asked) < 4 * BEAT);
+        self.feeds.remove_idle(now);
         if self.faults() == Faults::Crashes {
             self.helper.outgoing.take_if(|outgoing| now.since(outgoing.used_at) >= 4 * BEAT);
         }
@@ -144,40 +116,59 @@ impl<M: Machine> Committee<M> {
         if self.state.is_none() {
             return;
         }
-        let is_known = self.helper.followers.contains_key(&from);
-        if !self.seats().contains(&from) && (is_known || self.helper.followers.len() < MAX_FOLLOWERS) {
-            self.helper.followers.insert(from, now);
-            self.versions.note_follower(from);
-        }
-        if height < self.next_height() {
-            self.help(now, from, height);
+        let takes_long = self.versions.get(from) != Some(Version::OldWithoutLane);
+        if height == NOTHING {
+            self.feeds.remove(from);
+        } else if height >= self.next_height() || self.recent(height).is_some_and(|it| takes_long || is_short(it)) {
+            self.feed(now, from, Subject::Decisions, height);
         } else {
-            self.send([from], &Message::At(self.next_height()));
+            self.part_needed(now, from, height, 0);
         }
+        self.send([from], &Message::At(self.next_height()));
     }
 
-    /// Sends the decisions from this height on, or the whole state if they are too many.
+    /// Tells a member that it is behind, with a datagram of decisions. Several seats may do so. It asks one for the rest.
     pub(crate) fn help(&mut self, now: Instant, to: NodeId, height: u64) {
-        let (missing, recent) =
-            (usize::try_from(self.next_height() - height).unwrap_or(usize::MAX), &self.helper.recent.decisions);
-        let Some(first) = recent.len().checked_sub(missing).filter(|_| height > 0) else {
-            return self.part_needed(now, to, height, 0);
-        };
-        let is_too_long = self.versions.get(to) == Some(Version::OldWithoutLane)
-            && recent.get(first).is_some_and(|decision| decision.value.bytes().len() > DATAGRAM);
-        if is_too_long {
-            return self.part_needed(now, to, height, 0);
+        match self.pack_decisions(height..=self.moment().height) {
+            Some((decisions, len, _)) if len <= TARGET_DATAGRAM_BYTES => {
+                decisions.iter().for_each(|it| self.send([to], it));
+            }
+            // If seats may lie, a member takes a state only after several of them have offered one.
+            None if self.faults() == Faults::Lies => self.part_needed(now, to, height, 0),
+            _ => {}
         }
-        let decisions: Vec<Message> = (height..)
-            .zip(recent.range(first..).take(BURST))
-            .map(|(height, decision)| Message::Decided(height, decision.clone()))
-            .collect();
-        decisions.iter().for_each(|decision| self.send([to], decision));
         self.send([to], &Message::At(self.next_height()));
+    }
+
+    /// The decision of a height, if it is still kept.
+    fn recent(&self, height: u64) -> Option<&Decision> {
+        let age = usize::try_from(self.moment().height.checked_sub(height)?).ok()?;
+        self.helper.recent.decisions.iter().nth_back(age).filter(|_| height > 0)
+    }
+
+    /// The first of these decisions that fit a datagram, or one long decision, with their length and content.
+    pub(super) fn pack_decisions(&self, heights: RangeInclusive<u64>) -> Option<(Vec<Message>, usize, Content)> {
+        let first = *heights.start();
+        let mut messages = Vec::new();
+        let mut bytes = Vec::new();
+        let mut len = 0;
+        for message in heights.map_while(|height| Some(Message::Decided(height, self.recent(height)?.clone()))) {
+            message.write(&mut bytes);
+            if bytes.len() > DATAGRAM && len > 0 {
+                break;
+            }
+            len = bytes.len();
+            messages.push(message);
+        }
+        let end = first + messages.len() as u64;
+        (len > 0).then_some((messages, len, Content::Decisions(first..end)))
     }
 
     /// Sends parts of the state at a height, or of the present state if that one is gone.
     pub(crate) fn part_needed(&mut self, now: Instant, to: NodeId, height: u64, part: u64) {
+        // The first parts may be in flight. A newer copy would begin the transfer anew.
+        let begun = self.feeds.state_for(to).filter(|begun| *begun > height && self.helper.copy_at(*begun).is_some());
+        let (height, part) = begun.map_or((height, part), |begun| (begun, 0));
         let Some(state) = &self.state else { return };
         let newest = state.now.height;
         if newest < height {
@@ -195,8 +186,8 @@ impl<M: Machine> Committee<M> {
         let Some(outgoing) = &mut self.helper.outgoing else { return };
         outgoing.used_at = now;
         let part = if outgoing.height == height { part } else { 0 };
-        let parts: Vec<Message> = outgoing.parts(part, self.versions.is_new(to)).collect();
-        parts.iter().for_each(|part| self.send([to], part));
+        let subject = Subject::State(outgoing.height);
+        self.feed(now, to, subject, part);
     }
 
     /// Answers a member that asks if a state is right.
@@ -205,4 +196,8 @@ impl<M: Machine> Committee<M> {
             self.send([from], &Message::Sum { height, sum, asks: false });
         }
     }
+}
+
+fn is_short(decision: &Decision) -> bool {
+    decision.value.bytes().len() <= DATAGRAM
 }

@@ -1,20 +1,23 @@
-//! The whole state, in parts. The receiver asks for one window of them after the other.
+//! The whole state, in parts. The receiver reports its progress, and the sender stays a window ahead of that.
 
 use std::collections::BTreeMap;
 
 use gossip_core::Instant;
 use sha2::{Digest as _, Sha256};
 
+use crate::links::in_flight::Content;
 use crate::signing::Faults;
 use crate::wire::context::Id;
 use crate::wire::message::Message;
 
 /// Length of each part but the last one.
 const PART: usize = 900;
-/// Number of parts that are sent at a time, each in a datagram.
+/// Number of parts after which the receiver reports. Released members keep twice as many that arrive early.
 const WINDOW: u64 = 16;
 /// Number of parts in one frame.
 const FRAME: usize = 64;
+/// Maximum number of messages that are kept while an earlier one is missing.
+const MAX_EARLY: usize = 64;
 /// Length from which on a state is sent in frames.
 const LONG: usize = 1 << 18;
 /// Maximum length of a state.
@@ -44,13 +47,27 @@ impl Outgoing {
         self.bytes.len()
     }
 
-    /// The messages with the parts from this one on. Version 0.1.1 takes no frames.
-    pub(crate) fn parts(&self, from: u64, takes_frames: bool) -> impl Iterator<Item = Message> + '_ {
-        let (each, count) = if takes_frames && self.len() >= LONG { (FRAME, 1) } else { (1, WINDOW as usize) };
-        let start = usize::try_from(from).unwrap_or(usize::MAX).saturating_mul(PART);
-        let parts = self.bytes.get(start..).unwrap_or_default().chunks(each * PART).take(count).zip(0..);
-        let (height, len) = (self.height, self.len() as u64);
-        parts.map(move |(bytes, index)| Message::Part { height, len, part: from + index, bytes: bytes.to_vec() })
+    /// The message that begins with a part, with its length and content. `None` if that part is more than `window` bytes
+    /// ahead of the `requested` one. Version 0.1.1 takes no frames.
+    pub(crate) fn pack(
+        &self,
+        part: u64,
+        requested: u64,
+        window: usize,
+        takes_frames: bool,
+    ) -> Option<(Vec<Message>, usize, Content)> {
+        let (count, lead) = if takes_frames && self.len() >= LONG {
+            (FRAME, (window / PART).min(MAX_EARLY * FRAME) as u64)
+        } else {
+            (1, 2 * WINDOW)
+        };
+        if part.saturating_sub(requested) >= lead {
+            return None;
+        }
+        let start = usize::try_from(part).ok()?.checked_mul(PART)?;
+        let bytes = self.bytes.get(start..)?.chunks(count * PART).next()?;
+        let message = Message::Part { height: self.height, len: self.len() as u64, part, bytes: bytes.to_vec() };
+        Some((vec![message], bytes.len(), Content::Parts(part..part + count as u64)))
     }
 }
 
@@ -77,7 +94,8 @@ impl Incoming {
 
     /// Adds parts. Returns true if it is time to ask for the next ones.
     pub(crate) fn add(&mut self, len: u64, part: u64, bytes: Vec<u8>) -> bool {
-        if len != self.len || !(self.missing..self.missing + 2 * WINDOW).contains(&part) {
+        let has_room = part <= self.missing || self.later.len() < MAX_EARLY;
+        if len != self.len || part > len || !has_room {
             return false;
         }
         let end = part * PART as u64 + bytes.len() as u64;
@@ -113,7 +131,9 @@ mod tests {
         let mut incoming = Incoming::new(7, state.len() as u64).unwrap();
         let mut from = 0;
         while !incoming.is_complete() {
-            let mut parts: Vec<Message> = outgoing.parts(from, from % 3 == 0).collect();
+            let step = if from % 3 == 0 { FRAME } else { 1 };
+            let packed = (from..).step_by(step).map_while(|part| outgoing.pack(part, from, 100_000, step > 1));
+            let mut parts: Vec<Message> = packed.flat_map(|(messages, ..)| messages).collect();
             parts.reverse();
             for message in parts {
                 let Message::Part { len, part, bytes, .. } = message else { unreachable!() };

@@ -91,7 +91,13 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn hear_condition(&mut self, now: Instant, by: Seat, height: u64) {
         let seat_generation = self.seat_generation(by.id);
         let has_vote = match height {
-            FAILING_DISK => return self.census.note_disk(now, by.id, true),
+            FAILING_DISK => {
+                if !self.census.has_failing_disk(by.id) && self.seats().contains(&by.id) {
+                    // The report that the disk works again may have overtaken this one.
+                    self.outbox.send_without_sync(by.id, Message::NeedBound(CENSUS));
+                }
+                return self.census.note_disk(now, by.id, true);
+            }
             VOTING => true,
             // A new seat may not know yet that its request is decided.
             NO_VOTE => by.born > 0 && seat_generation == Some(by.born),

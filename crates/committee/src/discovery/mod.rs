@@ -153,13 +153,16 @@ impl<M: Machine> Committee<M> {
         self.revision += 1;
         self.history = History::default();
         self.log.stall.forget_reports();
-        self.helper.abandon();
+        self.helper.forget_history();
+        self.feeds = Default::default();
+        self.in_flight.forget_proposals();
         self.voter.abandon();
     }
 
     /// Gives up everything that was in flight with a committee that is gone.
     fn leave(&mut self) {
-        self.learner.abandon();
+        self.learner = Default::default();
+        self.source = Default::default();
         self.outbox.abandon();
         self.census.clear();
         self.log.stall.forget_reports();

@@ -1,9 +1,8 @@
 //! The follower: a member without a vote, to which one seat sends the decisions.
 
-use gossip_core::{Instant, NodeId};
+use gossip_core::Instant;
 
 use crate::committee::Committee;
-use crate::heartbeat::BEAT;
 use crate::machine::Machine;
 
 #[derive(Debug, Default)]
@@ -12,8 +11,6 @@ pub(crate) struct Follower {
     follows: bool,
     /// Whether this member has stopped asking for decisions, so that its state may be far behind.
     is_dormant: bool,
-    /// When the seat that this member turns to was heard last.
-    heard_at: Instant,
 }
 
 impl Follower {
@@ -29,10 +26,6 @@ impl Follower {
     pub(crate) fn wake(&mut self) -> bool {
         std::mem::take(&mut self.is_dormant)
     }
-
-    pub(crate) fn hear(&mut self, now: Instant) {
-        self.heard_at = now;
-    }
 }
 
 impl<M: Machine> Committee<M> {
@@ -44,12 +37,9 @@ impl<M: Machine> Committee<M> {
         self.follower.follows = follows;
     }
 
-    /// Asks one of these seats for what is missing. It is the same seat as long as that answers.
-    pub(crate) fn poll_source(&mut self, now: Instant, mut seats: Vec<NodeId>) {
-        if seats.iter().any(|id| !self.links.is_down(*id)) {
-            seats.retain(|id| !self.links.is_down(*id));
-        }
-        if seats.is_empty() {
+    /// Asks the source for what is missing, which also keeps its feed going.
+    pub(crate) fn poll_source(&mut self) {
+        if self.sources().is_empty() {
             // There is nobody to ask. News of a committee wake this member.
             return self.heartbeat.stop();
         }
@@ -57,18 +47,13 @@ impl<M: Machine> Committee<M> {
             self.follower.is_dormant = self.state.is_some();
             return self.heartbeat.stop();
         }
+        self.source.ask();
+    }
 
-        // The seat that was asked may have restarted, and lack the state too.
-        let silence = now.since(self.follower.heard_at);
-        let is_unanswered = self.state.is_none() && !self.learner.is_receiving() && silence >= BEAT / 4;
-        if is_unanswered || silence > 2 * BEAT || self.is_answer_overdue(now) {
-            self.heartbeat.rotate();
-            self.learner.drop_transfer();
-        }
-        if self.state.is_none() || self.follower.is_dormant {
-            self.heartbeat.schedule(now + BEAT / 4);
-        }
-        self.send([self.heartbeat.pick(&seats)], &self.missing());
+    /// Whether this member has no seat, and waits for a current state or for the result of a command.
+    pub(crate) fn awaits_decisions(&self) -> bool {
+        let is_lacking = self.state.is_none() || self.follower.is_dormant || !self.requests.is_empty();
+        is_lacking && !self.has_vote() && self.heartbeat.poll_timeout().is_some() && self.needs_decisions()
     }
 
     fn needs_decisions(&self) -> bool {

@@ -1,5 +1,6 @@
 //! The links to the seats, and whether enough of them work for a decision.
 
+pub(crate) mod in_flight;
 pub(crate) mod outbox;
 pub(crate) mod pieces;
 pub(crate) mod versions;

@@ -4,25 +4,21 @@
 //! (a *stream lane*). If that fails, it is cut into *pieces* that each fit a datagram. A *digest* at the end is a hash
 //! of the sender's history of decisions.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use gossip_core::direct::DirectId;
-use gossip_core::{CommandError, Instant, Node, NodeId, Peer, StreamHealth};
+use gossip_core::{CommandError, Instant, Node, NodeId, Peer};
 
 use crate::committee::{Committee, HeldOutput, PORT};
 use crate::links::versions::{LARGE_BATCH, Version};
-use crate::log::record::sum;
 use crate::machine::Machine;
 use crate::wire::bytes::{Put, Reader};
 use crate::wire::message::Message;
 
+use super::in_flight::{Content, is_lane_blocked};
 use super::pieces::{self, Pieces};
 
 /// Messages to one member are packed together up to this length.
-const TARGET_DATAGRAM_BYTES: usize = 1000;
-/// Maximum number of equal datagrams that are in flight to one member. A long message has one copy, since more would
-/// choke a narrow link.
-const MAX_COPIES_IN_FLIGHT: usize = 3;
+pub(crate) const TARGET_DATAGRAM_BYTES: usize = 1000;
 /// Maximum length of a vote, which may join a long proposal.
 const MAX_VOTE_BYTES: usize = 160;
 /// Room that [`Message::Version`] takes.
@@ -32,8 +28,6 @@ const VERSION_TRAILER_BYTES: usize = 2;
 pub(crate) struct Outbox {
     /// Messages that do not wait for the log. Each gets a datagram of its own.
     without_sync: Vec<(NodeId, Message)>,
-    /// Messages in flight, with the checksums of their content.
-    sent: BTreeMap<DirectId, u64>,
     pieces: Pieces,
 }
 
@@ -41,22 +35,6 @@ impl Outbox {
     /// Queues a message that does not wait for the log.
     pub(crate) fn send_without_sync(&mut self, to: NodeId, message: Message) {
         self.without_sync.push((to, message));
-    }
-
-    /// Forgets a message that was acknowledged or has failed. Returns false if another protocol sent it.
-    pub(crate) fn on_send_result(&mut self, id: DirectId) -> bool {
-        self.sent.remove(&id).is_some()
-    }
-
-    /// The number of messages to a member that have this checksum, and no outcome yet.
-    fn in_flight<P: Peer>(&self, node: &Node<P>, to: NodeId, checksum: u64) -> usize {
-        let sent = self.sent.range(DirectId { to, sequence: 0 }..=DirectId { to, sequence: u64::MAX });
-        sent.filter(|(id, other)| **other == checksum && node.directs().is_pending(**id)).count()
-    }
-
-    /// Stops waiting for outcomes, which may be among events that are lost.
-    pub(crate) fn forget_sent(&mut self) {
-        self.sent.clear();
     }
 
     /// Drops the messages to a committee that is gone.
@@ -73,15 +51,35 @@ impl<M: Machine> Committee<M> {
         }
         let mut bytes = Vec::new();
         message.write(&mut bytes);
-        let bytes = std::sync::Arc::<[u8]>::from(bytes);
+        let content = content_of(message, bytes.len());
+        let bytes = Arc::<[u8]>::from(bytes);
         for to in to {
             #[cfg(test)]
+            let bytes = crate::voter::liars::lie(self, to, message).unwrap_or_else(|| bytes.clone());
+            self.hold_for_network(HeldOutput::Send(to, bytes.clone(), content.clone()));
+        }
+    }
+
+    /// Sends messages in one datagram or frame, without a wait for the log.
+    pub(crate) fn send_now<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        to: NodeId,
+        messages: &[Message],
+        content: &Content,
+    ) {
+        let mut bytes = Vec::new();
+        bytes.put_fixed(self.wire_id());
+        for message in messages {
+            #[cfg(test)]
             if let Some(lie) = crate::voter::liars::lie(self, to, message) {
-                self.hold_for_network(HeldOutput::Send(to, lie));
+                bytes.extend_from_slice(&lie);
                 continue;
             }
-            self.hold_for_network(HeldOutput::Send(to, bytes.clone()));
+            message.write(&mut bytes);
         }
+        self.send_messages(node, now, to, bytes, content);
     }
 
     /// Handles the messages of a datagram or a frame.
@@ -126,17 +124,15 @@ impl<M: Machine> Committee<M> {
 
     /// Sends the messages and reports the events that no longer wait for the disk.
     pub(crate) fn release_held_output<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        let mut unsent_by_peer: Vec<(NodeId, Vec<u8>)> = Vec::new();
+        let mut unsent_by_peer: Vec<(NodeId, Vec<u8>, Content)> = Vec::new();
         let committee = self.wire_id();
         let max_datagram_len = node.directs().max_len().saturating_sub(VERSION_TRAILER_BYTES);
         for (to, message) in std::mem::take(&mut self.outbox.without_sync) {
-            let mut bytes = Vec::new();
-            bytes.put_fixed(committee);
-            message.write(&mut bytes);
-            self.send_messages(node, now, to, bytes);
+            let content = content_of(&message, 0);
+            self.send_now(node, now, to, &[message], &content);
         }
         while let Some(item) = self.journal.pop_ready() {
-            let (to, message) = match item {
+            let (to, message, content) = match item {
                 HeldOutput::SeatRequest => {
                     self.submit_seat_request(now);
                     continue;
@@ -150,16 +146,23 @@ impl<M: Machine> Committee<M> {
                     continue;
                 }
                 HeldOutput::Datagram(to, bytes) => {
-                    self.transmit(node, now, to, &bytes);
+                    self.transmit(node, now, to, &bytes, &Content::Other);
                     continue;
                 }
-                HeldOutput::Send(to, message) => (to, message),
+                HeldOutput::Feed(to, height) => {
+                    self.feeds.release(to, height);
+                    continue;
+                }
+                HeldOutput::Send(to, message, content) => (to, message, content),
             };
-            let index = unsent_by_peer.iter().position(|(other, _)| *other == to).unwrap_or_else(|| {
-                unsent_by_peer.push((to, Vec::new()));
+            if !self.admits(node, now, to, &content) {
+                continue;
+            }
+            let index = unsent_by_peer.iter().position(|(other, ..)| *other == to).unwrap_or_else(|| {
+                unsent_by_peer.push((to, Vec::new(), Content::Other));
                 unsent_by_peer.len() - 1
             });
-            let bytes = &mut unsent_by_peer[index].1;
+            let (_, bytes, packed) = &mut unsent_by_peer[index];
             let len = bytes.len() + message.len();
             // A seat that gets a proposal with its proposer's vote needs one write for both of its own votes.
             let is_piggybacked_vote = message.len() <= MAX_VOTE_BYTES
@@ -168,18 +171,31 @@ impl<M: Machine> Committee<M> {
                         && len <= LARGE_BATCH + TARGET_DATAGRAM_BYTES
                         && self.versions.is_new(to));
             if !bytes.is_empty() && len > TARGET_DATAGRAM_BYTES.min(max_datagram_len) && !is_piggybacked_vote {
-                self.send_messages(node, now, to, std::mem::take(bytes));
+                self.send_messages(node, now, to, std::mem::take(bytes), &std::mem::take(packed));
             }
             if bytes.is_empty() {
                 bytes.put_fixed(committee);
             }
             bytes.extend_from_slice(&message);
+            if matches!(packed, Content::Other | Content::Height(_)) {
+                *packed = content;
+            }
         }
-        unsent_by_peer.into_iter().for_each(|(to, bytes)| self.send_messages(node, now, to, bytes));
+        for (to, bytes, content) in unsent_by_peer {
+            self.send_messages(node, now, to, bytes, &content);
+        }
+        self.run_feeds(node, now);
     }
 
     /// Sends messages with this member's version, in pieces if no stream lane takes them.
-    fn send_messages<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, mut bytes: Vec<u8>) {
+    fn send_messages<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        to: NodeId,
+        mut bytes: Vec<u8>,
+        content: &Content,
+    ) {
         Message::Version { has_old_follower: self.versions.has_old_follower() }.write(&mut bytes);
         if let Some(digest) = self.digest_for(to).filter(|_| !self.versions.is_old(to)) {
             let len = bytes.len();
@@ -191,49 +207,48 @@ impl<M: Machine> Committee<M> {
             }
         }
         let is_long = bytes.len() > node.directs().max_len();
-        let is_blocked = is_long && matches!(node.stream_health(now, to), StreamHealth::Stalled | StreamHealth::Failed);
+        let is_blocked = is_long && is_lane_blocked(node, now, to);
         // A member that may be of version 0.1.1 takes no pieces, so a frame is its only chance.
         let tries_whole = !is_blocked || !self.versions.is_new(to);
-        if tries_whole && self.transmit(node, now, to, &bytes) {
+        if tries_whole && self.transmit(node, now, to, &bytes, content) {
             return;
         }
         if self.versions.is_old(to) {
             return self.note_version(to, Version::OldWithoutLane);
         }
-        self.transmit_pieces(node, now, to, &bytes);
-    }
-
-    /// Sends a long message in datagrams, unless a piece of it is still in flight.
-    fn transmit_pieces<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, whole: &[u8]) {
-        // A frame with the same bytes may be stuck in its lane, and must not count.
-        let checksum = !sum(whole);
-        if self.outbox.in_flight(node, to, checksum) > 0 {
-            return;
-        }
-        for piece in pieces::cut(whole, node.directs().max_len()) {
+        for piece in pieces::cut(&bytes, node.directs().max_len()) {
             let mut bytes = Vec::new();
             bytes.put_fixed(self.wire_id());
             piece.write(&mut bytes);
-            if let Ok(id) = node.send_to(now, to, PORT, &bytes) {
-                self.outbox.sent.insert(id, checksum);
-            }
+            self.transmit(node, now, to, &bytes, content);
         }
     }
 
-    /// Sends a datagram or a frame, unless enough copies of it are in flight. The node repeats those by itself, and more of them
-    /// would only make a slow receiver slower. Returns false if it is too long.
-    fn transmit<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, bytes: &[u8]) -> bool {
-        let checksum = sum(bytes);
-        let is_frame = bytes.len() > node.directs().max_len();
-        let allowed = if is_frame { 1 } else { MAX_COPIES_IN_FLIGHT };
-        if self.outbox.in_flight(node, to, checksum) >= allowed {
-            return true;
+    /// Hands a datagram or a frame to the node. Returns false if it is too long.
+    fn transmit<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        to: NodeId,
+        bytes: &[u8],
+        content: &Content,
+    ) -> bool {
+        match node.send_to(now, to, PORT, bytes) {
+            Ok(id) => self.in_flight.insert(id, bytes.len(), content.clone()),
+            Err(CommandError::TooLarge { .. }) => return false,
+            Err(_) => self.on_lost(to, content),
         }
-        // A receiver that is not live gets everything again once it is back.
-        let sent = node.send_to(now, to, PORT, bytes);
-        if let Ok(id) = sent {
-            self.outbox.sent.insert(id, checksum);
+        true
+    }
+}
+
+fn content_of(message: &Message, len: usize) -> Content {
+    match message {
+        Message::At(height) => Content::Height(*height),
+        Message::Ask(_) => Content::Commands,
+        Message::Propose(proposal, _) if len > TARGET_DATAGRAM_BYTES => {
+            Content::Proposal(proposal.height.0, proposal.round)
         }
-        !matches!(sent, Err(CommandError::TooLarge { .. }))
+        _ => Content::Other,
     }
 }

@@ -113,7 +113,7 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn review_versions(&mut self, now: Instant) {
         let versions = &mut self.versions;
         versions.unsure = versions.unsure.saturating_sub(1);
-        versions.has_old_follower = versions.unsure > 0 || self.helper.followers().any(|id| versions.is_old(id));
+        versions.has_old_follower = versions.unsure > 0 || self.feeds.followers().any(|id| versions.is_old(id));
         versions.refused.take_if(|(.., asked)| now.since(*asked) >= 4 * BEAT);
     }
 
@@ -123,7 +123,7 @@ impl<M: Machine> Committee<M> {
         }
         if self.versions.known.len() >= MAX_KNOWN {
             let seats = self.seats();
-            self.versions.known.retain(|id, _| seats.contains(id) || self.helper.is_follower(*id));
+            self.versions.known.retain(|id, _| seats.contains(id) || self.feeds.is_follower(*id));
         }
         self.versions.known.insert(id, version);
     }
@@ -141,7 +141,7 @@ impl<M: Machine> Committee<M> {
         if refuses {
             let since = self.versions.refused.map_or(now, |(_, since, _)| since);
             self.versions.refused = Some((id, since, now));
-            self.helper.drop_follower(id);
+            self.feeds.remove(id);
         }
         refuses
     }

@@ -4,6 +4,7 @@
 //! all seats. A *window* limits the bytes in flight. The caller gets a *ticket*, which the result carries too. Commands
 //! are numbered within a generation. See [`crate::committee`] for seats and generations.
 
+mod copies;
 pub(crate) mod pending;
 pub(crate) mod reading;
 mod window;
@@ -14,11 +15,15 @@ use std::time::Duration;
 use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::committee::{Committee, MAX_COMMAND, News};
+use crate::heartbeat::BEAT;
+use crate::links::in_flight::Content;
 use crate::machine::Machine;
 use crate::refused::Refused;
+use crate::signing::Faults;
 use crate::state::{self};
 use crate::wire::message::Message;
 
+use self::copies::Copies;
 use self::pending::{PendingCommands, Ticket};
 use self::window::Window;
 use crate::state::Applied;
@@ -29,14 +34,15 @@ const FIRST_RETRANSMIT_DELAY: Duration = Duration::from_millis(130);
 const COALESCE_DELAY: Duration = Duration::from_millis(10);
 /// Time between further retransmissions of undecided commands.
 const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(500);
-/// Longest time for which a narrow link delays a retransmission.
-const MAX_RETRANSMIT_DELAY: Duration = Duration::from_millis(1500);
+/// A command crosses this member's link so often: to the leader, and back as a proposal and as a decision.
+const CROSSINGS: u32 = 3;
 
 /// This member's undecided commands, and the timers that send them.
 #[derive(Debug)]
 pub(crate) struct Requests {
     pending: PendingCommands,
     window: Window,
+    pub(crate) copies: Copies,
     /// When to send the new commands that were held back to share a message.
     send_at: Option<Instant>,
     /// When to send the oldest commands to all seats, unless one is decided before.
@@ -50,6 +56,7 @@ impl Requests {
         Self {
             pending: PendingCommands::new(generation),
             window: Window::default(),
+            copies: Copies::default(),
             send_at: None,
             retransmit_at: None,
             waiting_since: None,
@@ -73,10 +80,10 @@ impl Requests {
         self.waiting_since
     }
 
-    /// When to retransmit. Long commands get the time that the last ones took, because copies would choke a narrow link.
-    fn next_retransmission(&self, now: Instant, delay: Duration) -> Instant {
-        let usual = if self.pending.has_long_in_flight() { self.window.latency() * 3 / 2 } else { Duration::ZERO };
-        now + usual.clamp(delay, MAX_RETRANSMIT_DELAY)
+    /// Forgets what was sent, because the commands get new numbers.
+    fn forget_flights(&mut self) {
+        self.window = Window::default();
+        self.copies = Copies::default();
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -174,7 +181,7 @@ impl<M: Machine> Committee<M> {
         if !requests.pending.has_in_flight() {
             return self.send_to_leader(now);
         }
-        let retransmit_at = requests.next_retransmission(now, FIRST_RETRANSMIT_DELAY);
+        let retransmit_at = now + FIRST_RETRANSMIT_DELAY;
         requests.retransmit_at.get_or_insert(retransmit_at);
         if requests.pending.can_send_next(requests.window.bytes()) {
             requests.send_at.get_or_insert(now + COALESCE_DELAY);
@@ -189,56 +196,94 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Sends the unsent commands that fit the window to the leader. They go to all other seats instead if the leader is
-    /// down, or is this member.
+    /// down. Short ones also do if this member is the leader.
     fn send_to_leader(&mut self, now: Instant) {
         let requests = &mut self.requests;
         let was_idle = !requests.pending.has_in_flight();
         let indices = requests.pending.mark_sendable_in_flight(requests.window.bytes());
         requests.send_at = None;
         if was_idle {
-            requests.retransmit_at = Some(requests.next_retransmission(now, FIRST_RETRANSMIT_DELAY));
+            requests.retransmit_at = Some(now + FIRST_RETRANSMIT_DELAY);
         }
         let Some(last) = indices.clone().last() else { return };
         requests.window.sent(now, requests.pending.number_at(last));
 
-        let leader = self.leader().filter(|leader| *leader != self.me && !self.links.is_down(*leader));
-        let seats = leader.map_or_else(|| self.other_seats(), |leader| vec![leader]);
-        self.send_commands(&seats, indices, self.target_batch_len());
+        let is_short = last < requests.pending.short_count();
+        let seats = match self.leader().filter(|leader| !self.links.is_down(*leader)) {
+            Some(leader) if leader != self.me => vec![leader],
+            Some(_) if !is_short => Vec::new(),
+            _ => self.other_seats(),
+        };
+        self.send_commands(now, &seats, indices, self.target_batch_len());
     }
 
     /// Sends the commands at these indices of the queue to `seats`, and adds them to this member's own pool of commands
     /// to propose.
-    fn send_commands(&mut self, seats: &[NodeId], indices: Range<usize>, target_len: usize) {
+    fn send_commands(&mut self, now: Instant, seats: &[NodeId], indices: Range<usize>, target_len: usize) {
+        let Requests { pending, copies, .. } = &mut self.requests;
+        copies.remove_below(pending.number_at(0));
+        for seat in seats {
+            copies.insert(now, *seat, pending.number_at(indices.start)..pending.number_at(indices.end));
+        }
         for commands in self.requests.pending.pack_messages(self.me, indices, target_len, &self.signing()) {
             self.add_to_pool(commands.clone());
             self.send(seats.iter().copied(), &Message::Ask(commands));
         }
     }
 
-    /// Whether this member has waited too long for a decision. The seat that forwards decisions to it may have failed,
-    /// and a lease renewal cannot wait for several heartbeats to find that out.
-    pub(crate) fn is_answer_overdue(&self, now: Instant) -> bool {
-        !self.learner.is_receiving()
-            && self.requests.waiting_since.is_some_and(|since| now.since(since) >= RETRANSMIT_INTERVAL)
-    }
-
-    /// Sends the commands that were held back, and retransmits overdue ones. `generation` is the node's current one.
-    pub(crate) fn handle_command_timeouts(&mut self, now: Instant, generation: u64) {
+    /// Sends the commands that were held back, and retransmits overdue ones.
+    pub(crate) fn handle_command_timeouts<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         if self.requests.send_at.take_if(|at| *at <= now).is_some() && self.is_ready_to_send() {
             self.send_to_leader(now);
         }
         if self.requests.retransmit_at.take_if(|at| *at <= now).is_none() || !self.is_ready_to_send() {
             return;
         }
-        self.renumber_commands(generation);
+        self.renumber_commands(node.identity().generation);
         if !self.requests.pending.has_in_flight() {
             return self.send_to_leader(now);
         }
-        self.requests.retransmit_at = Some(self.requests.next_retransmission(now, RETRANSMIT_INTERVAL));
         // A target length of 0 packs the commands for datagrams, in case the stream transport is what fails.
-        self.send_commands(&self.other_seats(), self.requests.pending.indices_to_retransmit(), 0);
-        if !self.has_vote() && self.is_answer_overdue(now) {
-            self.heartbeat.schedule(now);
+        self.send_commands(now, &self.other_seats(), 0..self.requests.pending.short_count(), 0);
+        self.send_commands(now, &[], self.requests.pending.indices_to_retransmit(), 0);
+
+        let leader_deadline = self.leader_deadline(node).filter(|deadline| *deadline > now);
+        for seat in self.other_seats() {
+            if leader_deadline.is_none() || self.leader() == Some(seat) {
+                self.send_missing_copies(node, now, seat);
+            }
+        }
+        let retransmit_at = leader_deadline.unwrap_or(Instant::FAR_FUTURE).min(now + RETRANSMIT_INTERVAL);
+        self.requests.retransmit_at = Some(retransmit_at);
+    }
+
+    /// Until when only the leader gets long commands: it has to acknowledge them, and then to decide.
+    /// Each of its decisions is progress, unless it may lie.
+    fn leader_deadline<P: Peer>(&self, node: &Node<P>) -> Option<Instant> {
+        let leader = self.leader().filter(|leader| !self.links.is_down(*leader))?;
+        let link = node.link(if leader == self.me { *self.other_seats().first()? } else { leader });
+        let progress_at = if self.faults() == Faults::Crashes { self.clock.decided_at() } else { Instant::ZERO };
+        let is_unacked = self.in_flight.contents(leader).any(|content| *content == Content::Commands);
+        let crossings = if is_unacked { 1 } else { CROSSINGS };
+        let wait = link.response_timeout() + link.send_time(self.requests.pending.in_flight_bytes()) * crossings;
+        Some(self.requests.waiting_since?.max(progress_at) + wait.max(FIRST_RETRANSMIT_DELAY))
+    }
+
+    /// Sends a seat the oldest commands that it was not sent. It may also have dropped those that it got a beat ago.
+    fn send_missing_copies<P: Peer>(&mut self, node: &Node<P>, now: Instant, seat: NodeId) {
+        self.write_off_blocked_frames(node, now, seat);
+        if !self.in_flight.has_room(node, seat) {
+            return;
+        }
+        let are_arriving = self.in_flight.contents(seat).any(|content| *content == Content::Commands);
+        let Requests { pending, copies, .. } = &self.requests;
+        let is_missing = |index: &usize| {
+            copies.sent_at(seat, pending.number_at(*index)).is_none_or(|at| !are_arriving && now >= at + BEAT)
+        };
+        let oldest = pending.indices_to_retransmit();
+        if let Some(first) = oldest.clone().find(is_missing) {
+            let count = (first..oldest.end).take_while(is_missing).count();
+            self.send_commands(now, &[seat], first..first + count, 0);
         }
     }
 
@@ -253,7 +298,7 @@ impl<M: Machine> Committee<M> {
         let Some(known_generation) = self.state.as_ref().and_then(|state| state.generation(self.me)) else { return };
         if known_generation > pending.generation && (generation > known_generation || !pending.has_any_decided()) {
             pending.renumber(generation.max(known_generation.saturating_add(1)));
-            self.requests.window = Window::default();
+            self.requests.forget_flights();
         }
     }
 
@@ -268,7 +313,7 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn renumber_if_forgotten(&mut self) {
         if self.is_forgotten() {
             self.requests.pending.renumber(self.requests.generation().saturating_add(1));
-            self.requests.window = Window::default();
+            self.requests.forget_flights();
         }
     }
 
@@ -284,7 +329,7 @@ impl<M: Machine> Committee<M> {
                 let requests = &mut self.requests;
                 requests.waiting_since = None;
                 requests.window.decided(now, command.number, requests.pending.has_unsent());
-                let retransmit_at = requests.next_retransmission(now, FIRST_RETRANSMIT_DELAY);
+                let retransmit_at = now + FIRST_RETRANSMIT_DELAY;
                 requests.retransmit_at = requests.pending.has_in_flight().then_some(retransmit_at);
                 self.hold_news(News::Answer { ticket, answer: Some(command.answer) });
             }
@@ -315,7 +360,7 @@ impl<M: Machine> Committee<M> {
 
     /// Ends all commands and reads with an unknown result, because their committee is gone.
     pub(crate) fn abandon_requests(&mut self) {
-        self.requests.window = Window::default();
+        self.requests.forget_flights();
         let mut tickets: Vec<Ticket> = self.requests.pending.abandon().collect();
         tickets.extend(self.reads.abandon().into_iter().map(|(ticket, _)| ticket));
         for ticket in tickets {

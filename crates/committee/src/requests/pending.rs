@@ -102,9 +102,18 @@ impl PendingCommands {
         self.in_flight_count > 0
     }
 
-    /// Whether the commands in flight need more than one datagram.
-    pub(crate) fn has_long_in_flight(&self) -> bool {
-        self.in_flight_bytes > MIN_MESSAGE_TARGET_BYTES
+    pub(crate) fn in_flight_bytes(&self) -> usize {
+        self.in_flight_bytes
+    }
+
+    /// The number of the oldest commands in flight that fit one datagram.
+    pub(crate) fn short_count(&self) -> usize {
+        let mut len = 0;
+        let fits = |(_, command): &&(Ticket, Vec<u8>)| {
+            len += command.len();
+            len <= MIN_MESSAGE_TARGET_BYTES
+        };
+        self.queue.range(..self.in_flight_count).take_while(fits).count()
     }
 
     /// Whether some command has not been sent yet.

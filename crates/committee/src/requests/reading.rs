@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
+use crate::catch_up::source::NOTHING;
 use crate::committee::{Committee, News};
 use crate::machine::Machine;
 use crate::refused::Refused;
@@ -144,7 +145,7 @@ impl<M: Machine> Committee<M> {
         *known = (by.born, if known.0 == by.born { known.1.min(height) } else { height });
         // The next decision is usually on its way.
         if height > next || height == next && now.since(open.began) >= ASK_ALL {
-            self.need(now, by.id);
+            self.need(now, by.id, height.max(next + 1));
         }
     }
 
@@ -201,9 +202,9 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn ask_for_bounds(&mut self, question: Question, seats: impl Iterator<Item = NodeId>) {
         let me = self.me;
         for seat in seats.filter(|seat| *seat != me) {
-            if self.versions.get(seat).is_none() {
+            if self.versions.get(seat).is_none() && !self.source.is(seat) {
                 // Version 0.1.1 ignores the question. Its answer to this shows that there will be no bound.
-                self.send([seat], &Message::Need(self.next_height()));
+                self.send([seat], &Message::Need(NOTHING));
             }
             self.outbox.send_without_sync(seat, Message::NeedBound(question));
         }

@@ -7,7 +7,7 @@ use gossip_core::Instant;
 /// The length of the commands in flight: at least, and at most. The last is two large batches.
 const SMALLEST: usize = 4 << 10;
 const LARGEST: usize = 128 << 10;
-/// Time for an answer below which a full window grows by a quarter, and above which it halves. Commands in flight
+/// Time for an answer below which a full window grows by a third, and above which it halves. Commands in flight
 /// cannot be taken back, so a faster growth would overshoot a narrow link by seconds.
 const FAST: Duration = Duration::from_millis(250);
 const SLOW: Duration = Duration::from_millis(700);
@@ -47,7 +47,7 @@ impl Window {
         self.latency = now.since(sent_at);
         match self.latency {
             time if time > SLOW => self.bytes = (self.bytes / 2).max(SMALLEST),
-            time if time < FAST && is_full => self.bytes = (self.bytes * 5 / 4).min(LARGEST),
+            time if time < FAST && is_full => self.bytes = (self.bytes * 4 / 3).min(LARGEST),
             _ => {}
         }
     }

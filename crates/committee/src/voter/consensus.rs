@@ -25,6 +25,7 @@ use arc_malachitebft_core_driver::{Driver, Input, Output, Step};
 use arc_malachitebft_core_types::{NilOrVal, Round, SignedMessage, Timeout, TimeoutKind, Validity, VoteType};
 use gossip_core::{Instant, NodeId};
 
+use crate::links::outbox::TARGET_DATAGRAM_BYTES;
 use crate::log::record::{Record, polka, votes_of};
 use crate::signing::{Faults, Signing};
 use crate::wire::batch::Batch;
@@ -32,8 +33,10 @@ use crate::wire::context::{Cx, Height, Place, Places, Proposal, SignedProposal, 
 use crate::wire::decision::{Decision, Votes, is_quorum};
 use crate::wire::message::{Message, proposal_bytes, vote_bytes};
 
-/// Interval at which this seat retransmits the proposal and the votes of an undecided round.
+/// Interval at which this seat retransmits the votes of an undecided round, and its proposal if that is short or lost.
 const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(200);
+/// A seat passes on another one's long proposal only from this round on. Before, that proposal is most likely in flight.
+const FORWARD_LONG_FROM_ROUND: i64 = 2;
 /// Time for which a seat holds back a spare vote. The vote is then sent if the height is still undecided.
 const SPARE_VOTE_DELAY: Duration = Duration::from_millis(100);
 /// Maximum number of different proposals that are accepted for one round. An honest proposer makes only one.
@@ -484,7 +487,9 @@ impl Consensus {
         });
         if let Some(own_proposal) = self.own_proposals.get(&round) {
             self.messages.push(own_proposal.clone());
-        } else if let Some(proposal) = prevoted_proposal {
+        } else if let Some(proposal) = prevoted_proposal
+            && (proposal.value.bytes().len() <= TARGET_DATAGRAM_BYTES || round.as_i64() >= FORWARD_LONG_FROM_ROUND)
+        {
             self.messages.push(self.proposal_message(proposal));
         }
 

@@ -1,0 +1,190 @@
+//! Sends decisions or parts of the state to members that have asked for them, as a leader of Raft does.
+//!
+//! A *feed* knows the next thing that its member lacks. It sends while the link has room, and each ack makes room. So a
+//! request only moves the feed, and costs nothing if its answer is in flight.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use super::source::ASK_AGAIN;
+use crate::committee::{Committee, HeldOutput};
+use crate::heartbeat::BEAT;
+use crate::links::in_flight::Content;
+use crate::machine::Machine;
+use crate::state::MAX_SEATS;
+use crate::wire::message::Message;
+
+/// Maximum number of members that follow one seat.
+const MAX_FOLLOWERS: usize = 1024;
+/// Maximum number of feeds. Seats and further members get what they ask for, but no later decisions.
+const MAX_FEEDS: usize = 2 * MAX_FOLLOWERS + MAX_SEATS;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Subject {
+    Decisions,
+    /// The parts of the state at this height.
+    State(u64),
+}
+
+impl Subject {
+    /// Whether a message has the decision or the part at this position.
+    fn is_in(self, content: &Content, position: u64) -> bool {
+        match (self, content) {
+            (Self::Decisions, Content::Decisions(range)) | (Self::State(_), Content::Parts(range)) => {
+                range.contains(&position)
+            }
+            (Self::Decisions, Content::Proposal(height, _)) => *height == position,
+            _ => false,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Feed {
+    subject: Subject,
+    /// The height or the part that is sent next, and the highest that was requested.
+    next: u64,
+    requested: u64,
+    /// A position that was requested after its ack. That request may be older than the ack, so only a second one counts.
+    doubted: Option<u64>,
+    /// Nothing above this height may leave: it is not on disk, or was not asked for.
+    released: u64,
+    is_follower: bool,
+    asked_at: Instant,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Feeds {
+    feeds: BTreeMap<NodeId, Feed>,
+    /// The members whose feeds may have something to send.
+    awake: BTreeSet<NodeId>,
+}
+
+impl Feeds {
+    /// The members without a seat that get each decision.
+    pub(crate) fn followers(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.feeds.iter().filter(|(_, feed)| feed.is_follower).map(|(id, _)| *id)
+    }
+
+    pub(crate) fn is_follower(&self, id: NodeId) -> bool {
+        self.feeds.get(&id).is_some_and(|feed| feed.is_follower)
+    }
+
+    /// The height of the state that a member is being sent.
+    pub(super) fn state_for(&self, id: NodeId) -> Option<u64> {
+        let Subject::State(height) = self.feeds.get(&id)?.subject else { return None };
+        Some(height)
+    }
+
+    pub(crate) fn remove(&mut self, id: NodeId) {
+        self.feeds.remove(&id);
+    }
+
+    /// Sends no later decisions to these members. Seats have each batch from its proposal.
+    pub(crate) fn unfollow(&mut self, seats: &[NodeId]) {
+        self.feeds.iter_mut().for_each(|(id, feed)| feed.is_follower &= !seats.contains(id));
+    }
+
+    pub(crate) fn remove_idle(&mut self, now: Instant) {
+        self.feeds.retain(|_, feed| now.since(feed.asked_at) < 4 * BEAT);
+    }
+
+    pub(crate) fn wake(&mut self, id: NodeId) {
+        if self.feeds.contains_key(&id) {
+            self.awake.insert(id);
+        }
+    }
+
+    pub(crate) fn release(&mut self, id: NodeId, height: u64) {
+        if let Some(feed) = self.feeds.get_mut(&id) {
+            feed.released = height;
+            self.awake.insert(id);
+        }
+    }
+
+    /// Goes back to a lost message, unless the member has asked for later things.
+    pub(crate) fn on_lost(&mut self, id: NodeId, content: &Content) {
+        if let (Some(feed), Content::Decisions(lost) | Content::Parts(lost)) = (self.feeds.get_mut(&id), content)
+            && feed.subject.is_in(content, lost.start.max(feed.requested))
+        {
+            feed.next = feed.next.min(lost.start.max(feed.requested));
+        }
+    }
+}
+
+impl<M: Machine> Committee<M> {
+    /// Handles a member's request for the decisions or the parts from a position on.
+    pub(super) fn feed(&mut self, now: Instant, to: NodeId, subject: Subject, position: u64) {
+        let is_seat = self.seats().contains(&to);
+        let is_follower = !is_seat && (self.feeds.is_follower(to) || self.feeds.followers().count() < MAX_FOLLOWERS);
+        let feeds = &mut self.feeds.feeds;
+        if feeds.len() >= MAX_FEEDS && !feeds.contains_key(&to) {
+            feeds.retain(|_, feed| feed.is_follower);
+        }
+        let new = Feed {
+            subject,
+            next: position,
+            requested: position,
+            doubted: None,
+            released: 0,
+            is_follower,
+            asked_at: now,
+        };
+        let feed = feeds.entry(to).or_insert(new);
+
+        let is_in_flight = self.in_flight.contents(to).any(|content| subject.is_in(content, position));
+        let is_dropped = !is_in_flight && feed.doubted.replace(position) == Some(position);
+        if feed.subject != subject || position >= feed.next || is_dropped {
+            *feed = Feed { released: feed.released, ..new };
+        } else {
+            *feed = Feed { requested: feed.requested.max(position), is_follower, asked_at: now, ..*feed };
+        }
+        if is_follower {
+            self.versions.note_follower(to);
+        }
+        self.hold_for_network(HeldOutput::Feed(to, self.moment().height));
+    }
+
+    /// Lets the decision that was just applied go to the followers, and to seats that are still catching up.
+    pub(crate) fn feed_decision(&mut self) {
+        let feeds = self.feeds.feeds.iter().filter(|(_, feed)| feed.subject == Subject::Decisions);
+        let hungry = feeds.filter(|(_, feed)| feed.is_follower || feed.next <= feed.released);
+        for to in hungry.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.hold_for_network(HeldOutput::Feed(to, self.moment().height));
+        }
+    }
+
+    pub(crate) fn run_feeds<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        while let Some(to) = self.feeds.awake.pop_first() {
+            self.write_off_blocked_frames(node, now, to);
+            while self.in_flight.has_room(node, to) && self.feed_next(node, now, to).is_some() {}
+        }
+    }
+
+    /// Sends the next message of a feed. `None` if there is none, or the node has refused it.
+    fn feed_next<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId) -> Option<()> {
+        let feed = self.feeds.feeds.get_mut(&to)?;
+        while self.in_flight.contents(to).any(|content| feed.subject.is_in(content, feed.next)) {
+            feed.next += 1;
+        }
+        let Feed { subject, next, requested, released, .. } = *feed;
+        let link = node.link(to);
+        let (messages, len, content) = match subject {
+            Subject::Decisions => self.pack_decisions(next..=released)?,
+            Subject::State(height) if height > released => return None,
+            Subject::State(height) => {
+                self.helper.copy_at(height)?.pack(next, requested, link.max_in_flight(), self.versions.is_new(to))?
+            }
+        };
+        let (Content::Decisions(range) | Content::Parts(range)) = &content else { return None };
+        self.feeds.feeds.get_mut(&to)?.next = range.end;
+
+        if len > node.directs().max_len() && link.send_time(len) > ASK_AGAIN {
+            // The member learns that something is on its way, and does not turn to another seat.
+            self.send_now(node, now, to, &[Message::At(released + 1)], &Content::Other);
+        }
+        self.send_now(node, now, to, &messages, &content);
+        (self.feeds.feeds.get(&to)?.next == range.end).then_some(())
+    }
+}

@@ -1,0 +1,255 @@
+//! The source: the one member that this one asks for decisions or for the state.
+//!
+//! A slow source stays, because any other would use the same link. The next one gets its turn after a silence, or at once
+//! after a suspicion. A source that has named a later height has *promised* something, and gets the link's time for it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_collections::backoff;
+use gossip_core::config::TransportConfig;
+use gossip_core::{Instant, Link, Node, NodeId, Peer};
+
+use crate::committee::Committee;
+use crate::heartbeat::BEAT;
+use crate::machine::Machine;
+use crate::signing::Faults;
+use crate::state::MAX_SEATS;
+use crate::wire::message::Message;
+
+/// Shortest time between two requests for the same thing.
+pub(super) const ASK_AGAIN: Duration = Duration::from_millis(100);
+/// A height that is never reached. A request for it ends a feed, and still gets an answer.
+pub(crate) const NOTHING: u64 = u64::MAX;
+/// Seats up to version 0.1.4 have no feed. They answer a request with this many decisions.
+const DECISIONS_PER_REQUEST: u64 = 16;
+/// Round trips count as equal in steps of this many milliseconds.
+const DISTANCE_STEP_MILLIS: u128 = 25;
+/// If seats may lie, each byte buys a source this much time. A liar cannot keep its role with a trickle.
+const TIME_PER_BYTE: Duration = Duration::from_micros(80);
+
+#[derive(Debug, Default)]
+pub(crate) struct Source {
+    member: Option<NodeId>,
+    /// The last height that it has named.
+    promised: u64,
+    heard_at: Instant,
+    /// The members that are ahead of this one, each with the height that it needs next.
+    ahead: BTreeMap<NodeId, u64>,
+    wait: Option<Wait>,
+    /// Whether a request is due without a wait.
+    is_urgent: bool,
+    /// The time and the height of the last request.
+    asked_at: Instant,
+    asked_for: u64,
+    /// Number of changes since the last progress.
+    changes: usize,
+    timer: Option<Instant>,
+}
+
+/// The time without progress, and the number of requests in it.
+#[derive(Clone, Copy, Debug)]
+struct Wait {
+    since: Instant,
+    /// Since when something is known to be missing.
+    missing_since: Option<Instant>,
+    requests: u32,
+}
+
+impl Source {
+    pub(crate) fn is(&self, member: NodeId) -> bool {
+        self.member == Some(member)
+    }
+
+    /// Makes a request due.
+    pub(crate) fn ask(&mut self) {
+        self.is_urgent = true;
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.timer
+    }
+
+    /// Notes that a member has at least this height.
+    pub(crate) fn note_ahead(&mut self, member: NodeId, height: u64) {
+        if self.ahead.len() >= 2 * MAX_SEATS {
+            self.ahead.pop_first();
+        }
+        let known = self.ahead.entry(member).or_default();
+        *known = height.max(*known);
+    }
+
+    /// Notes the height that a member has named itself.
+    pub(super) fn note_height(&mut self, now: Instant, member: NodeId, height: u64) {
+        self.ahead.remove(&member);
+        self.note_ahead(member, height);
+        if self.is(member) {
+            self.promised = height;
+            self.heard_at = now;
+        }
+    }
+}
+
+impl<M: Machine> Committee<M> {
+    /// Begins the wait anew, because a decision or a part of this length has come.
+    pub(crate) fn note_progress(&mut self, now: Instant, len: usize) {
+        let is_trusted = self.faults() == Faults::Crashes || self.has_vote() || self.requests.waiting_since().is_none();
+        let source = &mut self.source;
+        source.changes = 0;
+        source.heard_at = now;
+        source.wait = source.wait.filter(|_| !is_trusted).map(|wait| Wait {
+            since: now.min(wait.since + TIME_PER_BYTE * len as u32),
+            missing_since: None,
+            requests: 0,
+        });
+    }
+
+    /// Asks for decisions that a member has shown, unless a request has just left.
+    pub(crate) fn need(&mut self, now: Instant, from: NodeId, height: u64) {
+        self.source.note_ahead(from, height);
+        let is_coming = self.learner.is_receiving() || self.source.promised > self.next_height();
+        if is_coming || self.source.is_urgent || now < self.source.asked_at + ASK_AGAIN {
+            return;
+        }
+        self.source.ask();
+        if self.source.member.is_some_and(|source| source != from) && self.state.is_some() {
+            // The source may have failed. This brings short decisions, and begins no second feed.
+            self.send([from], &Message::At(self.next_height()));
+        }
+    }
+
+    /// Makes a member the source. The former one is told to stop.
+    pub(super) fn set_source(&mut self, now: Instant, member: NodeId) {
+        if let Some(former) = self.source.member.replace(member).filter(|former| *former != member) {
+            self.send([former], &Message::Need(NOTHING));
+        }
+        self.source.promised = 0;
+        self.source.heard_at = now;
+        self.source.wait = None;
+    }
+
+    /// Changes the source if it has failed, and asks it if that is due.
+    pub(crate) fn review_source<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
+        let next = self.next_height();
+        self.source.ahead.retain(|_, height| *height > next);
+        self.source.timer = None;
+        if !self.is_waiting_for_source() {
+            self.source.wait = None;
+            if !self.source.is_urgent {
+                // A seat chooses anew for each gap.
+                self.source.member = self.source.member.filter(|_| !self.has_vote());
+                return;
+            }
+        }
+        if self.source.member.is_some_and(|member| self.has_source_failed(&node.link(member), now, member)) {
+            self.change_source(node, now);
+        }
+
+        let Some(member) = self.source.member.or_else(|| self.choose_source(node)) else { return };
+        let link = node.link(member);
+        self.update_wait(now);
+        let has_answer_ended = self.source.promised > next && next >= self.source.asked_for + DECISIONS_PER_REQUEST;
+        let is_due = has_answer_ended || self.next_request_at(&link).is_some_and(|at| at <= now);
+        if std::mem::take(&mut self.source.is_urgent) || is_due {
+            if self.source.member.is_none() {
+                self.set_source(now, member);
+                self.update_wait(now);
+            }
+            self.source.asked_at = now;
+            self.source.asked_for = next;
+            self.source.wait.iter_mut().for_each(|wait| wait.requests = wait.requests.saturating_add(1));
+            self.send([member], &self.missing());
+        }
+        let fails_at = self.source.member.and_then(|_| self.source_deadline(&link));
+        self.source.timer = fails_at.into_iter().chain(self.next_request_at(&link)).min();
+    }
+
+    fn is_missing_something(&self) -> bool {
+        self.learner.is_receiving() || !self.source.ahead.is_empty()
+    }
+
+    fn is_waiting_for_source(&self) -> bool {
+        self.is_missing_something() || self.awaits_decisions()
+    }
+
+    fn update_wait(&mut self, now: Instant) {
+        let is_missing = self.is_missing_something();
+        if self.is_waiting_for_source() {
+            let wait = self.source.wait.get_or_insert(Wait { since: now, missing_since: None, requests: 0 });
+            wait.missing_since = is_missing.then(|| wait.missing_since.unwrap_or(now));
+        }
+    }
+
+    /// When to repeat the request. It is short, and the source ignores it while the answer is in flight.
+    fn next_request_at(&self, link: &Link) -> Option<Instant> {
+        let wait = self.source.wait?;
+        let pause = backoff(link.response_timeout().max(ASK_AGAIN), wait.requests.saturating_sub(1), 4_u32);
+        Some(wait.missing_since?.max(self.source.asked_at) + pause.min(BEAT))
+    }
+
+    /// When the source has been silent for too long.
+    fn source_deadline(&self, link: &Link) -> Option<Instant> {
+        let wait = self.source.wait?;
+        let transfer = link.receive_timeout(TransportConfig::FRAME);
+        let response = (2 * link.response_timeout()).clamp(ASK_AGAIN, 2 * BEAT);
+        let has_promised = self.source.promised > self.next_height();
+        let may_lie = self.faults() == Faults::Lies && self.state.is_some();
+        Some(match wait.missing_since {
+            _ if self.learner.is_receiving() || has_promised && !may_lie => wait.since + transfer,
+            _ if has_promised && !self.has_vote() => wait.since + transfer.min(BEAT),
+            // It has been asked for something that another member has.
+            Some(since) if self.source.member.is_some_and(|it| !self.source.ahead.contains_key(&it)) => {
+                since + response
+            }
+            Some(since) => since + response.max(BEAT / 4),
+            // The committee needs some time to decide.
+            None => wait.since + response.max(BEAT / 4),
+        })
+    }
+
+    fn has_source_failed(&self, link: &Link, now: Instant, member: NodeId) -> bool {
+        let is_mute = self.source.wait.is_none() && self.source.asked_at.since(self.source.heard_at) > BEAT * 3 / 2;
+        let is_fit = self.learner.is_receiving() && !self.links.is_down(member) || self.candidates().contains(&member);
+        is_mute || !is_fit || self.source_deadline(link).is_some_and(|deadline| deadline <= now)
+    }
+
+    fn change_source<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
+        let failed = self.source.member;
+        self.source.ahead.retain(|id, _| Some(*id) != failed);
+        self.source.changes += 1;
+        if self.source.changes > self.seats().len() {
+            // Nobody has the rest of this state.
+            self.learner.drop_transfer();
+        }
+        match self.choose_source(node) {
+            Some(next) => self.set_source(now, next),
+            None => self.source.member = None,
+        }
+        self.source.ask();
+    }
+
+    /// The seats and the members that are ahead, without suspected ones if any other is left.
+    fn candidates(&self) -> Vec<NodeId> {
+        let seats = self.sources();
+        let others = self.source.ahead.keys().filter(|id| !seats.contains(id));
+        let mut all: Vec<NodeId> = seats.iter().chain(others).copied().collect();
+        if all.iter().any(|id| !self.links.is_down(*id)) {
+            all.retain(|id| !self.links.is_down(*id));
+        }
+        all
+    }
+
+    /// Chooses a member that is ahead, or else any. After a failure they take turns. A first choice is the nearest one. For
+    /// a seat it is the leader, which knows the proposals in flight.
+    fn choose_source<P: Peer>(&self, node: &Node<P>) -> Option<NodeId> {
+        let mut all = self.candidates();
+        match all.iter().position(|id| self.source.is(*id)) {
+            Some(failed) => all.rotate_left(failed + 1),
+            None => all.sort_by_key(|id| {
+                let is_own_leader = self.has_vote() && self.leader() == Some(*id);
+                (!is_own_leader, node.link(*id).round_trip().as_millis() / DISTANCE_STEP_MILLIS)
+            }),
+        }
+        all.into_iter().min_by_key(|id| !self.source.ahead.contains_key(id))
+    }
+}

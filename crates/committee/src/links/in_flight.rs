@@ -1,0 +1,123 @@
+//! The messages that the node still carries. It repeats their bytes, so the committee sends a long one again only after
+//! it was lost.
+
+use std::collections::BTreeMap;
+use std::ops::{Range, RangeInclusive};
+
+use arc_malachitebft_core_types::Round;
+use gossip_core::direct::DirectId;
+use gossip_core::{Instant, Node, NodeId, Peer, StreamHealth};
+
+use crate::committee::Committee;
+use crate::machine::Machine;
+
+/// Each request is answered with the height. More answers in flight would only make a slow member slower.
+const MAX_HEIGHT_COPIES: usize = 3;
+
+/// The content of a message, as far as it matters for repeats.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Content {
+    #[default]
+    Other,
+    /// The sender's next height.
+    Height(u64),
+    Commands,
+    /// A proposal that fits no datagram: its height and its round.
+    Proposal(u64, Round),
+    /// The decisions of these heights.
+    Decisions(Range<u64>),
+    /// These parts of the state.
+    Parts(Range<u64>),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct InFlight {
+    /// The length and the content of each message.
+    messages: BTreeMap<DirectId, (usize, Content)>,
+    /// The last long proposal that each seat was sent, unless it was lost.
+    proposals: BTreeMap<NodeId, Content>,
+}
+
+fn all_to(to: NodeId) -> RangeInclusive<DirectId> {
+    DirectId { to, sequence: 0 }..=DirectId { to, sequence: u64::MAX }
+}
+
+impl InFlight {
+    pub(crate) fn insert(&mut self, id: DirectId, len: usize, content: Content) {
+        self.messages.insert(id, (len, content));
+    }
+
+    pub(crate) fn contains(&self, id: DirectId) -> bool {
+        self.messages.contains_key(&id)
+    }
+
+    pub(crate) fn contents(&self, to: NodeId) -> impl Iterator<Item = &Content> {
+        self.messages.range(all_to(to)).map(|(_, (_, content))| content)
+    }
+
+    pub(crate) fn bytes(&self, to: NodeId) -> usize {
+        self.messages.range(all_to(to)).map(|(_, (len, _))| len).sum()
+    }
+
+    /// Whether a further message would leave at once. Half of the node's places stay free for votes and for pieces.
+    pub(crate) fn has_room<P: Peer>(&self, node: &Node<P>, to: NodeId) -> bool {
+        self.bytes(to) < node.link(to).max_in_flight()
+            && self.contents(to).count() <= node.config().direct.max_pending_per_peer / 2
+    }
+
+    pub(crate) fn forget_proposals(&mut self) {
+        self.proposals.clear();
+    }
+}
+
+/// Whether frames do not reach a member at present.
+pub(crate) fn is_lane_blocked<P: Peer>(node: &Node<P>, now: Instant, to: NodeId) -> bool {
+    matches!(node.stream_health(now, to), StreamHealth::Stalled | StreamHealth::Failed)
+}
+
+impl<M: Machine> Committee<M> {
+    /// Handles the outcome of a message.
+    pub(crate) fn on_send_result(&mut self, id: DirectId, has_arrived: bool) {
+        let Some((_, content)) = self.in_flight.messages.remove(&id) else { return };
+        if has_arrived {
+            self.feeds.wake(id.to);
+        } else {
+            self.on_lost(id.to, &content);
+        }
+    }
+
+    /// Allows a message to be sent again.
+    pub(crate) fn on_lost(&mut self, to: NodeId, content: &Content) {
+        match content {
+            Content::Other | Content::Height(_) => {}
+            Content::Commands => self.requests.copies.forget(to),
+            Content::Proposal(..) => _ = self.in_flight.proposals.remove(&to),
+            Content::Decisions(_) | Content::Parts(_) => self.feeds.on_lost(to, content),
+        }
+    }
+
+    /// Counts the frames in a blocked lane as lost, so that their content can go in pieces.
+    pub(crate) fn write_off_blocked_frames<P: Peer>(&mut self, node: &Node<P>, now: Instant, to: NodeId) {
+        if !is_lane_blocked(node, now, to) || !self.versions.is_new(to) {
+            return;
+        }
+        let messages = self.in_flight.messages.range_mut(all_to(to)).map(|(_, message)| message);
+        let frames: Vec<_> = messages.filter(|(len, _)| *len > node.directs().max_len()).map(std::mem::take).collect();
+        frames.iter().for_each(|(_, content)| self.on_lost(to, content));
+    }
+
+    /// Whether to send a message. A long proposal goes once, and a seat whose link is full gets the decision later.
+    pub(crate) fn admits<P: Peer>(&mut self, node: &Node<P>, now: Instant, to: NodeId, content: &Content) -> bool {
+        match content {
+            Content::Height(_) => {
+                self.in_flight.contents(to).filter(|other| *other == content).count() < MAX_HEIGHT_COPIES
+            }
+            Content::Proposal(..) => {
+                self.write_off_blocked_frames(node, now, to);
+                self.in_flight.has_room(node, to)
+                    && self.in_flight.proposals.insert(to, content.clone()).as_ref() != Some(content)
+            }
+            _ => true,
+        }
+    }
+}
