@@ -34,7 +34,7 @@ fn with_committee(seed: u64, members: usize, horizons: u32) -> Cluster {
 fn orderly_stops_lose_no_task_that_has_a_permit() {
     for seed in 1..=2 {
         let mut cluster = with_committee(seed, 3, 1);
-        (0..200).for_each(|_| _ = cluster.submit_task(0, 300 * MS, once()));
+        (0..250).for_each(|_| _ = cluster.submit_task(0, 300 * MS, once()));
         (0..3).for_each(|member| work(&mut cluster, member));
         for stopped in [&[0][..], &[1], &[0], &[0, 1, 2], &[0, 1, 2]] {
             let results = |cluster: &Cluster| cluster.jobs.iter().map(|job| job.results).sum::<usize>();
@@ -50,7 +50,7 @@ fn orderly_stops_lose_no_task_that_has_a_permit() {
         }
 
         cluster.run(60 * S);
-        for job in 0..200 {
+        for job in 0..250 {
             let end = (cluster.jobs[job].starts.len(), outcome_at(&mut cluster, 0, job));
             assert_eq!(end, (1, Some(Outcome::Done)), "seed {seed}: {}", cluster.explain(job));
         }

@@ -213,13 +213,22 @@ impl Outbox {
     }
 
     /// Records that the copies of these tasks are no longer queued for the peer `to`, but in flight in `message`.
-    pub(crate) fn on_copies_sent(&mut self, now: Instant, to: NodeId, message: DirectId, ids: Vec<TaskId>) {
+    pub(crate) fn on_copies_sent(
+        &mut self,
+        now: Instant,
+        to: NodeId,
+        message: DirectId,
+        ids: Vec<TaskId>,
+        is_frame: bool,
+    ) {
         self.dequeue_copies(to, &ids);
         if let Some(copies) = self.copies.get_mut(&to) {
             copies.messages_in_flight += 1;
         }
         self.sent.insert(message, Sent::Copies(ids));
-        self.overdue.push_back((now + COPY_RESEND_TIMEOUT, message));
+        if !is_frame {
+            self.overdue.push_back((now + COPY_RESEND_TIMEOUT, message));
+        }
     }
 
     /// Returns the receiver and the tasks of the next message with copies whose ack is overdue.
@@ -288,7 +297,7 @@ pub(crate) fn large_bytes(report: &Report) -> usize {
 }
 
 /// The copy of a new task is sent once more if it is not acknowledged after this time, because the submitter waits for
-/// it.
+/// it. A frame is not: its connection repeats it.
 const COPY_RESEND_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long to wait before sending again, when the node has too many messages in flight or a handshake is pending.
 pub(crate) const SEND_RETRY_DELAY: Duration = Duration::from_millis(100);

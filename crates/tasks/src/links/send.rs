@@ -256,7 +256,9 @@ impl Tasks {
         }
 
         match node.send_to(self.now, to, PORT, &writer.bytes) {
-            Ok(message) => self.outbox.on_copies_sent(self.now, to, message, packed_ids),
+            Ok(message) => {
+                self.outbox.on_copies_sent(self.now, to, message, packed_ids, writer.bytes.len() > self.lanes.datagram);
+            }
             Err(CommandError::TooManyPending { .. }) => self.outbox.retry = Some(self.now + SEND_RETRY_DELAY),
             // The message was sized for a stream frame. The next attempt sizes it for a datagram.
             Err(CommandError::TooLarge { .. }) if max_len > self.lanes.datagram => self.lanes.forget(to),

@@ -12,7 +12,6 @@
 
 mod receiving;
 mod sending;
-mod window;
 
 use alloc::collections::BTreeMap;
 

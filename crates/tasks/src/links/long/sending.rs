@@ -7,10 +7,9 @@ use alloc::vec::Vec;
 use core::ops::Range;
 use core::time::Duration;
 
-use gossip_core::{CommandError, Instant, Node, NodeId};
+use gossip_core::{CommandError, Instant, Node, NodeId, StreamHealth};
 
 use super::Transfers;
-use super::window::Window;
 use crate::links::outbox::{SEND_RETRY_DELAY, Sent};
 use crate::links::send::Failure;
 use crate::task::TaskId;
@@ -31,7 +30,6 @@ const MAX_PENDING: usize = 256;
 pub(crate) struct Piece {
     transfer: u64,
     bytes: Range<usize>,
-    sent: Instant,
 }
 
 /// The long messages for one member.
@@ -41,7 +39,6 @@ pub(super) struct Peer {
     /// Copies are written when their turn comes, so that they are current.
     copies: BTreeSet<TaskId>,
     active: Option<Active>,
-    window: Window,
 }
 
 #[derive(Debug)]
@@ -103,14 +100,13 @@ impl Transfers {
         self.outgoing.get(&worker).is_some_and(|peer| peer.messages().any(is_it))
     }
 
-    fn active(&mut self, to: NodeId, transfer: u64) -> Option<(&mut Active, &mut Window)> {
-        let Peer { active, window, .. } = self.outgoing.get_mut(&to)?;
-        Some((active.as_mut().filter(|active| active.transfer == transfer)?, window))
+    fn active(&mut self, to: NodeId, transfer: u64) -> Option<&mut Active> {
+        self.outgoing.get_mut(&to)?.active.as_mut().filter(|active| active.transfer == transfer)
     }
 }
 
 impl Tasks {
-    /// Begins transfers, and sends the pieces that fit into their windows.
+    /// Begins transfers, and sends the pieces for which the links have room.
     pub(crate) fn send_long<P: gossip_core::Peer>(&mut self, node: &mut Node<P>) {
         for to in self.transfers.outgoing.keys().copied().collect::<Vec<_>>() {
             if !self.cluster.is_live(to) {
@@ -120,6 +116,7 @@ impl Tasks {
                     if version == 1 { self.send_whole(node, to, queued) } else { self.begin(to, queued) }
                 }
                 self.send_pieces(node, to);
+                self.want_frames(to);
             }
         }
         self.transfers.has_new = false;
@@ -166,7 +163,7 @@ impl Tasks {
         let transfer = self.transfers.last;
         let subject = detached.map(|(id, _, body)| (id, (!is_input).then(|| digest(&body))));
         let begin = Begin { transfer, head: head.len(), body: body.len(), subject };
-        self.queue_message(to, &Message::Begin(begin), Sent::Piece(Piece { transfer, bytes: 0..0, sent: self.now }));
+        self.queue_message(to, &Message::Begin(begin), Sent::Piece(Piece { transfer, bytes: 0..0 }));
         self.want_frames(to);
         let (deadline, in_flight) = (self.now + SILENCE, (1, 0));
         let active =
@@ -175,11 +172,14 @@ impl Tasks {
     }
 
     fn send_pieces<P: gossip_core::Peer>(&mut self, node: &mut Node<P>, to: NodeId) {
-        let Some(Peer { active: Some(active), window, .. }) = self.transfers.outgoing.get_mut(&to) else { return };
+        let Some(Peer { active: Some(active), .. }) = self.transfers.outgoing.get_mut(&to) else { return };
         let Some(unsent) = &mut active.unsent else { return };
-        while active.in_flight.0 < MAX_PIECES && active.in_flight.1 < window.size {
+        // More datagrams would crowd out the frame that tests the lane.
+        let is_testing = node.stream_health(self.now, to) == StreamHealth::Testing;
+        let window = if is_testing { self.lanes.datagram } else { node.link(to).max_in_flight() };
+        while active.in_flight.0 < MAX_PIECES && active.in_flight.1 < window {
             let Some(next) = unsent.front_mut() else { return };
-            let room = self.lanes.room(to).min(self.lanes.datagram.max(window.size / 2));
+            let room = self.lanes.room(to).min(self.lanes.datagram.max(window / 4));
             let bytes = next.start..next.end.min(next.start + room.saturating_sub(PIECE_HEADER).max(1));
             let data = match bytes.start.checked_sub(active.head.len()) {
                 Some(start) => &active.body[start..start + bytes.len()],
@@ -195,9 +195,7 @@ impl Tasks {
                     }
                     active.is_out |= unsent.is_empty();
                     active.in_flight = (active.in_flight.0 + 1, active.in_flight.1 + bytes.len());
-                    self.outbox
-                        .sent
-                        .insert(id, Sent::Piece(Piece { transfer: active.transfer, bytes, sent: self.now }));
+                    self.outbox.sent.insert(id, Sent::Piece(Piece { transfer: active.transfer, bytes }));
                 }
                 refused => {
                     if let Some(Err(CommandError::TooLarge { .. })) = refused {
@@ -212,9 +210,8 @@ impl Tasks {
 
     /// Handles the fate of a piece.
     pub(crate) fn piece_settled(&mut self, to: NodeId, piece: Piece, failure: Option<Failure>) {
-        let Some((active, window)) = self.transfers.active(to, piece.transfer) else { return };
+        let Some(active) = self.transfers.active(to, piece.transfer) else { return };
         active.in_flight = (active.in_flight.0 - 1, active.in_flight.1 - piece.bytes.len());
-        window.learn(self.now, piece.sent, piece.bytes.len(), failure.is_none());
         match (failure, &mut active.unsent) {
             (None, _) => active.deadline = self.now + SILENCE,
             (Some(Failure::Silent | Failure::Refused), Some(unsent)) => {
@@ -226,7 +223,7 @@ impl Tasks {
 
     pub(crate) fn handle_reply(&mut self, from: NodeId, transfer: u64, reply: Reply) {
         let now = self.now;
-        let Some((active, _)) = self.transfers.active(from, transfer) else { return };
+        let Some(active) = self.transfers.active(from, transfer) else { return };
         let (head, end) = (active.head.len(), active.head.len() + active.body.len());
         match reply {
             Reply::SendAll | Reply::SendHead => {
