@@ -50,6 +50,17 @@ thresholds_scale() {
     done
 }
 
+random_thin() {
+    local scenario stream
+    build_binary
+    for scenario in crates/sim/scenarios/thin/*.toml; do
+        for stream in true false; do
+            "$gossip" sim run "$scenario" --set "network.stream=$stream" --seeds "1..$(size 5 150)" > /dev/null
+            printf '%s, stream = %s: all promises kept\n' "$scenario" "$stream"
+        done
+    done
+}
+
 thresholds_basic() {
     local options=()
     $long || options=(--seeds "$short_seeds")

@@ -21,6 +21,7 @@ mod no_setting_makes_data_wrong;
 mod nodes_live_through_the_scenario;
 mod payloads_use_the_stream_lane;
 mod slow_uplinks_keep_members_alive;
+mod thin_links;
 mod time_goes_in_rounds;
 mod trust;
 mod turnover_stays_flat;

@@ -11,7 +11,7 @@ use crate::scenario::spec::Thin;
 
 /// Bytes that were sent into the link in its busy seconds, in both directions and with headers.
 pub(crate) const BYTES: &str = "thin.bytes";
-/// Time from the first busy second to the end of the last one.
+/// Number of busy seconds.
 pub(crate) const BUSY: &str = "thin.busy_s";
 
 /// A second is busy if more bytes than this are sent into the link. Probes and renewals take fewer.
@@ -65,7 +65,7 @@ impl ThinLink {
     pub(super) fn metrics(&self, begin: Duration) -> [(&'static str, Option<Value>); 2] {
         let busy = || self.offered.range(begin.as_secs()..).filter(|(_, bytes)| **bytes > IDLE_BYTES);
         let bytes = busy().map(|(_, bytes)| bytes).sum();
-        let seconds = busy().next().zip(busy().next_back()).map_or(0, |((first, _), (last, _))| last + 1 - first);
+        let seconds = busy().count() as u64;
         [(BYTES, Some(Value::Integer(bytes))), (BUSY, Some(Value::Integer(seconds)))]
     }
 }

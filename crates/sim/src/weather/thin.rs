@@ -9,7 +9,7 @@ use crate::engine::thin::{BUSY, BYTES};
 use crate::random::{Random, Stream};
 use crate::report::{SeedReport, Value};
 use crate::scenario::Spec;
-use crate::scenario::spec::{Action, Thin};
+use crate::scenario::spec::{Action, Kind, Thin};
 
 /// One seed in this many draws a thin link: the one with this remainder.
 const ONE_SEED_IN: u64 = 17;
@@ -24,7 +24,11 @@ const RETURN: u64 = LOAD_BEGINS + 20;
 const COPIES: f64 = 1.6;
 /// The time for which the link may be busy, over the time of the payload.
 const SLOWDOWN: f64 = 2.0;
-/// Seconds after that in which the link has to become idle.
+/// Messages and single writes up to this length are pushed. Above the link's rate the member also requests those that only
+/// wait, and it may relay them to others. Both bounds are that many times wider then.
+const LONGEST_PUSHED: usize = 14_600;
+const PUSH_FACTOR: f64 = 5.0;
+/// Seconds after the payload's time in which the link has to become idle.
 const CALM_SECONDS: f64 = 5.0;
 /// Bytes that each message or write adds to the payload: its names and headers, and its ack.
 const ITEM_BYTES: usize = 150;
@@ -46,7 +50,7 @@ pub(super) fn draw(seed: u64, mode: Mode) -> Option<Conditions> {
     let mut dice = Dice(Random::new(seed, Stream::Weather));
     let latency = format!("{{ fixed = {} }}", millis(dice.scale(2.0, 25.0)));
     let mut drawn = Conditions::new(seed, dice.one_of(&[5, 6, 8]), "lan", latency);
-    let kbits = dice.scale(256.0, 5000.0).round();
+    let kbits = dice.scale(256.0, 2500.0).round();
     let buffer = millis(dice.scale(50.0, 2000.0));
     drawn.network.push(("thin", format!("{{ node = 'n3', rate = '{kbits}kbit/s', buffer = {buffer} }}")));
     drawn.network.push(("stream", "true".to_owned()));
@@ -69,7 +73,7 @@ pub(super) fn draw(seed: u64, mode: Mode) -> Option<Conditions> {
 impl Dice {
     fn thin_load(&mut self, drawn: &mut Conditions, mode: Mode, bytes_per_second: f64) {
         let (kind, shortest, longest) = match mode {
-            Mode::Nodes => self.one_of(&[("broadcast", 300.0, 200_000.0), ("kv", 300.0, 30_000.0)]),
+            Mode::Nodes => self.one_of(&[("broadcast", 300.0, 200_000.0), ("kv", 2000.0, 300_000.0)]),
             Mode::LastingNodes => self.one_of(&[("message", 300.0, 30_000.0), ("send", 5000.0, 60_000.0)]),
             Mode::Members => ("agreed", 2000.0, 8000.0),
             Mode::LastingMembers => ("task", 20_000.0, 200_000.0),
@@ -79,7 +83,7 @@ impl Dice {
         let every = millis(1000.0 * LOAD_SECONDS / times / self.scale(0.5, 2.0));
         let rest = match kind {
             "broadcast" => format!("from = 'n0', bytes = {bytes}"),
-            "kv" => format!("on = 'n0', op = 'set', keys = 1, values = {bytes}"),
+            "kv" => format!("on = 'n0', op = 'set', keys = {}, values = 500", (bytes / 500.0).round()),
             "send" => format!("on = 'n3', bytes = {bytes}"),
             "agreed" => format!("on = 'n0', bytes = {bytes}, names = 1000"),
             _ => format!("on = 'n0', bytes = {bytes}"),
@@ -101,6 +105,7 @@ impl Dice {
 
 /// Bounds the use of a thin link by the payload of all loads.
 pub(super) fn judge(spec: &Spec, thin: &Thin, report: &SeedReport) -> [Bound; 2] {
+    let is_missed = spec.events.iter().any(|event| matches!(event.action, Action::Restart(_)));
     let mut payload = 0.0;
     let mut load_seconds = 0.0_f64;
     for event in &spec.events {
@@ -110,7 +115,9 @@ pub(super) fn judge(spec: &Spec, thin: &Thin, report: &SeedReport) -> [Bound; 2]
             Action::Work(work) => (work.times, work.every, work.bytes + ITEM_BYTES),
             _ => continue,
         };
-        payload += times as f64 * bytes as f64;
+        let is_broadcast = !matches!(&event.action, Action::Work(work) if work.kind != Kind::Message);
+        let is_pushed = is_broadcast && !is_missed && bytes <= LONGEST_PUSHED + ITEM_BYTES;
+        payload += times as f64 * bytes as f64 * if is_pushed { PUSH_FACTOR } else { 1.0 };
         load_seconds = load_seconds.max(times as f64 * every.as_secs_f64());
     }
 

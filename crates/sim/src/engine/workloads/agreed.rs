@@ -98,7 +98,9 @@ impl Workload for AgreedKeys {
             self.keys.clear();
             return Ok(());
         }
-        if let Some(sync) = cx.pace().filter(|_| cx.spec.network.rate.is_none() && call.at > Instant::ZERO + MEETING)
+        let network = &cx.spec.network;
+        let has_fast_link = network.rate.is_none() && network.thin.as_ref().is_none_or(|thin| thin.node != node);
+        if let Some(sync) = cx.pace().filter(|_| has_fast_link && call.at > Instant::ZERO + MEETING)
             && cx.stage.now.since(call.at) > MEETING / 2 + SYNCS * sync
         {
             let time = cx.stage.now.since(call.at);
