@@ -11,11 +11,12 @@ pub(super) fn problems<P: Peer>(node: &Node<P>) -> impl Iterator<Item = Problem>
     let next = if node.config().max_bytes_per_second > 0 && node.stats().pauses > 0 {
         "raise max_bytes_per_second here, which has held packets back; or run `gossip status` there"
     } else {
-        "run `gossip status` there, and check the programs that subscribe there"
+        "run `gossip status` there, and check the programs that subscribe there and the rate of the link"
     };
 
     let waiting = (!slow.is_empty()).then(|| {
         let message = format!("messages of this agent wait for slow members or readers: {}", names(&slow));
+        let next = format!("they set the pace for all other receivers; {next}");
         Problem::warning(Kind::SlowReceivers, None, message, next).with_extent(slow.len())
     });
     let lost = left_behind.iter().map(|it| it.missed).max().map(|missed| {
