@@ -32,9 +32,10 @@ fn max_value<P>(cx: &Cx<'_, P>) -> usize {
     cx.config.kv.max_value.min(cx.budget.value)
 }
 
-/// Whether a key is about to outgrow `kv.max_value`.
+/// Whether a key is about to outgrow `kv.max_value`. Before its first ledger, it is measured as older members do.
 fn is_tight<P>(cx: &Cx<'_, P>, watched: &Watched) -> bool {
-    watched.value_bytes - watched.start_bytes > max_value(cx) / 4 * 3
+    let uncounted = if watched.ledger_bytes > 0 { watched.start_bytes } else { 0 };
+    watched.value_bytes - uncounted > max_value(cx) / 4 * 3
 }
 
 /// Returns the bytes of totals that are worth a write of the whole ledger.
