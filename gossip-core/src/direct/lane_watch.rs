@@ -58,6 +58,15 @@ impl LaneWatch {
         deadline
     }
 
+    /// Ends the wait for the connection. That for the bytes takes its place.
+    pub(super) fn on_connected(&mut self, now: Instant) {
+        // The first ping went ahead of the frames. Only a new one shows whether the stall has lost them.
+        if self.stalls_at <= now {
+            self.ping_at = now;
+        }
+        self.stalls_at = Instant::FAR_FUTURE;
+    }
+
     /// Ends the wait, because the connection has broken.
     pub(super) fn stall(&mut self, now: Instant) {
         if now < self.stalls_at {

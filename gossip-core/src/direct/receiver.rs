@@ -338,8 +338,7 @@ impl Receiver {
     pub(super) fn on_ping_ack<P: Peer>(&mut self, cx: &Cx<'_, P>, number: u32) {
         let Some(ping) = self.ping.take_if(|ping| ping.number == number) else { return };
         if let (false, Some(watch)) = (core::mem::replace(&mut self.is_connected, true), &mut self.watch) {
-            // The wait for the connection is over, and that for the bytes takes its place.
-            watch.stalls_at = Instant::FAR_FUTURE;
+            watch.on_connected(cx.now);
         }
         self.overtake(cx, Lane::Stream, ping.order, self.messages.len());
     }
