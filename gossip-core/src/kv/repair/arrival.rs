@@ -9,7 +9,7 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// What a section says about such an answer.
+/// The role of a section in such an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::kv) enum Frame {
     Opening,

@@ -269,7 +269,7 @@ impl<P: Peer> KvState<P> {
         let is_opening = is_frame && intent.packets == FRAMES_PER_PAGE;
         let stream = row.and_then(|row| cx.table.stream(row));
         if is_opening && stream.is_some_and(|stream| stream.in_pieces_at == Some(cx.now)) {
-            // So many pieces would overflow a thin link. This short frame makes the member connect for the next answer.
+            // The pieces would overflow a thin link. This short frame makes the member connect for the next answer.
             self.piggyback_on_probe(cx, packet);
             intent.packets = PACKETS_PER_PAGE;
             return self.intents.push(cx.stats, Target { lane: Lane::Datagram, ..to.clone() }, Intent::Delta(intent));
