@@ -30,6 +30,16 @@ fn five_writers_on_thin_uplinks_keep_their_locks() {
     assert_keeps_promises(include_str!("../scenarios/thin/five-writers.toml"));
 }
 
+/// Needless repeats would take a third of the leader's uplink, and the others would fall behind by a lease.
+#[test]
+fn five_writers_keep_their_locks_while_datagrams_wait_in_their_uplinks() {
+    let mut scenario = Scenario::parse(include_str!("../scenarios/thin/five-writers.toml"), "t.toml").unwrap();
+    scenario.set("network.stream", "false").unwrap();
+    for seed in [17, 18, 21] {
+        assert_eq!(run(&scenario, seed, &mut |_| ()).err().map(|error| error.to_string()), None);
+    }
+}
+
 /// Checks all bounds of a run in which n3 has 256 kbit/s, with a short and a long buffer.
 fn assert_holds(settings: &str, events: &[(u64, &str)]) {
     for buffer in ["50ms", "2s"] {

@@ -47,6 +47,8 @@ pub(crate) enum Intent {
     Message {
         to: NodeId,
         sequence: u64,
+        /// Whether it passes the other messages that wait for the transport.
+        is_urgent: bool,
     },
     /// A test of the stream lane.
     Ping(NodeId),
@@ -54,7 +56,11 @@ pub(crate) enum Intent {
     Held(Held),
 }
 
-impl Urgency for Intent {}
+impl Urgency for Intent {
+    fn rank(&self) -> usize {
+        usize::from(matches!(self, Self::Message { is_urgent: false, .. }))
+    }
+}
 
 /// State of the protocol for direct messages.
 #[derive(Debug)]
@@ -264,7 +270,7 @@ impl<P: Peer> Protocol<P> for DirectState<P> {
 
     fn write(&mut self, cx: &mut Cx<'_, P>, target: &Target<P>, intent: Intent, packet: &mut Writer<'_>) {
         match intent {
-            Intent::Message { to, sequence } => {
+            Intent::Message { to, sequence, .. } => {
                 self.outbox.write(cx, to, sequence, packet);
                 // Frames and long datagrams may fail where short datagrams pass.
                 if target.lane == Lane::Datagram && packet.len() < SHORT {

@@ -208,6 +208,8 @@ impl Receiver {
     fn queue_waiting<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, queue: &mut SendQueue<P>) {
         let max_in_flight = cx.table.link_to(Some(row)).max_in_flight();
         let limits = [max_in_flight.max(MIN_BY_RATE).min(self.limit.bytes()), max_in_flight];
+        // A vote must not wait for seconds behind long messages. While nothing waits, messages leave in their order.
+        let is_uplink_full = cx.uplink.backlog.has_room_at() > cx.now || cx.uplink.limit(cx.now).is_some();
         for at in 0..self.messages.len() {
             let Some(message) = self.messages[at].as_ref().filter(|it| it.stage == Stage::Waiting) else { continue };
             let lane = message.lane;
@@ -217,7 +219,8 @@ impl Receiver {
             let id = DirectId { to: self.to.id, sequence: self.first + at as u64 };
             let target = Target { lane, ..Target::member(cx.table, row) };
             let has_lane = lane == Lane::Datagram || !cx.table.row(row).has_no_stream_lane();
-            let is_queued = has_lane && queue.push(cx.stats, target, id, &mut self.last_round);
+            let is_urgent = message.is_exempt && is_uplink_full;
+            let is_queued = has_lane && queue.push(cx.stats, target, id, is_urgent, &mut self.last_round);
             let retry = Stage::Paused(cx.now + cx.config.membership.probe_timeout);
             self.set_stage(at, if is_queued { Stage::Queued } else { retry });
         }
@@ -263,7 +266,9 @@ impl Receiver {
         message.sent_at = cx.now;
         message.delivered_before = self.delivered;
         message.obstacle = None;
-        self.set_stage(at, Stage::Sent(wait));
+        // The round trip begins when the packet has left the queue of this node's uplink.
+        let queued_for = cx.uplink.backlog.leaves_at(cx.now, 0).since(cx.now);
+        self.set_stage(at, Stage::Sent(queued_for + wait));
     }
 
     /// Learns from an answer to a message. An `obstacle` means that the message is not settled yet.

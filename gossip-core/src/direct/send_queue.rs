@@ -35,10 +35,19 @@ impl<P> SendQueue<P> {
     }
 
     /// Queues a message, and returns whether there was room. `last_round` is that of the receiver's last frame.
-    pub(super) fn push(&mut self, stats: &mut Stats, target: Target<P>, id: DirectId, last_round: &mut Round) -> bool {
+    pub(super) fn push(
+        &mut self,
+        stats: &mut Stats,
+        target: Target<P>,
+        id: DirectId,
+        is_urgent: bool,
+        last_round: &mut Round,
+    ) -> bool {
         match target.lane {
             Lane::Datagram if self.datagrams.is_full(Lane::Datagram) => return false,
-            Lane::Datagram => self.datagrams.push(stats, target, Intent::Message { to: id.to, sequence: id.sequence }),
+            Lane::Datagram => {
+                self.datagrams.push(stats, target, Intent::Message { to: id.to, sequence: id.sequence, is_urgent });
+            }
             Lane::Stream => {
                 let round = self.round.max(*last_round) + 1;
                 if round > self.round + MAX_FRAMES as Round || self.frames.len() >= self.max_per_lane {
@@ -68,7 +77,7 @@ impl<P> SendQueue<P> {
         let (&(round, id), _) = self.frames.iter().next()?;
         let target = self.frames.remove(&(round, id))?;
         self.round = round;
-        Some((target, Intent::Message { to: id.to, sequence: id.sequence }))
+        Some((target, Intent::Message { to: id.to, sequence: id.sequence, is_urgent: false }))
     }
 
     pub(super) fn is_empty(&self) -> bool {
