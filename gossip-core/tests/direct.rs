@@ -300,6 +300,28 @@ fn a_short_message_passes_those_that_wait_for_room() {
 }
 
 #[test]
+fn late_acks_do_not_lower_the_limit() {
+    const BURST: usize = 20;
+    let config = Config::lan();
+    let mut cluster = Cluster::joined(2, &config);
+    let timeout = config.membership.probe_timeout / 2;
+    // The second delay shows a queue, and the third one exceeds the timeout.
+    for delay in [Duration::ZERO, timeout * 2 / 3, timeout * 3 / 2] {
+        (0..BURST).for_each(|_| _ = send(&mut cluster, 1, 2, &[0; 1000]));
+        cluster.paused.insert(2);
+        cluster.run_for(delay);
+        cluster.paused.clear();
+        cluster.run(1);
+    }
+    assert!(cluster.node(1).stats().direct_repeated > 0);
+
+    cluster.cut = |from, _| from == 2;
+    (0..BURST).for_each(|_| _ = send(&mut cluster, 1, 2, &[0; 1000]));
+    cluster.run_for(timeout / 2);
+    assert_eq!(received(&cluster, 2).len(), 4 * BURST);
+}
+
+#[test]
 fn the_longest_message_arrives_and_an_empty_one() {
     for mtu in [508, 1200] {
         let mut config = Config::lan();

@@ -24,10 +24,8 @@ use crate::time::{Instant, earliest};
 
 /// Number of short messages that pass the limit at a time, such as votes and renewals.
 const MAX_EXEMPT: usize = 16;
-/// Bytes of datagrams that may be in flight before the first ack.
-const INITIAL_LIMIT: usize = 64 << 10;
-/// Bytes of datagrams that a path's rate allows at least. Only losses and queues lower the limit further.
-const MIN_BY_RATE: usize = 32 << 10;
+/// Bytes of datagrams that may be in flight at first, and at any rate. Only losses beside a queue lower the limit further.
+const INITIAL_LIMIT: usize = 32 << 10;
 const DATAGRAMS: usize = Lane::Datagram as usize;
 const FRAMES: usize = Lane::Stream as usize;
 
@@ -207,7 +205,7 @@ impl Receiver {
 
     fn queue_waiting<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, queue: &mut SendQueue<P>) {
         let max_in_flight = cx.table.link_to(Some(row)).max_in_flight();
-        let limits = [max_in_flight.max(MIN_BY_RATE).min(self.limit.bytes()), max_in_flight];
+        let limits = [max_in_flight.max(INITIAL_LIMIT).min(self.limit.bytes()), max_in_flight];
         // A vote must not wait for seconds behind long messages. While nothing waits, messages leave in their order.
         let is_uplink_full = cx.uplink.backlog.has_room_at() > cx.now || cx.uplink.limit(cx.now).is_some();
         for at in 0..self.messages.len() {
@@ -372,7 +370,9 @@ impl Receiver {
             let is_due = self.repeat_at(at).is_some_and(|due| due <= cx.now);
             if let Some(message) = self.messages[at].as_ref().filter(|_| is_due) {
                 is_silent |= matches!(message.stage, Stage::Sent(_)) && self.answered_at <= message.sent_at;
-                if message.lane == Lane::Datagram && message.bytes_in_flight() > 0 {
+                // A first timeout proves no loss (RFC 9002 §6.2): the ack may wait in the member's uplink.
+                let may_be_late = message.transmissions == 1 && matches!(message.stage, Stage::Sent(_));
+                if message.lane == Lane::Datagram && message.bytes_in_flight() > 0 && !may_be_late {
                     self.limit.on_loss(
                         cx.now,
                         message.sent_at,

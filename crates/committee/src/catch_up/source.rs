@@ -244,13 +244,7 @@ impl<M: Machine> Committee<M> {
     fn choose_source<P: Peer>(&self, node: &Node<P>) -> Option<NodeId> {
         let mut all = self.candidates();
         match all.iter().position(|id| self.source.is(*id)) {
-            Some(failed) => {
-                all.rotate_left(failed + 1);
-                if !self.has_vote() && self.source.changes == 1 {
-                    // The leader's uplink carries each proposal already, so a follower tries another seat first.
-                    all.sort_by_key(|id| self.source.is(*id) || self.leader() == Some(*id));
-                }
-            }
+            Some(failed) => all.rotate_left(failed + 1),
             None => all.sort_by_key(|id| {
                 let is_own_leader = self.has_vote() && self.leader() == Some(*id);
                 (!is_own_leader, node.link(*id).round_trip().as_millis() / DISTANCE_STEP_MILLIS)
