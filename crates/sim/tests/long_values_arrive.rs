@@ -67,6 +67,19 @@ fn links_are_not_given_up_while_their_answers_wait_behind_parts() {
 }
 
 #[test]
+fn jitter_is_not_taken_for_a_full_downlink() {
+    let text = r#"
+        name = "jitter"
+        nodes = 12
+        duration = "70s"
+        network = { latency = { per_pair = ["4ms", "100ms"] }, reorder = "110ms" }
+        event = [{ at = "30s", broadcast = { from = "random", times = 5, every = "2500ms", bytes = 190000 } }]
+    "#;
+    let [millis] = worst(text, ["broadcast.t99_ms"]);
+    assert!(millis < 4000.0, "{millis} ms");
+}
+
+#[test]
 fn a_fast_uplink_does_not_wait_for_a_wrong_estimate_to_end() {
     let text = r#"
         name = "fast"

@@ -319,7 +319,8 @@ impl<P: Peer> Bulk<P> {
             if !(asked.pushed || asked.again) {
                 partner.way.sample(took);
                 let delay = partner.window.note_round_trip(took, cx.table.round_trip(partner.row));
-                self.downlink.on_arrival(delay, in_flight);
+                let overtaken_by = cx.now.since(asked.overtaken.unwrap_or(cx.now));
+                self.downlink.on_arrival(delay, overtaken_by, in_flight);
             }
             self.jitter.sample(cx.now.since(partner.flowed), sent, partner.sent);
             partner.window.came(cx.now, sent, took);

@@ -7,16 +7,21 @@ use crate::path::congestion::limit::{Limit, PACKET, QueueSensor};
 use crate::peer::Peer;
 use crate::time::Instant;
 
+/// Each part takes one share in this many off the measured reordering.
+const REORDERING_DECAY: u32 = 64;
+
 #[derive(Debug)]
 pub(super) struct Downlink {
     /// The windows of the partners are the only limit until a queue overflows.
     limit: Limit,
     sensor: QueueSensor,
+    /// The longest recent time by which a part came after a later one.
+    reordering: Duration,
 }
 
 impl Downlink {
     pub(super) fn new() -> Self {
-        Self { limit: Limit::NONE, sensor: QueueSensor::NEW }
+        Self { limit: Limit::NONE, sensor: QueueSensor::NEW, reordering: Duration::ZERO }
     }
 
     /// Returns the limit in parts.
@@ -25,8 +30,10 @@ impl Downlink {
     }
 
     /// Takes a part that came this much later than the window of its partner allows.
-    pub(super) fn on_arrival(&mut self, delay: Duration, in_flight: usize) {
-        self.sensor.sample(delay);
+    pub(super) fn on_arrival(&mut self, delay: Duration, overtaken_by: Duration, in_flight: usize) {
+        // A queue keeps the order. So a delay that reorders parts is jitter, and their requests have met it too.
+        self.reordering = overtaken_by.max(self.reordering - self.reordering / REORDERING_DECAY);
+        self.sensor.sample(delay.saturating_sub(self.reordering * 2));
         self.limit.on_arrival(PACKET, in_flight * PACKET, self.sensor.has_queue());
     }
 
