@@ -5,7 +5,7 @@
 scenario_groups=(
     membership/{join,crash,group-crash,plane,stale,steady,loss,late,pause}
     membership/{link,flip-flop,partition,split-three,restart,forge,churn}
-    broadcast/{normal,one-sender,fixed,plane,urgent,loss,partition,crash,all-at-once,rapid,bulk,topics}
+    broadcast/{normal,one-sender,fixed,plane,urgent,loss,partition,crash,all-at-once,senders,rapid,bulk,topics}
     kv/{write,join,idle,return,storm}
     cliffs/{broadcast,rapid,idle,uplinks,crash,after-lag,loss-jitter,large,values,map,full-table,burst}
     congestion regions

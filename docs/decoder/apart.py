@@ -8,7 +8,7 @@ from math import inf
 
 from .reader import Malformed, Reader, check, text
 
-TAGS = {44, 45, 46, 47, *range(56, 62), *range(67, 74), *range(80, 84), *range(98, 102)}
+TAGS = {44, 45, 46, 47, *range(56, 62), *range(67, 74), *range(80, 84), *range(98, 104)}
 STATUSES = ["confirms", "supplies", "question", "confirmed", "doubtful"]
 FATES = ["gone", "held", "dropped", "unknown"]
 
@@ -94,9 +94,23 @@ def flow_report(r: Reader) -> str:
     return f"flow_report token={token} received={received} unread={unread} dropped={dropped} wanted={wanted}"
 
 
+def full_origin(r: Reader) -> str:
+    """Reads a full id and a generation."""
+    return f"0x{r.take(16).hex()} generation={r.varint()}"
+
+
+def held_range(r: Reader) -> str:
+    """Reads an item of MESSAGE_PAGE."""
+    origin = full_origin(r)
+    first = r.varint(1)
+    last = first + r.varint()
+    check(last < 1 << 64, "the last number is too large")
+    return f"held {origin} first={first} last={last}"
+
+
 def origin_head(r: Reader) -> str:
     """Reads an item of HEADS."""
-    origin = f"0x{r.take(16).hex()} generation={r.varint()}"
+    origin = full_origin(r)
     first = r.varint(1)
     last = r.varint(first)
     return f"head {origin} first={first} last={last} quiet={r.varint(last)} ages={r.varint()},{r.varint()}"
@@ -207,6 +221,11 @@ def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
         case 101:
             yield "heads"
             yield from r.items(origin_head)
+        case 102:
+            yield f"message_cursor token={r.number(1)} start={full_origin(r) if r.at < len(r.data) else 'none'}"
+        case 103:
+            yield f"message_page token={r.number(1)} remaining={r.number(1)}"
+            yield from r.items(held_range)
 
 
 def read(tag: int, r: Reader, transport: str) -> list[str]:

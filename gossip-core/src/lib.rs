@@ -107,7 +107,7 @@ pub use node::Unconfirmed;
 pub use node::{Node, Transmit};
 #[cfg(feature = "direct")]
 pub use path::StreamHealth;
-#[cfg(any(feature = "direct", feature = "kv"))]
+#[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
 #[doc(hidden)]
 pub use path::link::Link;
 pub use peer::{InvalidPeer, Peer};

@@ -269,6 +269,15 @@ impl<P, I: Urgency> Intents<P, I> {
         self.waiting = self.datagrams.iter().map(|queue| queue.len()).sum();
     }
 
+    /// The queue that this intent would join.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn queue_of(&self, lane: Lane, intent: &I) -> impl Iterator<Item = &(Target<P>, I)> + use<'_, P, I> {
+        match lane {
+            Lane::Datagram => self.datagrams[intent.rank()].iter(),
+            Lane::Stream => self.frames.iter(),
+        }
+    }
+
     /// The peak and the limit of the intents queued for datagrams.
     pub(crate) fn fill(&self) -> Fill {
         Fill { peak: self.peak, limit: self.max }

@@ -19,7 +19,7 @@ use gossip_core::wire::{ClusterKey, Packet, Section, Sender, Writer, section_siz
 use gossip_core::{Identity, NodeId, Peer};
 
 /// All tags of this version.
-const TAGS: [u8; 78] = [
+const TAGS: [u8; 80] = [
     tag::PING,
     tag::ACK,
     tag::PING_REQUEST,
@@ -79,6 +79,8 @@ const TAGS: [u8; 78] = [
     tag::DIRECT_HELD,
     tag::HEAD_DIGEST,
     tag::HEADS,
+    tag::MESSAGE_CURSOR,
+    tag::MESSAGE_PAGE,
     tag::COORDINATE,
     tag::NOTICES,
     tag::RECORD_REQUEST,

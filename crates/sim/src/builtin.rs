@@ -49,6 +49,7 @@ pub fn builtin() -> &'static [(&'static str, &'static str)] {
         "broadcast/loss-onset",
         "broadcast/crash",
         "broadcast/all-at-once",
+        "broadcast/senders",
         "broadcast/rapid",
         "broadcast/partition",
         "broadcast/bulk",

@@ -30,7 +30,7 @@ pub(crate) const TAGS: [u8; 19] = [
 ];
 
 /// Further tags, which are chosen behind [`Input::escape`].
-pub(crate) const ESCAPED_TAGS: [u8; 2] = [tag::KV_DOUBTING, tag::KV_INQUIRY];
+pub(crate) const ESCAPED_TAGS: [u8; 4] = [tag::KV_DOUBTING, tag::KV_INQUIRY, tag::MESSAGE_CURSOR, tag::MESSAGE_PAGE];
 
 /// Values that a section must have to concern its receiver.
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,6 +74,12 @@ pub(crate) fn body(kind: u8, aim: Aim, input: &mut Input<'_>) -> Vec<u8> {
         tag::HEADS => {
             out.resize(16, input.byte());
             (0..6).for_each(|_| out.extend(varint::encode(input.number())));
+        }
+        tag::MESSAGE_CURSOR => out.resize([1, 18][input.below(2)], input.byte()),
+        tag::MESSAGE_PAGE => {
+            out.extend([input.below(3) as u8, input.byte()]);
+            out.extend([input.byte(); 16]);
+            (0..3).for_each(|_| out.extend(varint::encode(input.number())));
         }
         tag::KV_INQUIRY => return inquiry(input.number() as u32, input),
         tag::PROGRESS => progress(short, input, &mut out),

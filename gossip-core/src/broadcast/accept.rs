@@ -22,7 +22,7 @@ use crate::wire::broadcast::{Body, Message as WireMessage, ShortId};
 /// Time after which this node stops waiting for a missing message, if it does not repair.
 const MISSING_MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The unit in which the age of a message is sent.
-const AGE_UNIT: Duration = Duration::from_millis(100);
+pub(super) const AGE_UNIT: Duration = Duration::from_millis(100);
 
 /// Whether a received message cancels an earlier one. The statistics need this for messages that arrive without
 /// content: only an ordinary one has lost its content on the way.
@@ -145,7 +145,7 @@ impl<P: Peer> Broadcast<P> {
         };
         let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &keeping, &incoming, message)?;
 
-        self.digests_without_progress = 0;
+        self.walk.idle_walks = 0;
         cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(given_up);
         if let Some((first, last)) = gap {
             self.log.heads.note_gap(id.origin(), first, last);

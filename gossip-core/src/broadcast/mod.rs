@@ -67,6 +67,7 @@ use self::order::Order;
 use self::overlay::Overlay;
 use self::overlay::links::Links;
 use self::overlay::slots::LinkSlot;
+use self::pull::walk::Walk;
 use self::push::flights::Flights;
 use self::push::lazy::Lazy;
 use self::receipts::Receipts;
@@ -87,6 +88,7 @@ use crate::time::{Instant, earliest};
 pub use crate::wire::broadcast::Class;
 use crate::wire::broadcast::{Receipt, Section, ShortId, Wanted};
 use crate::wire::overlay::{Advert, LinkSection};
+use crate::wire::pages::Cursor;
 use crate::wire::streamed::Status;
 use crate::wire::{Item as _, Writer, tag};
 
@@ -118,7 +120,10 @@ pub(crate) enum Intent {
     PayloadAnswer(SmallVec<[ShortId; 1]>),
     /// The short ids of recent messages.
     Recent,
-    /// The ranges of sequence numbers held, by origin.
+    /// Asks for a page of the receiver's digest, and has the same page of this node's. `Page` is the answer.
+    Compare(Cursor),
+    Page(Cursor),
+    /// The next page of the digest, for a member that has sent no cursor.
     Digest {
         wants_answer: bool,
     },
@@ -162,14 +167,6 @@ struct LastSent {
     sequence: u64,
 }
 
-/// A request for as many missed messages as one response may hold. More are probably missing.
-#[derive(Debug)]
-struct OpenPull<P> {
-    peer: P,
-    /// Number of messages of the response that have not arrived yet.
-    outstanding: usize,
-}
-
 /// The broadcast state of a node.
 #[derive(Debug)]
 pub(crate) struct Broadcast<P> {
@@ -198,15 +195,9 @@ pub(crate) struct Broadcast<P> {
     /// The last ordered message that this node sent.
     last_ordered: Option<MessageId>,
     last_sent: LastSent,
-    /// Since when other members have reported a different set of messages than this node has.
-    mismatch_since: Option<Instant>,
-    /// When such a mismatch last made this node send a digest, the ranges of sequence numbers that it has.
-    digest_sent_at: Instant,
-    /// When such a mismatch last made this node send the ids of its latest messages.
+    walk: Walk<P>,
+    /// When a mismatch of fingerprints last made this node send the ids of its latest messages.
     recent_ids_sent_at: Instant,
-    /// Number of digests sent since the last new message. The interval between digests grows with it.
-    digests_without_progress: u32,
-    open_pull: Option<OpenPull<P>>,
     /// Rate limit for requests of missed messages.
     pull_rate_limit: Pacing,
     /// When a member that wrongly took this node for its neighbour was last told so, and which member that was.
@@ -242,11 +233,8 @@ impl<P: Peer> Broadcast<P> {
             joined: None,
             last_ordered: None,
             last_sent: LastSent::default(),
-            mismatch_since: None,
-            digest_sent_at: now,
+            walk: Walk::new(now),
             recent_ids_sent_at: now,
-            digests_without_progress: 0,
-            open_pull: None,
             pull_rate_limit: Pacing::new(now, config.catch_up_bytes_per_second),
             last_rejected: None,
             bulk: Bulk::new(),
@@ -353,12 +341,12 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
         let known = from.is_known();
         match section {
             Section::Messages(messages) => self.handle_messages(cx, from, messages),
-            Section::Digest(digest) if known => self.handle_digest(cx, from.addr, digest),
+            Section::Digest(digest) if known => self.handle_digest(cx, from, digest),
             Section::Pull(wanted) if known => {
                 let interests = self.topics.asked(cx.now, from.row);
-                self.handle_pull(cx, from.addr, &interests, wanted);
+                self.handle_pull(cx, from, &interests, wanted);
             }
-            Section::Compare(digest) if known => self.handle_compare(cx, from.addr, digest),
+            Section::Compare(digest) if known => self.handle_compare(cx, from, digest),
             Section::Recent(ids) if known => {
                 let interests = self.topics.asked(cx.now, from.row);
                 self.handle_recent(cx, from.addr, &interests, ids);
@@ -393,6 +381,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
     }
 
     fn settle(&mut self, cx: &mut Cx<'_, P>, _: Option<&Source<'_, P>>) {
+        self.walk.has_cursor_in_packet = false;
         self.tend_gaps(cx);
         self.settle_flow(cx);
         self.follow_manifests(cx);
@@ -423,11 +412,10 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
             Intent::Outbox(slot) => self.write_outbox(cx, to, slot, packet),
             Intent::Messages(places) => self.write_messages(cx, to, &places, packet),
             Intent::Names(places) => self.write_without_content(cx, to, &places, packet),
-            Intent::Pull(wanted) => {
-                self.write_asked(packet);
-                write_pull(&wanted, packet);
-            }
-            Intent::Fetch(wanted) => write_pull(&wanted, packet),
+            Intent::Pull(wanted) => self.write_pull(cx, to, &wanted, packet),
+            Intent::Fetch(wanted) => _ = pull::request::write_ranges(&wanted, packet),
+            Intent::Compare(cursor) => self.write_compare(cursor, packet),
+            Intent::Page(cursor) => self.write_page(cx, to, cursor, packet),
             Intent::Question(token, ids) => {
                 _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::ask(token, &ids, w));
             }
@@ -476,9 +464,4 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
             self.sample(cx);
         }
     }
-}
-
-fn write_pull(wanted: &[Wanted], packet: &mut Writer<'_>) {
-    let mut wanted = wanted.iter();
-    packet.list(tag::MESSAGE_PULL, |w| wanted.next().map_or(Ok(false), |range| range.write(w).map(|()| true)));
 }

@@ -313,6 +313,10 @@ impl<P: Peer> Node<P> {
                 self.broadcast.handle_heads(cx, source, tag, body);
             }
             #[cfg(feature = "broadcast")]
+            Section::Unknown(tag @ (tag::MESSAGE_CURSOR | tag::MESSAGE_PAGE), body) => {
+                self.broadcast.handle_paging(cx, source, tag, body);
+            }
+            #[cfg(feature = "broadcast")]
             Section::Broadcast(section) => self.broadcast.handle(cx, source, section),
             #[cfg(feature = "broadcast")]
             Section::Bulk(section) => self.broadcast.handle_bulk(cx, source, section),

@@ -20,7 +20,7 @@
 pub(crate) mod congestion;
 pub(crate) mod connectivity;
 pub(crate) mod lag;
-#[cfg(any(feature = "direct", feature = "kv"))]
+#[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
 pub(crate) mod link;
 pub(crate) mod round_trip;
 pub(crate) mod route;

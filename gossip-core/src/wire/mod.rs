@@ -27,6 +27,8 @@ pub mod membership;
 mod message;
 pub mod overlay;
 mod packet;
+#[cfg(feature = "broadcast")]
+pub mod pages;
 mod probe;
 pub mod progress;
 mod receipt;
@@ -253,6 +255,10 @@ pub mod tag {
     pub const HEAD_DIGEST: u8 = 100;
     /// The first and the last message of some origins.
     pub const HEADS: u8 = 101;
+    /// Chooses the page of the receiver's digest that answers the `MESSAGE_COMPARE` after it.
+    pub const MESSAGE_CURSOR: u8 = 102;
+    /// That page.
+    pub const MESSAGE_PAGE: u8 = 103;
     /// The ids that sections refer to. It is the last section, and missing if there are none.
     pub const IDS: u8 = 127;
 }

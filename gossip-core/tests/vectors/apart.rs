@@ -8,6 +8,7 @@ use gossip_core::wire::direct::Held;
 use gossip_core::wire::flow::{Question, Report};
 use gossip_core::wire::heads::{Digest, Head};
 use gossip_core::wire::kv::inquiry::{Inquiry, KeyHeads, Run, Stretch};
+use gossip_core::wire::pages::{Cursor, Page};
 use gossip_core::wire::progress::Progress;
 use gossip_core::wire::relay::{Carried, Path};
 use gossip_core::wire::{streamed, tag};
@@ -35,6 +36,10 @@ pub(super) fn of<P: Peer + Display>(tag: u8, body: &[u8], names: Names<'_>) -> V
         }
         tag::HEAD_DIGEST => Digest::read(body).ok().map(|_| vec![format!("head_digest {}", hex(body))]),
         tag::HEADS => Head::read_all(body).ok().map(|heads| items("heads".to_owned(), heads.iter().map(head))),
+        tag::MESSAGE_CURSOR => Cursor::read(body).ok().map(|Cursor { token, start, .. }| {
+            vec![format!("message_cursor token={token} start={}", start.map_or("none".into(), origin))]
+        }),
+        tag::MESSAGE_PAGE => Page::read(body).ok().map(page),
         tag::FLOW_QUESTION => Question::read(body).ok().map(|Question { token, confirmed, released, mark, .. }| {
             vec![format!("flow_question token={token} confirmed={confirmed} released={released} mark={mark}")]
         }),
@@ -168,4 +173,13 @@ fn signatures(mut body: &[u8]) -> Option<Vec<String>> {
 fn head(Head { origin, first, last, quiet_through, first_age, last_age, .. }: Head) -> String {
     let numbers = format!("first={first} last={last} quiet={quiet_through} ages={first_age},{last_age}");
     format!("head {} generation={} {numbers}", hex(origin.id.as_bytes()), origin.generation)
+}
+
+fn origin(origin: Identity) -> String {
+    format!("{} generation={}", hex(origin.id.as_bytes()), origin.generation)
+}
+
+fn page(page: Page<'_>) -> Vec<String> {
+    let entries = page.entries().map(|it| format!("held {} first={} last={}", origin(it.origin), it.first, it.last));
+    items(format!("message_page token={} remaining={}", page.token, page.remaining), entries)
 }

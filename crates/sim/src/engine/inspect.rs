@@ -11,7 +11,7 @@ use gossip_core::wire::{ClusterKey, Packet, Section, section_sizes, streamed, ta
 
 /// Tags of broadcast, reserved ones included, and of the exchange of parts.
 const BROADCAST: RangeInclusive<u8> = 16..=31;
-const BROADCAST_TOO: RangeInclusive<u8> = tag::RUMOURS..=tag::INTERESTS;
+const BROADCAST_TOO: [u8; 4] = [tag::RUMOURS, tag::INTERESTS, tag::MESSAGE_CURSOR, tag::MESSAGE_PAGE];
 const BULK: RangeInclusive<u8> = tag::BODY_WANT..=tag::BODY_SPAN;
 /// Tags of sections that carry content, and not only information about it.
 const CONTENT: [u8; 8] = [

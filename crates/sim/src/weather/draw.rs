@@ -38,7 +38,7 @@ pub(super) const LIMITS: [(&str, &[&str]); 8] = [
 
 /// Draws the conditions of a network from a seed.
 pub fn draw(seed: u64) -> Conditions {
-    if let Some(drawn) = thin::draw(seed, Mode::Nodes) {
+    if let Some(drawn) = thin::draw(seed, Mode::Nodes).or_else(|| super::senders::draw(seed)) {
         return drawn;
     }
     let mut dice = Dice(Random::new(seed, Stream::Weather));

@@ -79,6 +79,11 @@ fn judge_cluster(spec: &Spec, report: &SeedReport) -> Vec<Bound> {
         // The bounds of speed and bytes are those of direct paths that have room.
         bounds.retain(|bound| bound.limit == 0.0 || bound.metric == "heal_s" || bound.metric == "detect.all_down_s");
     }
+    if super::senders::do_all_publish(spec) && judge.any(|action| matches!(action, Action::Partition(_))) {
+        // The other bounds of messages are those of a whole cluster, and these messages wait for the end of the cut.
+        bounds.retain(|bound| bound.limit == 0.0 || !bound.metric.starts_with("broadcast."));
+        judge.at_most(&mut bounds, "broadcast.heal_s", judge.heal_time());
+    }
     bounds
 }
 

@@ -12,6 +12,7 @@ mod lifecycle;
 mod members;
 mod obstacles;
 mod physics;
+mod senders;
 mod service;
 mod shrink;
 mod thin;

@@ -37,7 +37,8 @@ impl Log {
 
         if of.generation < latest.generation {
             if latest.record(of.generation).is_none() && has_room && of.generation >= latest.first_open_generation {
-                latest.former.push(self.heads.new_record(now, of));
+                let at = latest.former.partition_point(|record| record.generation < of.generation);
+                latest.former.insert(at, self.heads.new_record(now, of));
                 self.former.count += 1;
             }
             return latest.record_mut(of.generation);
@@ -77,7 +78,7 @@ impl Log {
         let is_old = |record: &Origin| record.held == 0 && now >= record.heard + kept_for;
         for (id, latest) in self.origins.iter_mut() {
             while let Some(index) = latest.former.iter().position(is_old) {
-                let record = latest.former.swap_remove(index);
+                let record = latest.former.remove(index);
                 let identity = Identity::new(*id, record.generation);
                 self.given_up.extend(latest.close(record).map(|numbers| (identity, numbers)));
                 self.former.count -= 1;

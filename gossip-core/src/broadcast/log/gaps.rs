@@ -3,13 +3,16 @@
 use core::time::Duration;
 
 use super::Keeping;
+use crate::broadcast::pull::walk::SINGLE_PAGE;
 use crate::broadcast::{Broadcast, Intent};
 use crate::event::Event;
 use crate::identity::Identity;
+use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
 use crate::wire::heads::{Digest, Head};
+use crate::wire::pages::Cursor;
 use crate::wire::tag;
 
 /// Interval at which missing numbers are checked, while there are any.
@@ -46,7 +49,8 @@ impl<P: Peer> Broadcast<P> {
             let rows = origins.iter().filter_map(|of| cx.table.find(of.id).filter(|row| cx.table.is_member(*row, *of)));
             let live = rows.filter(|row| cx.config.broadcast.repair && cx.table.row(*row).status.is_live());
             for row in live.take(MAX_ASKED) {
-                self.intents.push(cx.stats, Target::member(cx.table, row), Intent::Digest { wants_answer: true });
+                let cursor = Cursor { token: SINGLE_PAGE, start: Some(cx.table.row(row).member) };
+                self.intents.push(cx.stats, Target::member(cx.table, row), Intent::Compare(cursor));
             }
         }
         self.check_former_generations(cx);
@@ -68,6 +72,16 @@ impl<P: Peer> Broadcast<P> {
         let report = |origin, numbers| log.given_up.push((origin, numbers));
         if log.heads.review(cx.now, cx.me.id, Keeping::new(cx).history, &mut log.origins, report) {
             log.holes_at.get_or_insert(cx.now + CHECK_INTERVAL);
+        }
+
+        // A budget has no room for a head of each member.
+        log.heads.members = if cx.budget.is_set() { 0 } else { cx.config.membership.max_members };
+        // The heads from the disk are here before the members are. A member that is down may only be cut off.
+        if self.joined.is_some_and(|joined| cx.now >= joined + CHECK_INTERVAL * 2) {
+            log.heads.forget_oldest(&|origin| {
+                let row = cx.table.find(origin.id).map(|row| cx.table.row(row));
+                row.is_none_or(|row| row.member != origin || row.status == Status::Left)
+            });
         }
     }
 
@@ -154,6 +168,6 @@ mod tests {
             let now = Instant::ZERO + CHECK_INTERVAL * number as u32;
             log.origin(now, &keeping, true, origin).unwrap().held = usize::from(number < 32);
         }
-        assert!(log.origins() <= 101, "{}", log.origins());
+        assert!(log.origins.len() <= 101, "{}", log.origins.len());
     }
 }

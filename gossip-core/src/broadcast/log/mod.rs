@@ -29,7 +29,7 @@ use crate::protocol::Cx;
 use crate::random::{MapHasher, Rng};
 use crate::time::Instant;
 use crate::window::MAX_SEQUENCE_GAP;
-use crate::wire::broadcast::ShortId;
+use crate::wire::broadcast::{Announcement, ShortId};
 use crate::wire::{Item as _, Writer};
 
 #[derive(Debug)]
@@ -146,11 +146,6 @@ impl Log {
             holes_at: None,
             given_up: Vec::new(),
         }
-    }
-
-    /// Returns the number of origins.
-    pub(crate) fn origins(&self) -> usize {
-        self.origins.len()
     }
 
     /// Returns the record of the generation that sent a message.
@@ -380,6 +375,16 @@ impl Log {
             self.history.arrived(now.saturating_sub(age + skew), now.saturating_sub(age.saturating_sub(skew)))
         });
         difference == 0 || is_sum(difference, changes)
+    }
+
+    /// The ranges held of each generation of each origin, ascending from `start`.
+    pub(crate) fn digest_from(&self, start: Option<Identity>) -> impl Iterator<Item = Announcement> {
+        let origins = self.origins.range(start.map_or(NodeId::from_bytes([0; 16]), |start| start.id)..);
+        let entries = origins.flat_map(|(id, latest)| {
+            let records = latest.former.iter().filter(|record| record.has_application_messages).chain([latest]);
+            records.filter(|record| record.has_messages_to_announce()).map(|record| record.announcement(*id))
+        });
+        entries.filter(move |entry| Some(entry.origin) >= start)
     }
 
     /// Writes the ranges held of each origin, as many as fit. Begins after the last origin of the previous digest.

@@ -83,7 +83,7 @@ pub(crate) struct Origin {
     hole: Option<(Instant, u64)>,
     /// Whether a message was for the application, and not only for the key-value store.
     pub(super) has_application_messages: bool,
-    /// The records of the origin's earlier generations. Only the record of the latest generation has them.
+    /// The records of the origin's earlier generations, ascending. Only the record of the latest generation has them.
     pub(super) former: Vec<Origin>,
     /// Generations below this one get no new record, because their messages may have been delivered here already.
     pub(super) first_open_generation: u64,

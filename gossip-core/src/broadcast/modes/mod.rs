@@ -135,9 +135,9 @@ impl<P: Peer> Broadcast<P> {
             // Only live members get an answer.
             _ if !known => (),
             Section::Interests(told) => self.note_asker(cx, from, &told),
-            Section::Digest(digest) => self.handle_digest(cx, from.addr, digest),
-            Section::Compare(digest) => self.handle_compare(cx, from.addr, digest),
-            Section::Pull(wanted) => self.handle_pull(cx, from.addr, &asked, wanted),
+            Section::Digest(digest) => self.handle_digest(cx, from, digest),
+            Section::Compare(digest) => self.handle_compare(cx, from, digest),
+            Section::Pull(wanted) => self.handle_pull(cx, from, &asked, wanted),
             Section::Recent(ids) if mode == BroadcastMode::EagerPushPull => self.give_at_once(cx, from, &asked, ids),
             Section::Recent(ids) => self.handle_recent(cx, from.addr, &asked, ids),
             Section::Fingerprint(fingerprint) if mode.compares() => self.answer_call(cx, from, fingerprint),

@@ -3,7 +3,7 @@
 #[cfg_attr(not(feature = "coordinates"), path = "coordinates_off.rs")]
 pub(super) mod coordinates;
 mod frames;
-#[cfg(any(feature = "direct", feature = "kv"))]
+#[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
 mod link;
 mod narrow;
 mod relayed;

@@ -68,7 +68,7 @@ pub(in crate::membership) struct Trouble {
     pub(in crate::membership) dismissed: Option<Instant>,
     /// The stream lane to the member, once a protocol has reported on it.
     pub(in crate::membership) stream: Stream,
-    #[cfg(any(feature = "direct", feature = "kv"))]
+    #[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
     pub(in crate::membership) rates: crate::path::link::Rates,
     pub(in crate::membership) recheck: Recheck,
     /// Why the member is down.

@@ -21,8 +21,6 @@ const PROBES_PER_DRAW: u32 = 4;
 const COMPARISON_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of times that the pause between requests doubles while they change nothing.
 const MAX_DOUBLINGS: u32 = 5;
-/// Maximum number of heads in a response: about four datagrams.
-const MAX_RESPONSE: usize = 128;
 
 #[derive(Debug, Default)]
 pub(crate) struct Exchange {
@@ -45,7 +43,7 @@ pub(crate) struct Exchange {
 pub(crate) struct Response {
     /// A bit for each bucket that differs.
     buckets: u32,
-    /// The position of the next head in those buckets.
+    /// The position of the next head in those buckets. It wraps around.
     next: usize,
     left: usize,
 }
@@ -97,14 +95,9 @@ impl Exchange {
         let mine = heads.bucket_hashes();
         let buckets = (0..BUCKETS).filter(|at| mine[*at] != theirs[*at]).fold(0, |bits, at| bits | 1 << at);
 
-        // Whole buckets drop out of the next comparison. The choice is random, because some may differ for good.
-        let count_in = |buckets| heads.in_buckets(Instant::ZERO, buckets).count();
-        let mut response = Response { buckets, next: 0, left: count_in(buckets) };
-        while response.left > MAX_RESPONSE && !response.buckets.is_power_of_two() {
-            response.buckets &= !(1 << rng.below(BUCKETS));
-            response.left = count_in(response.buckets);
-        }
-        (response.left > 0).then_some(response)
+        // A short queue drops the end of a long response. So each one begins at another head.
+        let left = heads.in_buckets(Instant::ZERO, buckets).count();
+        (left > 0).then(|| Response { buckets, next: rng.below(left), left })
     }
 }
 
@@ -115,7 +108,8 @@ pub(crate) fn write_request(heads: &Heads, packet: &mut Writer<'_>) {
 impl Response {
     /// Writes as many heads as fit, and returns the rest.
     pub(crate) fn write(self, now: Instant, heads: &Heads, packet: &mut Writer<'_>) -> Option<Self> {
-        let mut unsent = heads.in_buckets(now, self.buckets).skip(self.next).take(self.left);
+        let differing = || heads.in_buckets(now, self.buckets);
+        let mut unsent = differing().chain(differing()).skip(self.next).take(self.left);
         let written = packet.list(tag::HEADS, |w| unsent.next().map_or(Ok(false), |head| head.write(w).map(|()| true)));
         (1..self.left).contains(&written).then(|| Self { next: self.next + written, left: self.left - written, ..self })
     }

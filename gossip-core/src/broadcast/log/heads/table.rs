@@ -1,4 +1,4 @@
-//! The heads of the origins that have published last.
+//! The heads of all members, and of the ended runs that have published last.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,8 +12,8 @@ use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::heads::{BUCKETS, Head as WireHead};
 
-/// Number of heads that are kept. Between two reviews there may be twice as many.
-const MAX_HEADS: usize = 512;
+/// Number of heads that are kept of runs that have ended. Between two reviews there may be twice as many.
+const MAX_ENDED: usize = 512;
 /// Members differ by less than this in the age of a message.
 const AGE_TOLERANCE: Millis = 1_000;
 /// Time for which a missing message may still arrive after it is too old for this node's history.
@@ -23,6 +23,8 @@ const ARRIVAL_TIME: Millis = 10_000;
 pub(crate) struct Heads {
     pub(super) heads: BTreeMap<Identity, Head>,
     pub(super) capacity: usize,
+    /// Maximum number of members, whose heads do not count against the capacity.
+    pub(crate) members: usize,
     /// This member is owed the messages that were sent from then on. It is `Millis::MAX` until the member has joined.
     pub(super) owed_since: Millis,
     /// Grows with each change that the disk should get.
@@ -40,7 +42,7 @@ pub(crate) struct Sighting {
 
 impl Heads {
     pub(crate) fn new() -> Self {
-        Self { heads: BTreeMap::new(), capacity: MAX_HEADS, owed_since: Millis::MAX, revision: 0 }
+        Self { heads: BTreeMap::new(), capacity: MAX_ENDED, members: 0, owed_since: Millis::MAX, revision: 0 }
     }
 
     pub(crate) fn keep_at_most(&mut self, capacity: usize) {
@@ -103,7 +105,7 @@ impl Heads {
         record: Option<&Origin>,
     ) -> Option<&mut Head> {
         self.revision += 1;
-        if self.heads.len() >= 2 * self.capacity {
+        if self.heads.len() >= self.members.saturating_add(2 * self.capacity) {
             self.waive_until(last.at);
             return None;
         }
@@ -180,17 +182,17 @@ impl Heads {
                 record.watch_from(last.saturating_add(1));
             }
         }
-        self.forget_oldest();
         has_new_holes
     }
 
-    /// Forgets the heads beyond the capacity, except for those with a loss to report.
-    fn forget_oldest(&mut self) {
-        let excess = self.heads.len().saturating_sub(self.capacity);
-        if excess == 0 {
+    /// Forgets the heads of ended runs beyond the capacity, except for those with a loss to report.
+    pub(crate) fn forget_oldest(&mut self, has_ended: &dyn Fn(Identity) -> bool) {
+        if self.heads.len() <= self.capacity {
             return;
         }
-        let mut by_age: Vec<_> = self.heads.iter().map(|(origin, head)| (head.last.at, *origin)).collect();
+        let counted = self.heads.iter().filter(|(origin, _)| self.members == 0 || has_ended(**origin));
+        let mut by_age: Vec<_> = counted.map(|(origin, head)| (head.last.at, *origin)).collect();
+        let excess = by_age.len().saturating_sub(self.capacity);
         by_age.sort_unstable();
         for (at, origin) in by_age.into_iter().take(excess) {
             if self.heads[&origin].deadline.is_none() {
@@ -247,6 +249,15 @@ mod tests {
     }
 
     #[test]
+    fn members_keep_their_heads_beyond_the_capacity() {
+        let mut heads = Heads { members: 2000, ..Heads::new() };
+        (1..=2600).for_each(|generation| heads.merge(Instant::ZERO, &head(generation, 0), 0, None));
+        heads.forget_oldest(&|origin| origin.generation > 2000);
+        assert_eq!(heads.heads.iter().filter(|(origin, _)| origin.generation <= 2000).count(), 2000);
+        assert_eq!(heads.heads.len(), 2000 + MAX_ENDED);
+    }
+
+    #[test]
     fn endless_origins_fill_no_table_and_each_loss_is_reported_once() {
         let mut heads = Heads::new();
         heads.keep_at_most(8);
@@ -259,6 +270,7 @@ mod tests {
             heads.merge(now, &head(1, 60_000 * (minute - 1)), 0, None);
             let report = |origin: Identity, _| reported.push(origin.generation);
             heads.review(now, NodeId::from_name("me"), Duration::ZERO, &mut BTreeMap::new(), report);
+            heads.forget_oldest(&|_| true);
             assert!(heads.heads.len() <= 8);
         }
         assert_eq!(reported, (1..100).collect::<Vec<_>>());

@@ -1,0 +1,212 @@
+//! Finds and fetches the messages that this node has missed (anti-entropy: Demers et al., PODC 1987).
+//!
+//! Repair has three steps:
+//!
+//! 1. Pings and acks carry the fingerprint of the history. A mismatch starts the repair.
+//! 2. The two members exchange the ids of their latest messages, and send each other what is missing.
+//! 3. If the mismatch lasts, they `walk` through their *digests*. A digest lists a range of sequence numbers for each
+//!    origin. Each side pulls the numbers that it lacks.
+//!
+//! Only settled messages are compared. A *full response* has [`MAX_PULLED`] messages, the most that one pull can
+//! return.
+//!
+//! See [`crate::broadcast`] for the terms, [`crate::membership`] for short names, and [`crate::protocol::Cx`] for `cx`.
+
+mod recent;
+pub(super) mod request;
+pub(super) mod walk;
+
+use gossip_collections::SmallVec;
+
+use super::accept::Arrival;
+use super::log::history::LeaveOut;
+use super::message::MessagePlace;
+use super::overlay::slots::LinkSlot;
+use super::topics::interests::Interests;
+use super::{Broadcast, Intent, MessageId};
+use crate::config::BroadcastMode;
+use crate::identity::Identity;
+use crate::lane::Lane;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::wire::broadcast::{Message as WireMessage, ShortId, Wanted};
+use crate::wire::{Item as _, List, Writer, tag};
+
+/// Maximum number of messages in the response to one pull request.
+pub(crate) const MAX_PULLED: usize = 64;
+/// Maximum number of messages in a response that always goes in datagrams. A larger one may use a stream.
+const MAX_SMALL_RESPONSE_MESSAGES: usize = 16;
+
+impl<P: Peer> Broadcast<P> {
+    /// Handles messages that were not pushed along a link: responses to a pull, and copies sent straight to this node.
+    pub(super) fn handle_messages(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        messages: List<'_, WireMessage<'_>>,
+    ) {
+        let slot = from.row.and_then(|row| self.links.find(row));
+        let mut duplicates = SmallVec::new();
+        for wire in messages.iter() {
+            let id = MessageId::new(wire.origin, wire.sequence);
+            // This node may have only the id of the message, because its topic was filtered out. Then add the content.
+            if self.find_left_out(id).is_some_and(|place| self.fill(cx, place, &wire, slot)) {
+                continue;
+            }
+            if self.log.knows(id) || is_current_or_later_run(cx, wire.origin) {
+                cx.stats.broadcast_duplicates += 1;
+                if cx.config.broadcast.mode == BroadcastMode::Rumour {
+                    duplicates.push(ShortId::of(cx.hashes.short(wire.origin), wire.sequence));
+                }
+                continue;
+            }
+            self.receive(cx, id, &wire, &Arrival { from: from.addr, slot, pushed: false });
+            self.note_pulled_message(cx, from.addr, wire.age);
+        }
+
+        // In rumour mongering, the sender stops spreading a message when it hears that others have it.
+        if !duplicates.is_empty() && from.is_known() {
+            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Feedback(duplicates));
+        }
+    }
+
+    /// Writes as many of these messages as fit, and queues the rest for another packet.
+    pub(super) fn write_messages(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        to: &Target<P>,
+        places: &[MessagePlace],
+        packet: &mut Writer<'_>,
+    ) {
+        let rest = &places[self.write_from_history(cx, places, packet, &|_| None)..];
+        if !rest.is_empty() {
+            self.intents.push(cx.stats, to.clone(), Intent::Messages(SmallVec::from_slice(rest)));
+        }
+    }
+
+    /// Like [`Self::write_messages`], but each message has only its id and a hash of its topic. This is for a receiver
+    /// that does not subscribe to those topics.
+    pub(super) fn write_without_content(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        to: &Target<P>,
+        places: &[MessagePlace],
+        packet: &mut Writer<'_>,
+    ) {
+        let hashes = cx.hashes;
+        let consumed = self.write_from_history(cx, places, packet, &|message| Some(hashes.topic(message.topic())));
+        let rest = &places[consumed..];
+        if !rest.is_empty() {
+            self.intents.push(cx.stats, to.clone(), Intent::Names(SmallVec::from_slice(rest)));
+        }
+    }
+
+    /// Writes messages from the history until the packet is full. Returns how many of `places` were written or skipped.
+    /// `leave_out` selects the messages that are written without their content.
+    pub(super) fn write_from_history(
+        &self,
+        cx: &mut Cx<'_, P>,
+        places: &[MessagePlace],
+        packet: &mut Writer<'_>,
+        leave_out: LeaveOut<'_>,
+    ) -> usize {
+        let mut consumed = 0;
+        let mut outdated = 0;
+        packet.list(tag::MESSAGES, |w| {
+            // Messages that have left the history are skipped.
+            while let Some(place) = places.get(consumed) {
+                if let Some(message) = self.log.history.to_wire(cx.now, *place, leave_out) {
+                    message.write(w)?;
+                    consumed += 1;
+                    return Ok(true);
+                }
+                consumed += 1;
+                outdated += 1;
+            }
+            Ok(false)
+        });
+
+        cx.stats.broadcast_outdated += outdated;
+        cx.stats.broadcast_unfit += u64::from(consumed == 0 && !places.is_empty());
+        // A message that does not fit into a packet of its own is skipped, too.
+        consumed.max(1).min(places.len())
+    }
+
+    /// Handles a neighbour's request for messages with their full ids and content (GRAFT_NAMED). A neighbour sends this
+    /// request if it cannot resolve the short name of an origin, or if it got a message without the content.
+    pub(super) fn handle_graft_named(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        slot: LinkSlot,
+        ids: List<'_, ShortId>,
+    ) {
+        let mut places: SmallVec<[MessagePlace; 4]> =
+            ids.iter().take(MAX_PULLED).filter_map(|id| self.log.history.find_short(id)).collect();
+        // If this node lacks the content too, the neighbour has to get it from another member.
+        places.retain(|place| self.log.history.left_out(*place).is_none() && self.try_count_graft(cx, slot, *place));
+        for place in &places {
+            if let Some(flight) = self.flights.get_mut(*place) {
+                flight.holders.insert(slot);
+                flight.pending.remove(slot);
+            }
+        }
+        if !places.is_empty() {
+            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Messages(places));
+        }
+    }
+
+    /// Handles a pull request: sends those of the requested messages that are still in the history. `interests` are
+    /// the topics whose content the requester wants.
+    pub(super) fn handle_pull(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        interests: &Interests,
+        wanted: List<'_, Wanted>,
+    ) {
+        let ids = wanted
+            .iter()
+            .flat_map(|range| range.sequences().map(move |sequence| MessageId::new(range.origin, sequence)));
+        let places = ids.take(4 * MAX_PULLED).filter_map(|id| self.log.history.find(id)).take(MAX_PULLED);
+        let places: SmallVec<[MessagePlace; 4]> = places.collect();
+        if !places.is_empty() {
+            self.withdraw_answers(from.addr, &places);
+            let to = match from.lane {
+                Lane::Stream => Target { lane: Lane::Stream, ..Target::answer(from) },
+                Lane::Datagram => target_for(cx, from.addr, places.len()),
+            };
+            self.send_places(cx, to, places, interests);
+        }
+    }
+
+    /// Drops these messages from the answers that are queued for a member, because it has requested them again. Of
+    /// the others, one full response stays. The member would get the rest from elsewhere before they have left.
+    fn withdraw_answers(&mut self, member: &P, requested: &[MessagePlace]) {
+        let mut room = MAX_PULLED;
+        self.intents.retain(|to, intent| match intent {
+            Intent::Messages(places) | Intent::Names(places) if to.addr == *member => {
+                places.retain(|place| !requested.contains(place));
+                places.truncate(room);
+                room -= places.len();
+                !places.is_empty()
+            }
+            _ => true,
+        });
+    }
+}
+
+/// Chooses the lane for a response with this many messages.
+fn target_for<P: Peer>(cx: &mut Cx<'_, P>, addr: &P, messages: usize) -> Target<P> {
+    if messages > MAX_SMALL_RESPONSE_MESSAGES {
+        Target::preferring_stream(cx, addr.clone())
+    } else {
+        Target::to(addr.clone())
+    }
+}
+
+/// Whether an origin is this node in its current run or a later one. The messages of its earlier runs are pulled like
+/// those of any other member, because the restart has lost them here.
+fn is_current_or_later_run<P: Peer>(cx: &Cx<'_, P>, origin: Identity) -> bool {
+    origin.id == cx.me.id && origin.generation >= cx.me.generation
+}

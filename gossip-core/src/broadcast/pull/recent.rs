@@ -1,0 +1,71 @@
+//! Compares the ids of the latest messages. A missed message is usually among them, which saves a walk.
+
+use gossip_collections::SmallVec;
+
+use super::{MAX_PULLED, MAX_SMALL_RESPONSE_MESSAGES};
+use crate::broadcast::message::MessagePlace;
+use crate::broadcast::push::flights::Flight;
+use crate::broadcast::topics::interests::Interests;
+use crate::broadcast::{Broadcast, Intent, timing};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Target};
+use crate::wire::broadcast::ShortId;
+use crate::wire::{Item as _, List, Writer, tag};
+
+impl<P: Peer> Broadcast<P> {
+    /// Sends a member the ids of the latest messages.
+    pub(super) fn send_recent_ids(&mut self, cx: &mut Cx<'_, P>, to: &P) {
+        let settled_after = timing::settled_after(cx);
+        let recent_period = timing::recent(cx);
+        let is_due = cx.now >= self.recent_ids_sent_at + settled_after / 4;
+        let is_short_list = self.flights.recent(cx.now, recent_period).take(MAX_PULLED + 1).count() <= MAX_PULLED;
+
+        // A message enters the fingerprint when it is settled, which happens at slightly different times on each
+        // member. A message of about that age can cause a mismatch although nothing is missing, so no ids are sent
+        // then.
+        let skew = timing::skew(settled_after);
+        let is_near_settling = |flight: &Flight| {
+            let settles_at = flight.accepted_at + settled_after;
+            cx.now + skew >= settles_at && cx.now <= settles_at + skew
+        };
+        let mut recent = self.flights.recent(cx.now, recent_period).map(|(_, flight)| flight);
+        if is_due && is_short_list && !recent.any(is_near_settling) {
+            self.recent_ids_sent_at = cx.now;
+            self.intents.push(cx.stats, Target::to(to.clone()), Intent::Recent);
+        }
+    }
+
+    /// Writes the topics that this node wants, and the ids of its latest messages.
+    pub(in crate::broadcast) fn write_recent(&mut self, cx: &Cx<'_, P>, packet: &mut Writer<'_>) {
+        self.write_asked(packet);
+        let mut recent = self.flights.recent(cx.now, timing::recent(cx));
+        _ = packet.section(tag::MESSAGE_RECENT, |w| recent.try_for_each(|(_, flight)| flight.short.write(w)));
+    }
+
+    /// Handles the ids of a member's latest messages. This node sends the member the messages that the list lacks. If
+    /// the list has a message that this node lacks, this node sends its own list in return.
+    pub(in crate::broadcast) fn handle_recent(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &P,
+        interests: &Interests,
+        ids: List<'_, ShortId>,
+    ) {
+        let listed: SmallVec<[ShortId; 16]> = ids.iter().take(MAX_PULLED).collect();
+
+        // Skip young messages, which may still be in flight to the member. Also skip those that were already old when
+        // they arrived here: the member probably got them too long ago to list them.
+        let settled_after = timing::settled_after(cx);
+        let should_be_listed = |flight: &Flight| cx.now >= flight.accepted_at + settled_after && !flight.settled;
+        // The member's list may cover a shorter period than this node's, so compare only the newer half of this node's
+        // period.
+        let recent = self.flights.recent(cx.now, timing::recent(cx) / 2).filter(|(_, flight)| should_be_listed(flight));
+        let missing_at_peer = recent.filter(|(_, flight)| !listed.contains(&flight.short)).map(|(place, _)| place);
+        let places: SmallVec<[MessagePlace; 4]> = missing_at_peer.take(MAX_SMALL_RESPONSE_MESSAGES).collect();
+        self.send_places(cx, Target::to(from.clone()), places, interests);
+
+        if listed.iter().any(|id| self.log.history.find_short(*id).is_none()) {
+            self.send_recent_ids(cx, from);
+        }
+    }
+}

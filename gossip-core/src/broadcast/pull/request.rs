@@ -1,0 +1,119 @@
+//! Requests the messages that a member's digest lists and this node lacks.
+
+use gossip_collections::SmallVec;
+
+use super::{MAX_PULLED, is_current_or_later_run, target_for};
+use crate::broadcast::log::Keeping;
+use crate::broadcast::{Broadcast, Intent, MessageId, timing};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::wire::broadcast::{Announcement, Wanted};
+use crate::wire::{Item as _, Writer, tag};
+
+/// Width of a range's bitmap. A requested range names one sequence number, and has a bit for each of the next ones.
+const RANGE_BITMAP_BITS: u64 = 64;
+
+/// A request for at most one full response.
+pub(super) struct Request<P> {
+    pub(super) to: Target<P>,
+    pub(super) messages: usize,
+    /// The first missing message for which the response has no room.
+    pub(super) rest: Option<MessageId>,
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// Queues the request. `resume` is the rest of the last one. Returns `None` if the rate limit allows no request.
+    pub(super) fn request_missing(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        digest: &mut dyn Iterator<Item = Announcement>,
+        resume: Option<MessageId>,
+    ) -> Option<Request<P>> {
+        if !self.pull_rate_limit.allows(cx.now) {
+            cx.stats.broadcast_catch_up_waits += 1;
+            return None;
+        }
+        let config = &cx.config.broadcast;
+        let retry_after = if config.mode.compares() { config.gossip_interval } else { timing::settled_after(cx) };
+        let keeping = Keeping::new(cx);
+
+        let mut ranges = SmallVec::new();
+        let mut messages = 0;
+        let mut rest = None;
+        for Announcement { origin, first, last } in digest.filter(|it| !is_current_or_later_run(cx, it.origin)) {
+            let is_member = cx.table.find(origin.id).is_some();
+            let Some(record) = self.log.origin(cx.now, &keeping, is_member, origin) else { continue };
+            if record.from == 0 {
+                // This node hears of the origin for the first time.
+                record.begin(first);
+                record.history = last;
+            }
+            if origin == from.sender {
+                record.note_first_kept(cx.now, first);
+            }
+
+            let first = match resume.filter(|id| id.origin() == origin && id.sequence > 0) {
+                Some(id) => id.sequence.max(first),
+                // The response to an earlier request, perhaps to another member, may be in flight.
+                None if record.asked.is_some_and(|asked_at| cx.now < asked_at + retry_after) => continue,
+                None => first,
+            };
+            let requested_before = messages;
+            for sequence in record.missing(first, last) {
+                if messages == MAX_PULLED {
+                    rest = Some(MessageId::new(origin, sequence));
+                    break;
+                }
+                add(&mut ranges, MessageId::new(origin, sequence));
+                messages += 1;
+            }
+            if messages > requested_before {
+                record.asked = Some(cx.now);
+            }
+            if rest.is_some() {
+                break;
+            }
+        }
+
+        let to = target_for(cx, from.addr, messages);
+        if messages > 0 {
+            cx.stats.broadcast_pulls += messages as u64;
+            self.pull_rate_limit.spend(messages * self.log.history.usual_bytes());
+            self.intents.push(cx.stats, to.clone(), Intent::Pull(ranges));
+        }
+        Some(Request { to, messages, rest })
+    }
+
+    /// Writes as many of these ranges as fit, and queues the rest for another packet.
+    pub(in crate::broadcast) fn write_pull(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        to: &Target<P>,
+        ranges: &[Wanted],
+        packet: &mut Writer<'_>,
+    ) {
+        self.write_asked(packet);
+        let written = write_ranges(ranges, packet);
+        if (1..ranges.len()).contains(&written) {
+            self.intents.push(cx.stats, to.clone(), Intent::Pull(SmallVec::from_slice(&ranges[written..])));
+        }
+    }
+}
+
+/// Returns the number of ranges that have fitted.
+pub(in crate::broadcast) fn write_ranges(ranges: &[Wanted], packet: &mut Writer<'_>) -> usize {
+    let mut ranges = ranges.iter();
+    packet.list(tag::MESSAGE_PULL, |w| ranges.next().map_or(Ok(false), |range| range.write(w).map(|()| true)))
+}
+
+/// Adds a message to the bitmap of the last range, or begins another range.
+fn add(ranges: &mut SmallVec<[Wanted; 1]>, id: MessageId) {
+    let distance = |range: &Wanted| id.sequence.saturating_sub(range.first);
+    match ranges.last_mut() {
+        Some(range) if range.origin == id.origin() && (1..=RANGE_BITMAP_BITS).contains(&distance(range)) => {
+            range.more |= 1 << (distance(range) - 1);
+        }
+        _ => ranges.push(Wanted { origin: id.origin(), first: id.sequence, more: 0 }),
+    }
+}

@@ -1,0 +1,295 @@
+//! A node whose fingerprint differs from a member's *walks* through both digests, in the order of the origins.
+//!
+//! ```text
+//! | MESSAGE_CURSOR, MESSAGE_COMPARE --------> |   this node's page; the member pulls from it
+//! | <--------------------------- MESSAGE_PAGE |   the member's page
+//! | MESSAGE_PULL, and the next cursor ------> |
+//! | <------------ MESSAGES, and the next page |
+//! ```
+//!
+//! Each page follows the messages of the last one on their lane, so the walk runs at the speed of the path. It needs no
+//! timer. After a lost packet, the next member with another fingerprint is asked for the same page.
+//!
+//! Members up to version 0.1.4 ignore the cursor. They answer with the page after the one that they have sent last.
+
+use core::time::Duration;
+
+use gossip_collections::backoff;
+
+use super::request::Request;
+use super::{MAX_PULLED, MAX_SMALL_RESPONSE_MESSAGES};
+use crate::broadcast::accept::AGE_UNIT;
+use crate::broadcast::log::Keeping;
+use crate::broadcast::{Broadcast, Intent, MessageId, timing};
+use crate::identity::Identity;
+use crate::lane::Lane;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::time::Instant;
+use crate::wire::broadcast::Announcement;
+use crate::wire::pages::{Cursor, Page};
+use crate::wire::{Item as _, List, Writer, tag};
+
+/// Maximum number of times that the pause between walks doubles while no new message arrives.
+const MAX_DOUBLINGS: u32 = 5;
+/// Age at which a fingerprint mismatch is treated as a new one, in multiples of the age at which a message is settled.
+const MISMATCH_LIFETIME_FACTOR: u32 = 25;
+/// The token of a page that is requested outside of a walk.
+pub(in crate::broadcast) const SINGLE_PAGE: u8 = 0;
+
+#[derive(Debug)]
+pub(in crate::broadcast) struct Walk<P> {
+    /// Since when other members have reported another fingerprint.
+    mismatch_since: Option<Instant>,
+    /// The first message that the walk has not passed. `None` on its first page, and between walks.
+    position: Option<MessageId>,
+    /// The member whose page is awaited, and the token of that page.
+    peer: Option<P>,
+    token: u8,
+    /// When the page was requested, and when it counts as lost.
+    asked_at: Instant,
+    lost_at: Instant,
+    /// The first origin that did not fit into this node's own page.
+    own_rest: Option<Identity>,
+    /// Number of pages of the last walk that showed no missing message.
+    idle_pages: u32,
+    /// Number of walks since the last new message.
+    pub(in crate::broadcast) idle_walks: u32,
+    /// Whether the packet that is being handled had a cursor.
+    pub(in crate::broadcast) has_cursor_in_packet: bool,
+}
+
+impl<P: Peer> Walk<P> {
+    pub(in crate::broadcast) fn new(now: Instant) -> Self {
+        Self {
+            mismatch_since: None,
+            position: None,
+            peer: None,
+            token: SINGLE_PAGE,
+            asked_at: now,
+            lost_at: now,
+            own_rest: None,
+            idle_pages: 0,
+            idle_walks: 0,
+            has_cursor_in_packet: false,
+        }
+    }
+
+    /// When a mismatch may begin a walk, or go on with one that has stopped.
+    ///
+    /// Messages in flight cause mismatches too, so each idle page lengthens the pause. That makes the cost independent
+    /// of the number of origins. Other mismatches cannot be repaired, so idle walks back off (Trickle, RFC 6206).
+    fn next_at(&self, cx: &Cx<'_, P>) -> Instant {
+        if self.position.is_some() {
+            return self.lost_at;
+        }
+        let unit = timing::settled_after(cx);
+        let pause = unit.saturating_mul(self.idle_pages).min(timing::kept_for(cx) / 4);
+        self.lost_at.max(self.asked_at + pause.max(backoff(unit, self.idle_walks, MAX_DOUBLINGS)))
+    }
+
+    fn end(&mut self, now: Instant) {
+        self.position = None;
+        self.peer = None;
+        self.lost_at = now;
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// Writes the hash of this node's history into a ping or an ack.
+    pub(in crate::broadcast) fn write_fingerprint(&mut self, cx: &Cx<'_, P>, packet: &mut Writer<'_>) {
+        let fingerprint = self.log.fingerprint(cx.now, &Keeping::new(cx));
+        _ = packet.section(tag::MESSAGE_FINGERPRINT, |w| w.u32(fingerprint));
+    }
+
+    /// Handles the hash of a member's history. A mismatch that lasts begins a walk.
+    pub(in crate::broadcast) fn handle_fingerprint(&mut self, cx: &mut Cx<'_, P>, from: &P, fingerprint: u32) {
+        if self.log.agrees(cx.now, &Keeping::new(cx), fingerprint) {
+            self.walk.mismatch_since = None;
+            if cx.now >= self.walk.lost_at {
+                self.walk.end(cx.now);
+            }
+            return;
+        }
+        let mismatch_age = cx.now.since(*self.walk.mismatch_since.get_or_insert(cx.now));
+        let settled_after = timing::settled_after(cx);
+        if cx.now >= self.recent_ids_sent_at + backoff(settled_after, self.walk.idle_walks, MAX_DOUBLINGS) / 4 {
+            self.send_recent_ids(cx, from);
+        }
+
+        if mismatch_age > settled_after * MISMATCH_LIFETIME_FACTOR {
+            // By now the mismatch may have a new cause, such as messages in flight. Give those time to arrive.
+            self.walk.mismatch_since = Some(cx.now);
+        } else if mismatch_age >= timing::skew(settled_after) && cx.now >= self.walk.next_at(cx) {
+            if self.walk.position.is_none() {
+                self.walk.idle_pages = 0;
+                self.walk.idle_walks = self.walk.idle_walks.saturating_add(1);
+            }
+            self.ask_for_page(cx, Target::to(from.clone()), 0);
+        }
+    }
+
+    /// Asks for the page at the walk's position. It comes behind this many messages.
+    fn ask_for_page(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, messages: usize) {
+        // Single datagrams show their progress. A frame does not.
+        let transfer = match to.lane {
+            Lane::Stream => cx.table.link_to(to.row).receive_timeout(messages * self.log.history.usual_bytes()),
+            Lane::Datagram => Duration::ZERO,
+        };
+        let walk = &mut self.walk;
+        walk.peer = Some(to.addr.clone());
+        walk.token = walk.token % u8::MAX + 1;
+        walk.asked_at = cx.now;
+        walk.lost_at = cx.now + transfer.max(timing::settled_after(cx));
+        let cursor = Cursor { token: walk.token, start: walk.position.map(|id| id.origin()) };
+        self.intents.push(cx.stats, to, Intent::Compare(cursor));
+    }
+
+    /// Notes that a member has sent a new message, whose age is in tenths of a second.
+    pub(super) fn note_pulled_message(&mut self, cx: &Cx<'_, P>, from: &P, age: u16) {
+        if self.walk.peer.as_ref() != Some(from) {
+            return;
+        }
+        let silent_at = cx.now + timing::settled_after(cx);
+        if self.was_member_at(cx.now.saturating_sub(AGE_UNIT * u32::from(age))) {
+            self.walk.lost_at = self.walk.lost_at.max(silent_at);
+        } else {
+            // A joiner needs its path for the keys. So it gets one response of older messages for each probe.
+            self.walk.peer = None;
+            self.walk.lost_at = silent_at;
+        }
+    }
+
+    /// Handles a cursor or a page.
+    pub(crate) fn handle_paging(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
+        if !cx.config.broadcast.enabled || !from.is_known() {
+            return;
+        }
+        if tag == tag::MESSAGE_PAGE {
+            Page::read(body).iter().for_each(|page| self.handle_page(cx, from, page));
+        } else if let (Ok(cursor), false) = (Cursor::read(body), self.walk.has_cursor_in_packet) {
+            self.walk.has_cursor_in_packet = true;
+            self.intents.push(cx.stats, Target { lane: from.lane, ..Target::answer(from) }, Intent::Page(cursor));
+        }
+    }
+
+    fn handle_page(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: &Page<'_>) {
+        if page.token == SINGLE_PAGE {
+            return self.handle_announcements(cx, from, &mut page.entries());
+        }
+        if page.token != self.walk.token || self.walk.peer.as_ref() != Some(from.addr) {
+            return;
+        }
+        let has_more = page.entries().count() < usize::from(page.remaining);
+        let last = page.entries().last().filter(|_| has_more);
+        let rest = last.map(|last| Identity::new(last.origin.id, last.origin.generation.saturating_add(1)));
+
+        // The next page begins where the shorter of the two has ended.
+        let own_rest = self.walk.own_rest;
+        let entries = &mut page.entries().take_while(|entry| own_rest.is_none_or(|rest| entry.origin < rest));
+        if let Some(request) = self.request_missing(cx, from, entries, self.walk.position) {
+            self.advance_walk(cx, request, rest);
+        }
+    }
+
+    /// Handles a digest. From the walk's peer it is the answer of an older version.
+    pub(in crate::broadcast) fn handle_digest(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        digest: List<'_, Announcement>,
+    ) {
+        if self.walk.peer.as_ref() != Some(from.addr) {
+            self.handle_announcements(cx, from, &mut digest.iter());
+        } else if let Some(request) = self.request_missing(cx, from, &mut digest.iter(), self.walk.position) {
+            if self.walk.own_rest.is_none() && request.messages > MAX_SMALL_RESPONSE_MESSAGES {
+                self.begin_walk_after(cx, request);
+            } else {
+                self.advance_walk(cx, request, None);
+            }
+        }
+    }
+
+    /// Handles a digest that asks for this node's in return.
+    pub(in crate::broadcast) fn handle_compare(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        digest: List<'_, Announcement>,
+    ) {
+        self.handle_announcements(cx, from, &mut digest.iter());
+        if self.walk.has_cursor_in_packet {
+            return;
+        }
+        if self.log.has_former_to_announce() {
+            self.intents.push(cx.stats, Target::answer(from), Intent::FormerDigest);
+        }
+        self.intents.push(cx.stats, Target::answer(from), Intent::Digest { wants_answer: false });
+    }
+
+    /// Handles entries from outside of this node's walk. If they show many missing messages, there are probably more.
+    fn handle_announcements(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        entries: &mut dyn Iterator<Item = Announcement>,
+    ) {
+        let Some(request) = self.request_missing(cx, from, entries, None) else { return };
+        if request.messages > MAX_SMALL_RESPONSE_MESSAGES && cx.now >= self.walk.lost_at {
+            self.begin_walk_after(cx, request);
+        }
+    }
+
+    fn begin_walk_after(&mut self, cx: &mut Cx<'_, P>, request: Request<P>) {
+        self.walk.position = request.rest;
+        self.walk.idle_pages = 0;
+        self.ask_for_page(cx, request.to, request.messages);
+    }
+
+    /// Goes on at the first message that the request or one of the two pages has left out, if there is one.
+    fn advance_walk(&mut self, cx: &mut Cx<'_, P>, request: Request<P>, rest: Option<Identity>) {
+        let walk = &mut self.walk;
+        walk.idle_pages = walk.idle_pages.saturating_add(u32::from(request.messages == 0));
+        let unlisted = rest.into_iter().chain(walk.own_rest).min().map(|origin| MessageId::new(origin, 0));
+        let next = request.rest.or(unlisted);
+        if next > walk.position {
+            walk.position = next;
+            self.ask_for_page(cx, request.to, request.messages);
+        } else {
+            walk.end(cx.now);
+        }
+    }
+
+    /// Writes a cursor, and this node's page from there on.
+    pub(in crate::broadcast) fn write_compare(&mut self, cursor: Cursor, packet: &mut Writer<'_>) {
+        _ = packet.section(tag::MESSAGE_CURSOR, |w| cursor.write(w));
+        let mut entries = self.log.digest_from(cursor.start).take(MAX_PULLED);
+        let mut written = 0;
+        _ = packet.section(tag::MESSAGE_COMPARE, |w| {
+            written = w.items(|w| entries.next().map_or(Ok(false), |entry| entry.write(w).map(|()| true)));
+            Ok(())
+        });
+        if cursor.token == self.walk.token {
+            self.walk.own_rest = self.log.digest_from(cursor.start).nth(written).map(|entry| entry.origin);
+        }
+    }
+
+    /// Writes the page that a member has asked for, once the messages for that member have left.
+    pub(in crate::broadcast) fn write_page(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        to: &Target<P>,
+        cursor: Cursor,
+        packet: &mut Writer<'_>,
+    ) {
+        let is_ahead = |(target, intent): &(Target<P>, Intent)| {
+            target.addr == to.addr && matches!(intent, Intent::Messages(_) | Intent::Names(_))
+        };
+        if self.intents.queue_of(to.lane, &Intent::Page(cursor)).any(is_ahead) {
+            return self.intents.push(cx.stats, to.clone(), Intent::Page(cursor));
+        }
+        let remaining = self.log.digest_from(cursor.start).take(MAX_PULLED + 1).count() as u8;
+        let entries = &mut self.log.digest_from(cursor.start).take(MAX_PULLED);
+        _ = packet.section(tag::MESSAGE_PAGE, |w| Page::write(cursor.token, remaining, entries, w));
+    }
+}
