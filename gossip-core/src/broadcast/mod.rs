@@ -72,6 +72,7 @@ use self::push::flights::Flights;
 use self::push::lazy::Lazy;
 use self::receipts::Receipts;
 use self::receipts::sampling::Samples;
+use self::receipts::tokens::Tokens;
 use self::topics::Topics;
 use self::topics::fetch::Fetches;
 use self::tree::Tree;
@@ -185,6 +186,7 @@ pub(crate) struct Broadcast<P> {
     /// Announcements of message ids, and the announced messages that are missing here.
     lazy: Lazy,
     receipts: Receipts,
+    tokens: Tokens,
     samples: Samples,
     gossip: Gossip,
     order: Order,
@@ -225,6 +227,7 @@ impl<P: Peer> Broadcast<P> {
             flights: Flights::new(),
             lazy: Lazy::new(),
             receipts: Receipts::default(),
+            tokens: Tokens::new(rng),
             samples: Samples::default(),
             gossip: Gossip::new(rng, now, config),
             order: Order::default(),

@@ -6,6 +6,7 @@ use core::time::Duration;
 use gossip_collections::VecDeque;
 
 use super::state::{Flow, Repair};
+use crate::broadcast::receipts::tokens::Tokens;
 use crate::broadcast::{Broadcast, Intent, MessageId};
 use crate::event::Event;
 use crate::identity::NodeId;
@@ -22,8 +23,6 @@ const MAX_REPAIRS: usize = 4;
 const MAX_PACKETS: usize = 48;
 /// Time after which a repair without a further report makes room for another one.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(1);
-/// The token of the request for a receipt that follows a question. Versions up to 0.1.3 answer only that request.
-const RECEIPT_TOKEN: u16 = 0xf10e;
 
 impl<P: Peer> Broadcast<P> {
     pub(super) fn handle_report(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, report: &Report<'_>) {
@@ -85,7 +84,8 @@ impl<P: Peer> Broadcast<P> {
         let confirmed = if follower.is_awaited() { follower.received.max(window.released) } else { follower.received };
         let question = Question { token: follower.token, confirmed, released: window.released, mark: window.mark };
         if packet.section(tag::FLOW_QUESTION, |w| question.write(w)).is_ok() && follower.dropped.is_none() {
-            _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::ask(RECEIPT_TOKEN, &[ShortId(0)], w));
+            // Versions up to 0.1.3 answer only this request.
+            _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::ask(Tokens::FLOW, &[ShortId(0)], w));
         }
     }
 
@@ -117,7 +117,7 @@ impl<P: Peer> Broadcast<P> {
     ) -> bool {
         let Flow { followers, window, .. } = &mut self.flow;
         let older = followers.get_mut(&from.sender.id).filter(|follower| follower.dropped.is_none());
-        if let (Some(follower), Receipt::Answer { token: RECEIPT_TOKEN, .. }) = (older, receipt) {
+        if let (Some(follower), Receipt::Answer { token: Tokens::FLOW, .. }) = (older, receipt) {
             let report = Report { token: 0, received: window.mark, unread: 0, dropped: 0, wanted: &[] };
             follower.on_report(cx.now, window, &report);
             self.flow.review_soon(cx.now);

@@ -47,8 +47,8 @@ pub(crate) struct MessageHandOver {
     payloads: BTreeMap<ShortId, Payload>,
     /// The first place of the history that was not looked at.
     next_place: MessagePlace,
-    /// The token of the first question. The others have the following ones.
-    first_token: u16,
+    /// The token of each question.
+    tokens: Vec<u16>,
     resends_left: usize,
     /// The live heirs that have answered. Each of them has to get the payloads, because other members only cache these.
     answering: HeirSet,
@@ -80,9 +80,7 @@ impl MessageHandOver {
         }
         self.messages[known..].reverse();
         self.next_place = places.end;
-        if known == 0 {
-            self.first_token = cx.rng.u32() as u16;
-        }
+        self.tokens.resize_with(self.messages.len().div_ceil(MAX_RECEIPT), || broadcast.tokens.take());
     }
 
     pub(crate) fn unconfirmed(&self) -> usize {
@@ -113,7 +111,7 @@ impl MessageHandOver {
             let is_open = |message: &Pending| message.holders & heir == 0 || self.lacks_payload(heir, message);
             let open = questions.filter(|(_, chunk)| chunk.iter().any(is_open));
             for (number, chunk) in open.take(if has_room { QUESTIONS_PER_ROUND } else { 1 }) {
-                let token = self.first_token.wrapping_add(number as u16);
+                let token = self.tokens[number];
                 let ids = chunk.iter().map(|message| message.short).collect();
                 broadcast.intents.push(cx.stats, to.clone(), Intent::Question(token, ids));
             }
@@ -149,7 +147,7 @@ impl MessageHandOver {
         receipt: &Receipt<'_>,
     ) -> bool {
         let Receipt::Answer { token, bits } = receipt else { return false };
-        let number = usize::from(token.wrapping_sub(self.first_token));
+        let Some(number) = self.tokens.iter().position(|asked| asked == token) else { return false };
         let Some(chunk) = self.messages.chunks_mut(MAX_RECEIPT).nth(number) else { return false };
         self.answering |= heir;
 

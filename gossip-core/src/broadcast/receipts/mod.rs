@@ -3,6 +3,7 @@
 pub(super) mod coverage;
 pub(super) mod hand_over;
 pub(super) mod sampling;
+pub(super) mod tokens;
 
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
@@ -73,9 +74,8 @@ pub(crate) struct Receipts {
     surveys: Vec<Running>,
     /// Own messages that nobody has acknowledged: when to look again, the place, and how often members were asked.
     watched: BinaryHeap<Reverse<(Instant, MessagePlace, u8)>>,
-    /// Messages that members were last asked about. The first question had the number `token`, the next one more.
-    orphans: Vec<MessagePlace>,
-    token: u16,
+    /// The last questions about messages that were sent without a neighbour, each with its token.
+    orphans: Vec<(u16, Vec<MessagePlace>)>,
 }
 
 impl Receipts {
@@ -163,17 +163,17 @@ impl<P: Peer> Broadcast<P> {
             }
         }
         if !orphans.is_empty() {
-            self.ask_for_orphans(cx, orphans);
+            self.ask_for_orphans(cx, &orphans);
         }
     }
 
     /// Asks a few members about messages that were sent to random members and that nobody has acknowledged.
-    fn ask_for_orphans(&mut self, cx: &mut Cx<'_, P>, orphans: Vec<MessagePlace>) {
+    fn ask_for_orphans(&mut self, cx: &mut Cx<'_, P>, orphans: &[MessagePlace]) {
         let rows = cx.table.pick(cx.rng, cx.config.broadcast.fanout, |_| true);
-        self.receipts.token =
-            self.receipts.token.wrapping_add(self.receipts.orphans.len().div_ceil(MAX_RECEIPT) as u16);
-        for (at, chunk) in orphans.chunks(MAX_RECEIPT).enumerate() {
-            let token = self.receipts.token.wrapping_add(at as u16);
+        self.receipts.orphans.clear();
+        for chunk in orphans.chunks(MAX_RECEIPT) {
+            let token = self.tokens.take();
+            self.receipts.orphans.push((token, chunk.to_vec()));
             // A message that has left the history keeps its position in the question.
             let short = |place: &MessagePlace| self.log.history.short(*place).unwrap_or(ShortId(0));
             let ids: SmallVec<[ShortId; 1]> = chunk.iter().map(short).collect();
@@ -181,7 +181,6 @@ impl<P: Peer> Broadcast<P> {
                 self.intents.push(cx.stats, to_row(cx, *row), Intent::Question(token, ids.clone()));
             }
         }
-        self.receipts.orphans = orphans;
     }
 
     pub(super) fn survey(&mut self, cx: &mut Cx<'_, P>, id: MessageId, survey: Survey) -> Result<(), BroadcastError> {
@@ -199,7 +198,9 @@ impl<P: Peer> Broadcast<P> {
         });
         let asked: Vec<Asked> = asked.collect();
         let coverage = Coverage { have: 0, asked: asked.len(), members: others };
-        let (token, ends, share_ppm) = (cx.rng.u32() as u16, cx.now + survey.within, survey.share_ppm);
+        let token = self.tokens.take();
+        let ends = cx.now + survey.within;
+        let share_ppm = survey.share_ppm;
         let next = if asked.is_empty() { cx.now } else { next };
         let running = Running { id, short, token, share_ppm, ends, next, asked, done: false, coverage };
         self.receipts.surveys.push(running);
@@ -242,8 +243,8 @@ impl<P: Peer> Broadcast<P> {
                 survey.next = cx.now;
             }
         }
-        let chunk = usize::from(token.wrapping_sub(self.receipts.token));
-        for (at, place) in self.receipts.orphans.chunks(MAX_RECEIPT).nth(chunk).into_iter().flatten().enumerate() {
+        let Some((_, orphans)) = self.receipts.orphans.iter().find(|(asked, _)| *asked == token) else { return };
+        for (at, place) in orphans.iter().enumerate() {
             if bits.get(at / 8).is_some_and(|byte| byte >> (at % 8) & 1 == 1) {
                 self.log.history.acknowledge(*place);
             }

@@ -59,8 +59,7 @@ impl<P: Peer> Broadcast<P> {
         }
         if let Some(row) = cx.table.sample(cx.rng, 1, |_| true).first() {
             self.samples.asked = Some(cx.now);
-            // Questions about orphans have tokens near their counter. Neither kind may take the answers of the other.
-            let token = self.receipts.token ^ 0x8000;
+            let token = self.tokens.take();
             self.samples.open = Some(token);
             let question = Intent::Question(token, SmallVec::from_slice(&[flight.short]));
             self.intents.push(cx.stats, to_row(cx, *row), question);
