@@ -113,15 +113,15 @@ pub struct Node<P: Peer> {
     shared: Shared<P>,
     #[cfg(feature = "sealed")]
     seal: Option<alloc::boxed::Box<Seal<P>>>,
-    membership: Membership<P>,
+    membership: Part<Membership<P>>,
     relay: Relay<P>,
     relay_hooks: Option<&'static RelayHooks<P>>,
     #[cfg(feature = "direct")]
-    direct: direct::DirectState<P>,
+    direct: Part<direct::DirectState<P>>,
     #[cfg(feature = "broadcast")]
-    broadcast: broadcast::Broadcast<P>,
+    broadcast: Part<broadcast::Broadcast<P>>,
     #[cfg(feature = "kv")]
-    kv: kv::KvState<P>,
+    kv: Part<kv::KvState<P>>,
     #[cfg(feature = "kv")]
     renewal: Renewal,
     #[cfg(feature = "kv")]
@@ -132,6 +132,21 @@ pub struct Node<P: Peer> {
     monitor: MonitorState,
     #[cfg(any(feature = "broadcast", feature = "kv"))]
     hand_over: Option<alloc::boxed::Box<hand_over::HandOver<P>>>,
+}
+
+/// A protocol's state. It is on the heap, because each move of a node would leave a copy in pages of the stack. Without
+/// `std` it stays in the node, because firmware has sized its heap for that.
+#[cfg(feature = "std")]
+type Part<T> = alloc::boxed::Box<T>;
+#[cfg(not(feature = "std"))]
+type Part<T> = T;
+
+#[cfg_attr(feature = "std", inline(never))]
+fn part<T>(make: impl FnOnce() -> T) -> Part<T> {
+    let part = make();
+    #[cfg(feature = "std")]
+    let part = alloc::boxed::Box::new(part);
+    part
 }
 
 /// State that all protocols of a node share.
@@ -217,15 +232,15 @@ impl<P: Peer> Node<P> {
         let mut node = Self {
             #[cfg(feature = "sealed")]
             seal: None,
-            membership: Membership::new(now, &config.membership, &mut rng),
+            membership: part(|| Membership::new(now, &config.membership, &mut rng)),
             relay: Relay::new(),
             relay_hooks: None,
             #[cfg(feature = "direct")]
-            direct: direct::DirectState::new(&config),
+            direct: part(|| direct::DirectState::new(&config)),
             #[cfg(feature = "broadcast")]
-            broadcast: broadcast::Broadcast::new(&mut rng, now, &config.broadcast),
+            broadcast: part(|| broadcast::Broadcast::new(&mut rng, now, &config.broadcast)),
             #[cfg(feature = "kv")]
-            kv: kv::KvState::new(now, &config.kv, &key, key.body(&seed) as u16),
+            kv: part(|| kv::KvState::new(now, &config.kv, &key, key.body(&seed) as u16)),
             #[cfg(feature = "kv")]
             renewal: Renewal::default(),
             #[cfg(feature = "kv")]

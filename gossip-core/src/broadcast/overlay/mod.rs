@@ -3,6 +3,7 @@
 
 pub(super) mod estimate;
 pub(super) mod links;
+pub(super) mod rest;
 pub(crate) mod slots;
 pub(super) mod spacing;
 pub(super) mod tries;
@@ -75,7 +76,10 @@ pub(crate) struct Overlay {
     /// Number of members measured so far.
     pub(crate) measured: usize,
     pub(crate) next_upkeep: Instant,
-    pub(crate) next_measure: Instant,
+    /// From this time on, any timer of the node may begin the next upkeep early. That saves a wake-up.
+    early_upkeep: Instant,
+    measured_at: Instant,
+    pub(crate) rest: rest::Rest,
     /// Number of unanswered membership pings at the last look.
     pub(crate) misses: u64,
     /// When a link was last lost.
@@ -101,7 +105,9 @@ impl Overlay {
             questions: SmallVec::new(),
             measured: 0,
             next_upkeep: now,
-            next_measure: now,
+            early_upkeep: now,
+            measured_at: now,
+            rest: rest::Rest::default(),
             misses: 0,
             lost_link: None,
             late_answer: None,

@@ -4,6 +4,7 @@
 use core::time::Duration;
 
 use super::links::{Choice, Link};
+use super::rest::{PERIOD, RESTING_PERIOD};
 use super::slots::{LinkSlot, Slots};
 use super::{Candidate, MAX_QUESTIONS};
 use crate::broadcast::Broadcast;
@@ -18,8 +19,6 @@ const UPKEEP: Duration = Duration::from_secs(1);
 /// Interval between measurements until enough members are measured, and number of members measured at once.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(200);
 const MEASURED_AT_ONCE: usize = 4;
-/// Interval between measurements after that, because members join and paths change.
-const REMEASURE_INTERVAL: Duration = Duration::from_secs(10);
 /// Number of measured members from which the nearest one is good enough for the time being.
 const MIN_MEASURED: usize = 8;
 /// Time after which a node without a path to the root wants one more link, as a multiple of the timeout of its slowest
@@ -29,17 +28,19 @@ pub(crate) const LOST: u32 = 2;
 const FAST_REPAIR_TIME: Duration = Duration::from_secs(2);
 /// Time after which a node with a place in the tree stops hurrying to find further links.
 const FAST_SEEK_TIME: Duration = Duration::from_secs(20);
-/// Time after which a silent link is checked.
-const IDLE_CHECK_DELAY: Duration = Duration::from_secs(25);
+/// Time after which a silent link is checked. Each round of the tree is heard on all links.
+const IDLE_CHECK_DELAY: Duration = RESTING_PERIOD.saturating_add(PERIOD);
 
 impl<P: Peer> Broadcast<P> {
     pub(in crate::broadcast) fn look_after_links(&mut self, cx: &mut Cx<'_, P>) {
         self.heed_membership(cx);
         self.repeat_questions(cx);
         self.repeat_checks(cx);
-        if cx.now < self.overlay.next_upkeep {
+        if cx.now < self.overlay.next_upkeep.min(self.overlay.early_upkeep) {
             return;
         }
+        self.overlay.rest.update(cx.now, cx.table.fingerprint(), self.flights.last());
+        self.tree.schedule_round(cx.now, &self.overlay.rest);
         self.drop_the_dead(cx);
         let others = cx.table.live().len().saturating_sub(1);
         let measuring = self.measure(cx, others);
@@ -51,13 +52,15 @@ impl<P: Peer> Broadcast<P> {
             (false, true) => {
                 let wait = cx.table.typical_response_timeout() * self.overlay.restraint() * self.overlay.reluctance();
                 // There may be nobody to ask for many seconds, as while a member that lags is measured.
-                wait.clamp(if has_asked { Duration::ZERO } else { MEASURE_INTERVAL }, REMEASURE_INTERVAL)
+                wait.clamp(if has_asked { Duration::ZERO } else { MEASURE_INTERVAL }, PERIOD)
             }
             (false, false) => UPKEEP,
         };
         let wait = if self.seeks_in_vain(cx.now, seeking) { wait.max(UPKEEP) } else { wait };
         let jitter = cx.rng.below(wait.as_micros() as usize / 4) as u64;
-        self.overlay.next_upkeep = cx.now + (wait - Duration::from_micros(jitter));
+        self.overlay.early_upkeep = cx.now + (wait - Duration::from_micros(jitter));
+        let slack = if measuring || seeking { Duration::ZERO } else { UPKEEP / 2 };
+        self.overlay.next_upkeep = self.overlay.early_upkeep + slack;
     }
 
     /// Notes whether links are missing. Returns whether that has long been so, and this node can do without them. The
@@ -107,10 +110,11 @@ impl<P: Peer> Broadcast<P> {
     fn measure(&mut self, cx: &mut Cx<'_, P>, others: usize) -> bool {
         let goal = cx.config.broadcast.candidates.min(others.saturating_sub(self.links.len()));
         let measuring = self.overlay.measured < goal;
-        if !measuring && cx.now < self.overlay.next_measure {
+        // Measurements go on after that, because members join and paths change.
+        if !measuring && cx.now < self.overlay.rest.next_after(self.overlay.measured_at) {
             return false;
         }
-        self.overlay.next_measure = cx.now + REMEASURE_INTERVAL;
+        self.overlay.measured_at = cx.now;
         let count = if measuring { MEASURED_AT_ONCE } else { 1 };
         for row in cx.table.pick(cx.rng, count, |row| !self.is_engaged(row)) {
             if self.overlay.questions.len() < MAX_QUESTIONS {

@@ -222,6 +222,16 @@ impl Flights {
         self.ack_timers.push(Reverse(AckTimer { at, place, slot, bytes_ahead: 0 }));
     }
 
+    /// Stops the next timers if their acks have come, so that they do not wake the node.
+    pub(crate) fn stop_answered_timers(&mut self) {
+        while let Some(Reverse(AckTimer { place, slot, .. })) = self.ack_timers.peek().copied() {
+            if self.get_mut(place).is_some_and(|flight| flight.pending.contains(slot)) {
+                return;
+            }
+            self.ack_timers.pop();
+        }
+    }
+
     /// Takes a lost copy out of the window, which may shrink.
     pub(crate) fn handle_loss(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot) {
         let flight = self.get_mut(place).filter(|flight| flight.in_flight.contains(slot));

@@ -19,6 +19,10 @@ use crate::time::{Instant, earliest};
 use crate::wire::broadcast::ShortId;
 use crate::wire::{List, tag};
 
+/// Minimum time between two rounds of announcements while the tree loses nothing. Those of many messages share a packet.
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+/// Time after a loss for which rounds do not wait for that.
+const LOSS_MEMORY: Duration = Duration::from_secs(5);
 /// Minimum delay of announcements under load, when messages wait in queues for longer than they travel.
 const LOADED_DELAY: Duration = Duration::from_secs(3);
 /// Maximum number of recent messages that a new neighbour is asked about, and the same under load.
@@ -56,6 +60,9 @@ struct Announcer {
 #[derive(Debug)]
 pub(crate) struct Lazy {
     announce_at: Option<Instant>,
+    /// The end of the pause after the last round, and the time until which there are no such pauses.
+    pause_ends: Instant,
+    lossy_until: Instant,
     missing: BTreeMap<ShortId, Missing>,
     each: [u16; MAX_LINKS],
     /// Time from the first announcement of a message until the tree brings it.
@@ -71,6 +78,8 @@ impl Lazy {
     pub(crate) fn new() -> Self {
         Self {
             announce_at: None,
+            pause_ends: Instant::ZERO,
+            lossy_until: Instant::ZERO,
             missing: BTreeMap::new(),
             each: [0; MAX_LINKS],
             lag: RoundTrip::default(),
@@ -86,11 +95,22 @@ impl Lazy {
 
     #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.announce_at, self.next_graft])
+        earliest([self.next_round(), self.next_graft])
+    }
+
+    fn next_round(&self) -> Option<Instant> {
+        self.announce_at.map(|at| at.max(self.pause_ends))
+    }
+
+    /// Notes that the tree has failed to bring a message to this node or to a neighbour.
+    pub(crate) fn note_loss(&mut self, now: Instant) {
+        self.pause_ends = self.pause_ends.min(now);
+        self.lossy_until = now + LOSS_MEMORY;
     }
 
     /// Brings the next announcements forward after a loss, because other neighbours may lack the message as well.
     pub(crate) fn announce_sooner<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
+        self.note_loss(cx.now);
         let soon = cx.now + at_random(cx, timing::reach(cx.table) * 2 / 5);
         self.announce_at = self.announce_at.map(|at| at.min(soon));
     }
@@ -206,10 +226,13 @@ impl<P: Peer> Broadcast<P> {
 
     /// Announces messages that are old enough to neighbours that are not known to have them.
     pub(in crate::broadcast) fn announce(&mut self, cx: &mut Cx<'_, P>) {
-        if self.lazy.announce_at.is_none_or(|at| at > cx.now) {
+        if self.lazy.next_round().is_none_or(|at| at > cx.now) {
             return;
         }
         self.lazy.announce_at = None;
+        if cx.now >= self.lazy.lossy_until && !cx.table.loss.is_high() && !self.tree.load.is_high() {
+            self.lazy.pause_ends = cx.now + ROUND_INTERVAL;
+        }
         let mut left = false;
         let delay = self.announced_after(cx);
         let mut notes: SmallVec<[(LinkSlot, ShortId); 16]> = SmallVec::new();
@@ -350,6 +373,7 @@ impl<P: Peer> Broadcast<P> {
         }
         for (slot, id) in asked {
             cx.stats.broadcast_grafts += 1;
+            self.lazy.note_loss(cx.now);
             self.send_control(cx, slot, tag::GRAFT, id);
         }
     }

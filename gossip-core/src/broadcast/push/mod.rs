@@ -176,6 +176,7 @@ impl<P: Peer> Broadcast<P> {
         let Some(place) = self.log.history.find_short(id) else { return };
         let Some(class) = self.log.history.class(place) else { return };
         if self.try_count_graft(cx, slot, place) && self.flights.retransmissions.try_spend_budget() {
+            self.lazy.note_loss(cx.now);
             // Measure the round trip of the next ack from now, not from an earlier attempt.
             self.flights.retransmissions.record_attempt(cx.now, place, slot, None);
             // The request shows that any earlier copy was lost. Stop counting that copy against the send window.
@@ -288,6 +289,7 @@ impl<P: Peer> Broadcast<P> {
         if flight.pending.contains(slot) {
             flight.pending.remove(slot);
             self.on_awaited_ack(cx, slot, place);
+            self.flights.stop_answered_timers();
         } else if let Some(rtt) = self.flights.retransmissions.on_duplicate_ack(place, slot) {
             // A second ack shows that both copies arrived. The retransmission was spurious, so lengthen the timeout.
             self.flights.retransmissions.on_spurious_retransmission(rtt, link.path.timeout());

@@ -20,6 +20,7 @@ use gossip_collections::SmallVec;
 
 use self::load::Load;
 use super::overlay::links::{Link, Links};
+use super::overlay::rest::Rest;
 use super::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
 use super::overlay::spacing::Spacing;
 use super::overlay::upkeep::LOST;
@@ -30,8 +31,6 @@ use crate::protocol::{Cx, Target};
 use crate::time::Instant;
 use crate::wire::overlay::Advert;
 
-/// Interval between rounds that the root begins by itself.
-const ROUND: Duration = Duration::from_secs(10);
 /// Minimum time between rounds that somebody asks for. It doubles from one to the next. This and the following two
 /// times are multiples of the timeout of the slowest link, so that they follow the network.
 const MIN_ROUND_INTERVAL: u32 = 2;
@@ -66,8 +65,9 @@ pub(crate) struct Tree {
     route: Option<Route>,
     /// Newest round followed, and this node's shortest distance in it. A neighbour with a shorter one is not below.
     feasible: (u16, u32),
-    /// Last round that this node began as the root, and when the next one begins.
+    /// Last round that this node began as the root, when that was, and when the next one begins.
     own_round: u16,
+    last_round: Instant,
     next_round: Instant,
     /// Since when neighbours have known of a newer round than the parent.
     stale_since: Option<Instant>,
@@ -116,6 +116,7 @@ impl Tree {
             route: None,
             feasible: (0, u32::MAX),
             own_round: 0,
+            last_round: now,
             next_round: now,
             stale_since: None,
             lost_since: None,
@@ -129,6 +130,11 @@ impl Tree {
             load: Load::default(),
             dirty: false,
         }
+    }
+
+    /// Brings the next round forward if the rest is over.
+    pub(crate) fn schedule_round(&mut self, now: Instant, rest: &Rest) {
+        self.next_round = self.next_round.min(rest.next_after(self.last_round).max(now));
     }
 
     /// Whether this node has a path to the root.
@@ -356,7 +362,8 @@ impl<P: Peer> Broadcast<P> {
         if route.root == me && (cx.now >= self.tree.next_round || !is_root(&self.tree)) {
             self.tree.own_round = self.tree.next_round(me, &self.links);
             route.round = self.tree.own_round;
-            self.tree.next_round = cx.now + ROUND;
+            self.tree.last_round = cx.now;
+            self.tree.next_round = self.overlay.rest.next_after(cx.now);
             self.tree.hurry = false;
         }
         if route.distance.is_none() {
