@@ -3,11 +3,12 @@
 import asyncio
 import contextlib
 import os
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 
 from .meters import Step, processor_cost, processor_seconds, repeat
-from .servers import Gossip, Library, Nats
+from .servers import HOST, Gossip, Library, Nats
 from .trial import Figure, Row, Trial
 
 Bus = Gossip | Library | Nats
@@ -63,6 +64,25 @@ async def _attach_library(
     return publish
 
 
+async def _pipelined(bus: Gossip, member: int, stack: contextlib.AsyncExitStack) -> Publish:
+    """Returns a function that writes one request for each payload, and then reads all responses."""
+    reader, writer = await asyncio.open_connection(HOST, bus.client_ports[member])
+    stack.callback(writer.close)
+    head = f"POST /v1/publish HTTP/1.1\r\nhost: {HOST}\r\ncontent-type: application/json\r\n".encode()
+
+    async def publish(payloads: list[bytes]) -> None:
+        bodies = [b'{"topic":"t","payload":"%b"}' % payload for payload in payloads]
+        writer.write(b"".join(b"%bcontent-length: %d\r\n\r\n%b" % (head, len(body), body) for body in bodies))
+        for _ in bodies:
+            response = await reader.readuntil(b"\r\n\r\n")
+            [length] = re.findall(rb"content-length: (\d+)", response)
+            body = await reader.readexactly(int(length))
+            if not response.startswith(b"HTTP/1.1 200"):
+                raise ConnectionError(f"the agent has refused a message: {body!r}")
+
+    return publish
+
+
 async def _attach(bus: Bus, member: int, heard: Callable[[], None], stack: contextlib.AsyncExitStack) -> Publish:
     """Subscribes at a member until the stack ends. Returns a function that publishes there."""
     if isinstance(bus, Library):
@@ -93,7 +113,7 @@ async def _attach(bus: Bus, member: int, heard: Callable[[], None], stack: conte
 
 @contextlib.asynccontextmanager
 async def clients(
-    bus: Bus, length: int, batch: int, ahead: int | None
+    bus: Bus, length: int, batch: int, ahead: int | None, *, pipelines: bool = False
 ) -> AsyncIterator[tuple[Subscribers, list[Step]]]:
     """Each publisher sends batches, and stays at most `ahead` messages ahead of the slowest subscriber."""
     subscribers, payloads = Subscribers(bus.size), [os.urandom(length // 2).hex().encode() for _ in range(batch)]
@@ -107,13 +127,17 @@ async def clients(
 
     async with contextlib.AsyncExitStack() as stack:
         publishers = [await _attach(bus, member, partial(subscribers.count, member), stack) for member in bus.members]
+        if pipelines and isinstance(bus, Gossip):
+            publishers = [await _pipelined(bus, 0, stack)]
         # NATS tells the other servers of a subscription after it has confirmed it.
         await asyncio.sleep(0.1)
         yield subscribers, [partial(step, publish) for publish in publishers]
 
 
-async def _paced(length: int, batch: int, ahead: int, publishers: int, bus: Bus, seconds: float) -> Figure:
-    async with clients(bus, length, batch, ahead) as (subscribers, steps):
+async def _paced(
+    length: int, batch: int, ahead: int, publishers: int, bus: Bus, seconds: float, *, pipelines: bool = False
+) -> Figure:
+    async with clients(bus, length, batch, ahead, pipelines=pipelines) as (subscribers, steps):
 
         async def drain() -> None:
             if lost := await subscribers.catch_up():
@@ -143,6 +167,11 @@ TRIALS = [
         ],
         "Messages: the time is for one delivery, with a subscriber at each member. A publisher sends 32, 8 or 1 at a "
         "time, in one request or with one flush, and stays at most 512, 128 or 8 messages ahead of the subscribers.",
+    ),
+    Trial(
+        lambda: [Gossip(8), Nats(8)],
+        [Row("messages of 100 B, a request for each", "µs", partial(_paced, *_SIZES["100 B"], 1, pipelines=True))],
+        "A request for each: one client pipelines 32 requests to `POST /v1/publish`.",
     ),
     Trial(
         lambda: [Gossip(8, settles=False), Nats(8)],

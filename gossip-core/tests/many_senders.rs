@@ -38,7 +38,7 @@ fn publish_during_cut(cluster: &mut Cluster, senders: RangeInclusive<u64>, secon
 }
 
 fn messages(cluster: &Cluster, at: u64) -> u64 {
-    cluster.events[&at].iter().filter(|event| matches!(event, Event::Message(_))).count() as u64
+    cluster.events[&at].iter().filter(|event| matches!(event, Event::Broadcast(_))).count() as u64
 }
 
 fn gaps(cluster: &Cluster, at: u64) -> u64 {

@@ -40,8 +40,8 @@ class Workload:
 
 
 @contextlib.asynccontextmanager
-async def _messages(cluster: Gossip) -> AsyncIterator[Clients]:
-    async with messages.clients(cluster, length=100, batch=32, ahead=0) as (_, publishers):
+async def _messages(cluster: Gossip, *, pipelines: bool = False) -> AsyncIterator[Clients]:
+    async with messages.clients(cluster, length=100, batch=32, ahead=0, pipelines=pipelines) as (_, publishers):
         yield Clients(publishers[0])
 
 
@@ -61,6 +61,7 @@ async def _agreed_writes(cluster: Gossip) -> AsyncIterator[Clients]:
 WORKLOADS = {
     "delivery": Workload(_messages, members=8, rounds=150, counts_deliveries=True),
     "delivery with a disk": Workload(_messages, members=8, rounds=150, disks=True, counts_deliveries=True),
+    "pipelined delivery": Workload(partial(_messages, pipelines=True), members=8, rounds=150, counts_deliveries=True),
     "key in a batch": Workload(partial(_keys, 32), members=5, rounds=15),
     "key alone": Workload(partial(_keys, 1), members=5, rounds=100),
     "agreed write": Workload(_agreed_writes, members=3, rounds=200, profiled=3, disks=True),

@@ -1,4 +1,4 @@
-"""Measures gossip-mesh beside memberlist, foca, chitchat, iroh-gossip, libp2p's gossipsub and Serf.
+"""Measures the tokio adapter beside memberlist, foca, chitchat, iroh-gossip and gossipsub, and the agent beside Serf.
 
 Each member is a process. The clusters of all sides run at the same time, in a new network namespace that has only the
 loopback device. They take turns for messages and keys. docs/benchmarks.md describes the settings and the rows.

@@ -18,7 +18,7 @@ from launcher import isolate_network, run
 from . import __doc__ as manual
 from .cluster import MAX_MEMBERS, Cluster
 from .rows import TRIALS, Row
-from .sides import SERF, SIDES, Side
+from .sides import AGENT, SERF, SIDES, Side
 
 # The traffic of the joins ends within this time.
 _SETTLE_SECONDS = 15
@@ -116,10 +116,11 @@ class Comparison:
 
 def build(sides: Sequence[Side], target: str) -> None:
     """With --workspace the features do not depend on the choice of sides, so no crate is built twice."""
-    if programs := [f"--bin={side.program}" for side in sides if side is not SERF]:
-        run(
-            "cargo", "build", "--locked", "--release", "--workspace", f"--target-dir={target}", *dict.fromkeys(programs)
-        )
+    cargo = ["cargo", "build", "--locked", "--release", f"--target-dir={target}"]
+    if programs := [f"--bin={side.program}" for side in sides if side not in (AGENT, SERF)]:
+        run(*cargo, "--workspace", *dict.fromkeys(programs))
+    if AGENT in sides:
+        run(*cargo, "--manifest-path=../../gossip-cli/Cargo.toml")
 
 
 def main() -> int:

@@ -14,9 +14,9 @@ from pathlib import Path
 
 from launcher import START_TIMEOUT, Process
 
-from .connections import Connection, Event, SerfConnection
+from .connections import AgentConnection, Connection, Event, SerfConnection, Streams
 from .network import CONTROL_HOST, HOST, Network
-from .sides import SERF, Ability, Side
+from .sides import AGENT, SERF, Ability, Side
 
 MAX_MEMBERS = 128
 _JOIN_INTERVAL = 0.02
@@ -73,6 +73,9 @@ class Cluster:
         contacts = [f"{HOST}:{contact}" for contact in self._contacts(port)]
         if self.side is SERF:
             arguments = ["agent", f"-node={port}", f"-bind={bind}", f"-rpc-addr={control}", "-log-level=err"]
+        elif self.side is AGENT:
+            socket = self._logs / f"{port}.sock"
+            arguments = ["agent", f"--name={port}", f"--bind={bind}", f"--http={control}", f"--socket={socket}"]
         else:
             arguments = [control, str(len(self.ports)), bind, *contacts]
         process = Process([self.side.program, *arguments], log=self._logs / str(port), variables=self.side.variables)
@@ -80,11 +83,16 @@ class Cluster:
         self.processes[port] = process
 
         streams = await asyncio.wait_for(self._connect(port), START_TIMEOUT)
-        self.connections[port] = SerfConnection(*streams, contacts) if self.side is SERF else Connection(*streams)
+        if self.side is SERF:
+            self.connections[port] = SerfConnection(*streams, contacts)
+        elif self.side is AGENT:
+            self.connections[port] = AgentConnection(streams, await self._connect(port), contacts)
+        else:
+            self.connections[port] = Connection(*streams)
         self._cleanup.callback(self.connections[port].writer.close)
         self._cleanup.callback(asyncio.create_task(self._listen(port)).cancel)
 
-    async def _connect(self, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    async def _connect(self, port: int) -> Streams:
         while self.processes[port].exit_code() is None:
             with contextlib.suppress(ConnectionRefusedError):
                 return await asyncio.open_connection(CONTROL_HOST, port)

@@ -1,7 +1,9 @@
 """Gives commands to one member, and reads its events."""
 
 import asyncio
+import contextlib
 import itertools
+import json
 import re
 from collections.abc import AsyncIterator, Sequence
 
@@ -11,6 +13,7 @@ ID_DIGITS = 8
 
 # The kind, and a port or the number of a message.
 Event = tuple[str, int]
+Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 _SERF_EVENTS = {
     "EventMemberJoin": "up",
@@ -41,6 +44,50 @@ class Connection:
         async for line in self.reader:
             kind, subject = line.decode().split()
             yield kind, int(subject)
+
+
+class AgentConnection(Connection):
+    """The HTTP API of `gossip agent`. Events take a connection of their own."""
+
+    def __init__(self, commands: Streams, events: Streams, contacts: Sequence[str]) -> None:
+        super().__init__(*commands)
+        self._events = events
+        self._contacts = contacts
+        self._host, self._port = self.writer.get_extra_info("peername")
+        # HTTP/1.0 has no chunks, so each event is a line.
+        events[1].write(f"GET /v1/events HTTP/1.0\r\nhost: {self._host}\r\n\r\n".encode())
+
+    def _request(self, route: str, **fields: object) -> None:
+        """Nobody reads the response. A refusal shows as a missing member or delivery."""
+        body = json.dumps(fields)
+        headers = f"host: {self._host}\r\ncontent-type: application/json\r\ncontent-length: {len(body)}"
+        self.writer.write(f"{route} HTTP/1.1\r\n{headers}\r\n\r\n{body}".encode())
+
+    def start(self) -> None:
+        if self._contacts:
+            self._request("POST /v1/join", contacts=self._contacts)
+
+    def publish(self, payloads: Sequence[str]) -> None:
+        for payload in payloads:
+            self._request("POST /v1/publish", topic="t", payload=payload)
+
+    def set(self, value: str) -> None:
+        self._request("PUT /v1/key", key=str(self._port), value=value)
+
+    async def events(self) -> AsyncIterator[Event]:
+        reader, writer = self._events
+        with contextlib.closing(writer):
+            await reader.readuntil(b"\r\n\r\n")
+            async for line in reader:
+                match json.loads(line.strip() or "{}"):
+                    case {"event": "start"}:
+                        yield "started", self._port
+                    case {"event": "member", "change": "up" | "down" as change, "name": name}:
+                        yield change, int(name)
+                    case {"event": "key", "key": key}:
+                        yield "key", int(key)
+                    case {"event": "message", "payload": payload}:
+                        yield "message", int(payload[:ID_DIGITS])
 
 
 class SerfConnection(Connection):

@@ -32,10 +32,10 @@ class Network:
         """
         run("nft", "-f", "-", text=rules)
 
-    def bytes_sent(self) -> int:
-        """Includes the headers of IP, UDP and TCP."""
-        [count] = re.findall(r"bytes (\d+)", run("nft", f"list counter {self._table} sent"))
-        return int(count)
+    def sent(self) -> dict[str, int]:
+        """Returns `packets` and `bytes`. The bytes include the headers of IP, UDP and TCP."""
+        counts = re.findall(r"(packets|bytes) (\d+)", run("nft", f"list counter {self._table} sent"))
+        return {name: int(count) for name, count in counts}
 
     @contextlib.contextmanager
     def losing(self, percent: int) -> Iterator[None]:

@@ -31,21 +31,20 @@ Figures = dict[str, float]
 
 
 class Cost:
-    """The bytes and the processor time of all members, from now on."""
+    """The traffic and the processor time of all members, from now on."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._bytes = cluster.network.bytes_sent()
+        self._sent = cluster.network.sent()
         self._seconds = self._processor_seconds()
 
     def _processor_seconds(self) -> float:
         return sum(process.processor_seconds() for process in self._cluster.processes.values())
 
     def divided_by(self, count: float, unit: str) -> Figures:
-        return {
-            f"processor µs {unit}": 1e6 * (self._processor_seconds() - self._seconds) / count,
-            f"bytes {unit}": (self._cluster.network.bytes_sent() - self._bytes) / count,
-        }
+        figures = {f"processor µs {unit}": 1e6 * (self._processor_seconds() - self._seconds) / count}
+        sent = self._cluster.network.sent()
+        return figures | {f"{name} {unit}": (sent[name] - before) / count for name, before in self._sent.items()}
 
 
 class Deliveries:

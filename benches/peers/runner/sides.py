@@ -27,13 +27,16 @@ class Side:
     variables: Mapping[str, str] = field(default_factory=dict)
 
 
+AGENT = Side("gossip-agent", "gossip", Ability.ALL)
 SERF = Side("Serf", "serf", Ability.MEMBERS | Ability.MESSAGES | Ability.KEYS)
 
 SIDES = [
     Side("gossip", "peer-gossip", Ability.ALL),
     Side("memberlist", "peer-memberlist", Ability.MEMBERS | Ability.MESSAGES | Ability.KEYS),
     Side("foca", "peer-foca", Ability.MEMBERS | Ability.MESSAGES),
+    Side("foca-tuned", "peer-foca", Ability.MEMBERS | Ability.MESSAGES, variables={"TUNED": "1"}),
     Side("chitchat", "peer-chitchat", Ability.MEMBERS | Ability.KEYS),
+    AGENT,
     SERF,
     Side("gossip-encrypted", "peer-gossip", Ability.ALL, variables={"ENCRYPT": "1"}),
     Side("iroh-gossip", "peer-iroh-gossip", Ability.MESSAGES | Ability.STREAMS),

@@ -97,6 +97,7 @@ macro_rules! behaviours {
             a_payload_of_100_kib_is_delivered_once,
             a_payload_of_1_mb_is_delivered_once,
             keys_are_set_read_and_deleted_by_all,
+            a_waiting_publisher_gets_room_or_learns_that_the_node_has_stopped,
             who_publishes_too_fast_is_told_to_wait_and_nothing_is_lost,
             who_sends_to_a_full_inbox_waits_and_nothing_is_lost,
             a_slow_consumer_is_told_how_much_it_missed,

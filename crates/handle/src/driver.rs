@@ -138,6 +138,7 @@ impl<P: Peer> Turn<'_, P> {
         }
         self.state.layers.handle_timeout(self.state.node.node_mut(), self.now);
         self.state.startup.handle_timeout(self.state.node.node_mut(), self.now);
+        self.state.watchers.publishers.handle_timeout(self.now, &mut self.state.woken);
     }
 
     /// Takes a contact to resolve; call it after [`Turn::handle_timeout`]. Resolve it outside of the turn, and pass the
@@ -166,7 +167,10 @@ impl<P: Peer> Turn<'_, P> {
 
     /// As [`Turn::deadline`], in the node's time.
     pub fn next_timeout(&self) -> Option<Instant> {
-        let State { node, layers, startup, .. } = &*self.state;
-        [node.poll_timeout(), layers.poll_timeout(), startup.poll_timeout()].into_iter().flatten().min()
+        let State { node, layers, startup, watchers, .. } = &*self.state;
+        [node.poll_timeout(), layers.poll_timeout(), startup.poll_timeout(), watchers.publishers.retry_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }

@@ -212,7 +212,8 @@ impl<P: Peer> Handle<P> {
         Err(KvError::Leaving)
     }
 
-    /// Sends a message of [`Class::Normal`] to all other members.
+    /// Sends a message of [`Class::Normal`] to all other members. It is refused as busy where
+    /// [`Handle::publish_waiting`] waits.
     pub fn publish(&self, topic: &[u8], payload: &[u8]) -> Result<MessageId, BroadcastError> {
         self.publish_with(Class::Normal, topic, payload)
     }

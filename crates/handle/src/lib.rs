@@ -39,6 +39,7 @@ mod lifecycle;
 mod members;
 mod metrics;
 mod ports;
+mod publishing;
 mod readers;
 mod recorder;
 mod saving;

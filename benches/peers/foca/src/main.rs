@@ -1,9 +1,13 @@
 //! A member of foca with `Config::new_lan`, the postcard codec, and messages as custom broadcasts.
+//!
+//! With the variable `TUNED` it detects crashes and delivers messages about as fast as gossip does.
 
+use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashSet};
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use foca::{AccumulatingRuntime, BroadcastHandler, Config, Foca, Invalidates, OwnedNotification, PostcardCodec};
 use peer_control::{Command, Control, MessageId, Reporter, Result, message_id};
@@ -12,6 +16,11 @@ use rand::rngs::SmallRng;
 use serde::{Deserialize, Serialize};
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep_until};
+
+/// With the probe period of 1 s this is gossip's patience of 2.5 s.
+const TUNED_SUSPICION: Duration = Duration::from_millis(1500);
+/// Calls of `broadcast` for each new message. Each call sends it to three members.
+const TUNED_BROADCASTS: usize = 2;
 
 /// A member that was declared down joins again with the next generation.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -46,12 +55,13 @@ impl Invalidates for Unique {
 }
 
 /// Reports each new message, and has foca pass it on.
-struct Messages {
+struct Messages<'a> {
+    has_news: &'a Cell<bool>,
     seen: HashSet<MessageId>,
     reporter: Reporter,
 }
 
-impl BroadcastHandler<Identity> for Messages {
+impl BroadcastHandler<Identity> for Messages<'_> {
     type Key = Unique;
     type Error = Infallible;
 
@@ -60,6 +70,7 @@ impl BroadcastHandler<Identity> for Messages {
             return Ok(None);
         }
         self.reporter.message(data);
+        self.has_news.set(true);
         Ok(Some(Unique))
     }
 }
@@ -68,14 +79,19 @@ impl BroadcastHandler<Identity> for Messages {
 async fn main() -> Result {
     let mut control = Control::wait_for_start().await?;
     let socket = UdpSocket::bind(control.bind).await?;
-    let config = Config::new_lan(control.members.try_into()?);
+    let is_tuned = std::env::var_os("TUNED").is_some();
+    let mut config = Config::new_lan(control.members.try_into()?);
+    if is_tuned {
+        config.suspect_to_down_after = TUNED_SUSPICION;
+    }
+    let has_news = Cell::new(false);
     let mut packet = vec![0; config.max_packet_size.get()];
     let mut foca = Foca::with_custom_broadcast(
         Identity { addr: control.bind, generation: 0 },
         config,
         SmallRng::seed_from_u64(std::process::id().into()),
         PostcardCodec,
-        Messages { seen: HashSet::new(), reporter: control.reporter.clone() },
+        Messages { has_news: &has_news, seen: HashSet::new(), reporter: control.reporter.clone() },
     );
     let mut outputs = AccumulatingRuntime::new();
     let mut timers = BinaryHeap::new();
@@ -85,6 +101,9 @@ async fn main() -> Result {
     control.started();
 
     loop {
+        if is_tuned && has_news.take() {
+            (0..TUNED_BROADCASTS).try_for_each(|_| foca.broadcast(&mut outputs))?;
+        }
         while let Some((member, data)) = outputs.to_send() {
             socket.send_to(&data, member.addr).await?;
         }

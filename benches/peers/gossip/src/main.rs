@@ -1,52 +1,54 @@
-//! A member of `gossip-mesh` with its default settings. It encrypts if the variable `ENCRYPT` is set.
+//! A member on the tokio adapter with `Config::lan`. It encrypts if the variable `ENCRYPT` is set.
 
-use gossip_mesh::Mesh;
-use gossip_mesh::keys::Change;
-use gossip_mesh::members::MemberChange;
-use gossip_mesh::messages::SendOptions;
-use gossip_mesh::secrets::Keyring;
-use peer_control::{Bytes, Command, Control, Result};
+use std::net::SocketAddr;
 
-const STOPPED: &str = "the member has stopped";
+use gossip_adapter_tokio_udp::{Class, Config, Event, Keyring, MemberChange, Options, Scope, bind};
+use peer_control::{Command, Control, Reporter, Result};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result {
     let mut control = Control::wait_for_start().await?;
     let name = control.bind.port().to_string();
-    let mut builder = Mesh::builder(&name).bind(control.bind).join(&control.contacts);
+    let mut options = Options::named(&name, Config::lan());
     if std::env::var_os("ENCRYPT").is_some() {
-        builder = builder.keyring(Keyring::from_keys([Some(&[7; 32])])?);
+        options.keyring = Some(Keyring::from_keys([Some(&[7; 32])])?);
     }
-    let mesh = builder.start().await?;
-    let topic = mesh.topic("t");
-    let keys = mesh.keys("k/");
-    let mut messages = topic.subscribe();
-    let mut key_changes = keys.watch();
-    let mut member_changes = mesh.members().watch();
+    let node = bind(control.bind, options).await?;
+    let handle = node.handle();
+    let mut events = handle.events();
+    handle.set_contacts(&control.contacts);
     control.started();
 
     loop {
         tokio::select! {
             biased;
-            message = messages.next() => control.reporter.message(&message.ok_or(STOPPED)??.payload),
-            change = key_changes.next() => {
-                if let Change::Set(key, _) = change.ok_or(STOPPED)?? {
-                    control.reporter.key(key.parse()?);
-                }
-            }
-            change = member_changes.next() => match change.ok_or(STOPPED)? {
-                MemberChange::Up(member) => control.reporter.up(member.addr.port()),
-                MemberChange::Down(member) | MemberChange::Left(member) => control.reporter.down(member.addr.port()),
-                MemberChange::Updated(_) => {}
-            },
+            event = events.recv() => report(&control.reporter, event.ok_or("the member has stopped")?)?,
             command = control.next() => match command? {
                 Command::Publish(payloads) => {
-                    topic.publish_many(SendOptions::new(), payloads).await?;
+                    for payload in payloads {
+                        handle.publish_waiting(Class::Normal, b"t", payload).await?;
+                    }
                 }
-                Command::Set(value) => {
-                    keys.set(&name, Bytes::from(value)).await?;
-                }
+                Command::Set(value) => _ = handle.set(Scope::Shared, name.as_bytes(), value.as_bytes())?,
             },
         }
     }
+}
+
+fn report(reporter: &Reporter, event: Event<SocketAddr>) -> Result {
+    match event {
+        Event::Broadcast(message) => reporter.message(message.payload()),
+        Event::Kv(change) => reporter.key(str::from_utf8(&change.key)?.parse()?),
+        Event::Members(members) => {
+            for member in members {
+                match member.change {
+                    MemberChange::Up => reporter.up(member.addr.port()),
+                    MemberChange::Down | MemberChange::Left => reporter.down(member.addr.port()),
+                    _ => {}
+                }
+            }
+        }
+        _ => {}
+    }
+    Ok(())
 }

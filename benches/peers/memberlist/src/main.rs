@@ -81,9 +81,7 @@ impl NodeDelegate for Application {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result {
     let mut control = Control::wait_for_start().await?;
-    // The preset has these two values the other way round. Its comment says one probe a second, as on the other sides.
-    let options =
-        Options::lan().with_probe_interval(Duration::from_secs(1)).with_probe_timeout(Duration::from_millis(500));
+    let options = Options::lan();
     let application = Arc::new(Application {
         metadata: Mutex::new(Meta::empty()),
         seen: Mutex::default(),

@@ -25,7 +25,7 @@ pub use membership::{
     a_shutdown_is_seen_as_left_and_never_as_down, members_that_join_through_one_know_each_other,
 };
 pub use pressure::{
-    a_slow_consumer_is_told_how_much_it_missed, who_publishes_too_fast_is_told_to_wait_and_nothing_is_lost,
-    who_sends_to_a_full_inbox_waits_and_nothing_is_lost,
+    a_slow_consumer_is_told_how_much_it_missed, a_waiting_publisher_gets_room_or_learns_that_the_node_has_stopped,
+    who_publishes_too_fast_is_told_to_wait_and_nothing_is_lost, who_sends_to_a_full_inbox_waits_and_nothing_is_lost,
 };
 pub use scale::sixty_four_nodes_live_in_one_process;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_lite::future;
-use gossip_core::broadcast::BroadcastError;
+use gossip_core::broadcast::{BroadcastError, Class};
 use gossip_core::kv::Scope;
 use gossip_core::{CommandError, Event};
 use gossip_handle::SendFailure;
@@ -51,6 +51,35 @@ pub fn who_publishes_too_fast_is_told_to_wait_and_nothing_is_lost<A: Adapter>(ad
             let expected: Vec<_> = (0..MESSAGES).map(|number| number.to_be_bytes().to_vec()).collect();
             assert!(received == expected, "{}: {} received other messages than were sent", lab.title(), member.name);
         }
+    });
+}
+
+/// `publish_waiting` goes on where `publish` is refused, and ends with its node.
+pub fn a_waiting_publisher_gets_room_or_learns_that_the_node_has_stopped<A: Adapter>(adapter: &A) {
+    run(adapter, "a waiting publisher gets room, or learns that the node has stopped", async |lab| {
+        lab.config.max_bytes_per_second = 1_000_000;
+        lab.config.broadcast.max_unsent_bytes = 16 << 10;
+        let mut members = lab.cluster(&["a", "b"]).await;
+        let sender = lab.handle(&members[1]).clone();
+        let mut events = lab.handle(&members[0]).events();
+        let publishes = async {
+            loop {
+                if let Err(error) = sender.publish_waiting(Class::Normal, b"much", vec![7; 900]).await {
+                    break error;
+                }
+            }
+        };
+        let stops = async {
+            let mut received = 0;
+            while received < 300 {
+                received += u32::from(matches!(events.recv().await.expect("a runs"), Event::Broadcast(_)));
+            }
+            members.clear();
+        };
+        let (error, ()) =
+            lab.within("300 messages arrive, and the publisher ends", future::zip(publishes, stops)).await;
+        assert_eq!(error, BroadcastError::Leaving, "{}", lab.title());
+        assert!(sender.stats().broadcast_busy > 0, "{}: the publisher never waited", lab.title());
     });
 }
 

@@ -27,7 +27,7 @@ impl Slots {
         Self(self.0 & !others.0)
     }
 
-    pub(crate) fn and(self, others: Self) -> Self {
+    pub(crate) fn union(self, others: Self) -> Self {
         Self(self.0 | others.0)
     }
 

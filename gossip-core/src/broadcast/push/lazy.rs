@@ -253,7 +253,9 @@ impl<P: Peer> Broadcast<P> {
                 continue;
             }
             notes.extend(
-                all.without(branches.and(flight.holders).and(flight.pending)).iter().map(|slot| (slot, flight.short)),
+                all.without(branches.union(flight.holders).union(flight.pending))
+                    .iter()
+                    .map(|slot| (slot, flight.short)),
             );
         }
         // Oldest first.
@@ -288,7 +290,7 @@ impl<P: Peer> Broadcast<P> {
         let most = if self.tree.load.is_high() { MAX_RECENT_LOADED } else { MAX_RECENT };
         let recent = self.flights.recent(cx.now, age).take(most);
         let lacking =
-            recent.map(|(_, flight)| flight).filter(|flight| !flight.holders.and(flight.pending).contains(slot));
+            recent.map(|(_, flight)| flight).filter(|flight| !flight.holders.union(flight.pending).contains(slot));
         let lacking: SmallVec<[ShortId; 16]> = lacking.map(|flight| flight.short).collect();
         for short in lacking.into_iter().rev() {
             self.send_control(cx, slot, tag, short);

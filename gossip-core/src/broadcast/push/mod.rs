@@ -75,7 +75,7 @@ impl<P: Peer> Broadcast<P> {
 
         let mut receivers = branches;
         if class == Class::Urgent {
-            receivers = receivers.and(self.extra_links_for_urgent(branches));
+            receivers = receivers.union(self.extra_links_for_urgent(branches));
         }
         let receivers = receivers.without(holders);
         if receivers == Slots::default() {

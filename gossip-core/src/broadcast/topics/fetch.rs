@@ -166,7 +166,7 @@ impl<P: Peer> Broadcast<P> {
     /// Pushes a message to the neighbours that waited for it, with or without content.
     fn push_again(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace) {
         let Some(flight) = self.flights.get_mut(place) else { return };
-        let have = flight.holders.and(flight.pending);
+        let have = flight.holders.union(flight.pending);
         if let Some(class) = self.log.history.class(place) {
             self.push(cx, class, place, have);
         }
