@@ -246,6 +246,26 @@ fn messages_that_overflow_the_history_while_a_member_is_down_are_a_gap_soon() {
     }
 }
 
+/// A sender without `broadcast.repair` has no flow control, as one up to version 0.1.3.
+#[test]
+fn a_hole_in_a_flood_without_flow_control_is_repaired() {
+    let mut cluster = linked(3, 64 << 20, |config| config.broadcast.history_bytes = 1 << 20);
+    let mut config = cluster.node(1).config().clone();
+    config.broadcast.repair = false;
+    cluster.start(4, 1, config);
+    let now = cluster.now;
+    cluster.node(4).join(now, [1]).unwrap();
+    cluster.run(10);
+
+    let mut accepted = Vec::new();
+    for millisecond in 0..1000 {
+        cluster.cut = if (300..380).contains(&millisecond) { |_, to| to == 3 } else { |_, _| false };
+        accepted.extend(burst(&mut cluster, 4, 100, 20));
+        cluster.run_for(Duration::from_millis(1));
+    }
+    all_arrive(&mut cluster, &accepted, 2);
+}
+
 #[test]
 fn a_hole_is_repaired_although_the_history_turns_over_before_members_compare_it() {
     // At 20 messages a millisecond this history lasts a quarter of a second.

@@ -74,7 +74,7 @@ impl<P: Peer> Broadcast<P> {
         let holders: Slots = from_slot.into_iter().chain(origin_slot).collect();
         self.flights.recent_period = timing::recent_given(settled_after);
         self.flights.begin(cx.now, place, short_id, self.log.history.bytes_of(place), holders);
-        self.lazy.on_message_arrived(cx.now, short_id, from_slot);
+        self.lazy.forget(short_id);
         if let Some(arrival) = arrival.filter(|_| id.origin != cx.me.id) {
             self.fetch_if_wanted(cx, place, arrival);
         }

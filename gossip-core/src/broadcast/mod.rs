@@ -198,8 +198,6 @@ pub(crate) struct Broadcast<P> {
     last_ordered: Option<MessageId>,
     last_sent: LastSent,
     walk: Walk<P>,
-    /// When a mismatch of fingerprints last made this node send the ids of its latest messages.
-    recent_ids_sent_at: Instant,
     /// Rate limit for requests of missed messages.
     pull_rate_limit: Pacing,
     /// When a member that wrongly took this node for its neighbour was last told so, and which member that was.
@@ -237,7 +235,6 @@ impl<P: Peer> Broadcast<P> {
             last_ordered: None,
             last_sent: LastSent::default(),
             walk: Walk::new(now),
-            recent_ids_sent_at: now,
             pull_rate_limit: Pacing::new(now, config.catch_up_bytes_per_second),
             last_rejected: None,
             bulk: Bulk::new(),

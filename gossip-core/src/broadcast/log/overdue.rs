@@ -1,5 +1,7 @@
 //! Asks for missing messages before the history turns over. Members compare their messages only at an age of
 //! `broadcast.announce_after`. Under a flood no member keeps them that long, so here their age counts in messages.
+//!
+//! Only senders without flow control need this, such as those up to version 0.1.3.
 
 use gossip_collections::SmallVec;
 

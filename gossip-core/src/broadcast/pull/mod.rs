@@ -1,11 +1,7 @@
 //! Finds and fetches the messages that this node has missed (anti-entropy: Demers et al., PODC 1987).
 //!
-//! Repair has three steps:
-//!
-//! 1. Pings and acks carry the fingerprint of the history. A mismatch starts the repair.
-//! 2. The two members exchange the ids of their latest messages, and send each other what is missing.
-//! 3. If the mismatch lasts, they `walk` through their *digests*. A digest lists a range of sequence numbers for each
-//!    origin. Each side pulls the numbers that it lacks.
+//! Pings and acks carry the fingerprint of the history. If a mismatch lasts, the two members `walk` through their
+//! *digests*. A digest lists a range of sequence numbers for each origin. Each side pulls the numbers that it lacks.
 //!
 //! Only settled messages are compared. A *full response* has [`MAX_PULLED`] messages, the most that one pull can
 //! return.

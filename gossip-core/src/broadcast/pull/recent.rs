@@ -1,4 +1,4 @@
-//! Compares the ids of the latest messages. A missed message is usually among them, which saves a walk.
+//! Lists of the latest messages' ids. The mode `eager_push_pull` sends them, and so do members up to version 0.1.4.
 
 use gossip_collections::SmallVec;
 
@@ -6,35 +6,13 @@ use super::{MAX_PULLED, MAX_SMALL_RESPONSE_MESSAGES};
 use crate::broadcast::message::MessagePlace;
 use crate::broadcast::push::flights::Flight;
 use crate::broadcast::topics::interests::Interests;
-use crate::broadcast::{Broadcast, Intent, timing};
+use crate::broadcast::{Broadcast, timing};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::wire::broadcast::ShortId;
 use crate::wire::{Item as _, List, Writer, tag};
 
 impl<P: Peer> Broadcast<P> {
-    /// Sends a member the ids of the latest messages.
-    pub(super) fn send_recent_ids(&mut self, cx: &mut Cx<'_, P>, to: &P) {
-        let settled_after = timing::settled_after(cx);
-        let recent_period = timing::recent(cx);
-        let is_due = cx.now >= self.recent_ids_sent_at + settled_after / 4;
-        let is_short_list = self.flights.recent(cx.now, recent_period).take(MAX_PULLED + 1).count() <= MAX_PULLED;
-
-        // A message enters the fingerprint when it is settled, which happens at slightly different times on each
-        // member. A message of about that age can cause a mismatch although nothing is missing, so no ids are sent
-        // then.
-        let skew = timing::skew(settled_after);
-        let is_near_settling = |flight: &Flight| {
-            let settles_at = flight.accepted_at + settled_after;
-            cx.now + skew >= settles_at && cx.now <= settles_at + skew
-        };
-        let mut recent = self.flights.recent(cx.now, recent_period).map(|(_, flight)| flight);
-        if is_due && is_short_list && !recent.any(is_near_settling) {
-            self.recent_ids_sent_at = cx.now;
-            self.intents.push(cx.stats, Target::to(to.clone()), Intent::Recent);
-        }
-    }
-
     /// Writes the topics that this node wants, and the ids of its latest messages.
     pub(in crate::broadcast) fn write_recent(&mut self, cx: &Cx<'_, P>, packet: &mut Writer<'_>) {
         self.write_asked(packet);
@@ -42,8 +20,7 @@ impl<P: Peer> Broadcast<P> {
         _ = packet.section(tag::MESSAGE_RECENT, |w| recent.try_for_each(|(_, flight)| flight.short.write(w)));
     }
 
-    /// Handles the ids of a member's latest messages. This node sends the member the messages that the list lacks. If
-    /// the list has a message that this node lacks, this node sends its own list in return.
+    /// Handles the ids of a member's latest messages. This node sends the member the messages that the list lacks.
     pub(in crate::broadcast) fn handle_recent(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -63,9 +40,5 @@ impl<P: Peer> Broadcast<P> {
         let missing_at_peer = recent.filter(|(_, flight)| !listed.contains(&flight.short)).map(|(place, _)| place);
         let places: SmallVec<[MessagePlace; 4]> = missing_at_peer.take(MAX_SMALL_RESPONSE_MESSAGES).collect();
         self.send_places(cx, Target::to(from.clone()), places, interests);
-
-        if listed.iter().any(|id| self.log.history.find_short(*id).is_none()) {
-            self.send_recent_ids(cx, from);
-        }
     }
 }

@@ -32,6 +32,8 @@ use crate::wire::{Item as _, List, Writer, tag};
 
 /// Maximum number of times that the pause between walks doubles while no new message arrives.
 const MAX_DOUBLINGS: u32 = 5;
+/// Number of walks for each doubling. A walk needs four packets, so most walks fail under heavy loss.
+const WALKS_PER_DOUBLING: u32 = 4;
 /// Age at which a fingerprint mismatch is treated as a new one, in multiples of the age at which a message is settled.
 const MISMATCH_LIFETIME_FACTOR: u32 = 25;
 /// The token of a page that is requested outside of a walk.
@@ -85,7 +87,7 @@ impl<P: Peer> Walk<P> {
         }
         let unit = timing::settled_after(cx);
         let pause = unit.saturating_mul(self.idle_pages).min(timing::kept_for(cx) / 4);
-        self.lost_at.max(self.asked_at + pause.max(backoff(unit, self.idle_walks, MAX_DOUBLINGS)))
+        self.lost_at.max(self.asked_at + pause.max(backoff(unit, self.idle_walks / WALKS_PER_DOUBLING, MAX_DOUBLINGS)))
     }
 
     fn end(&mut self, now: Instant) {
@@ -113,10 +115,6 @@ impl<P: Peer> Broadcast<P> {
         }
         let mismatch_age = cx.now.since(*self.walk.mismatch_since.get_or_insert(cx.now));
         let settled_after = timing::settled_after(cx);
-        if cx.now >= self.recent_ids_sent_at + backoff(settled_after, self.walk.idle_walks, MAX_DOUBLINGS) / 4 {
-            self.send_recent_ids(cx, from);
-        }
-
         if mismatch_age > settled_after * MISMATCH_LIFETIME_FACTOR {
             // By now the mismatch may have a new cause, such as messages in flight. Give those time to arrive.
             self.walk.mismatch_since = Some(cx.now);

@@ -1,17 +1,15 @@
 //! Lazy push: messages are announced by their short ids to neighbours that they are not pushed to. A delay makes sure
-//! that mostly only one end of a link announces. A neighbour that lacks the message grafts it, after a wait that is
-//! learnt from how long after its announcement a message usually comes (Plumtree §3.3).
+//! that mostly only one end of a link announces. A neighbour that lacks the message grafts it after a wait
+//! (Plumtree §3.3).
 
 use core::time::Duration;
 
-use gossip_collections::{BTreeMap, SmallVec, VecDeque};
+use gossip_collections::{BTreeMap, SmallVec};
 
 use super::MAX_GRAFTS;
 use crate::broadcast::message::MessagePlace;
 use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
 use crate::broadcast::{Broadcast, timing};
-use crate::membership::Table;
-use crate::path::RoundTrip;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::stats::Fill;
@@ -35,18 +33,15 @@ pub(crate) const MAX_MISSING: usize = 1024;
 const MAX_MISSING_EACH: usize = 256;
 /// Maximum number of announcers that are remembered for one message.
 const MAX_ANNOUNCERS: usize = 4;
-/// Maximum number of grafted messages that are remembered, to notice that a graft was too early.
-const MAX_ANSWERED: usize = 32;
 
 /// An announced message that has not arrived.
 #[derive(Debug)]
 struct Missing {
-    since: Instant,
     due: Instant,
     /// In the order of their announcements.
     announcers: SmallVec<[Announcer; MAX_ANNOUNCERS]>,
     /// Number of rounds of grafts.
-    grafts: u8,
+    rounds: u8,
 }
 
 /// A neighbour that has announced a missing message.
@@ -65,10 +60,6 @@ pub(crate) struct Lazy {
     lossy_until: Instant,
     missing: BTreeMap<ShortId, Missing>,
     each: [u16; MAX_LINKS],
-    /// Time from the first announcement of a message until the tree brings it.
-    lag: RoundTrip,
-    /// Messages that came after one graft, and when they were announced.
-    answered: VecDeque<(ShortId, Instant)>,
     next_graft: Option<Instant>,
     /// Highest number of missing messages.
     peak: usize,
@@ -82,8 +73,6 @@ impl Lazy {
             lossy_until: Instant::ZERO,
             missing: BTreeMap::new(),
             each: [0; MAX_LINKS],
-            lag: RoundTrip::default(),
-            answered: VecDeque::new(),
             next_graft: None,
             peak: 0,
         }
@@ -115,12 +104,12 @@ impl Lazy {
         self.announce_at = self.announce_at.map(|at| at.min(soon));
     }
 
-    fn forget(&mut self, id: ShortId) -> Option<Missing> {
-        let missing = self.missing.remove(&id)?;
+    /// Stops waiting for a message.
+    pub(crate) fn forget(&mut self, id: ShortId) {
+        let Some(missing) = self.missing.remove(&id) else { return };
         if let Some(first) = missing.announcers.first() {
             self.each[usize::from(first.slot)] -= 1;
         }
-        Some(missing)
     }
 
     pub(crate) fn forget_link(&mut self, slot: LinkSlot) {
@@ -133,40 +122,11 @@ impl Lazy {
             self.each[usize::from(missing.announcers[0].slot)] += 1;
         }
     }
-
-    /// Notes that a message has arrived. The tree brought it, unless it came from a neighbour that was asked for it.
-    pub(crate) fn on_message_arrived(&mut self, now: Instant, id: ShortId, slot: Option<LinkSlot>) {
-        if self.missing.is_empty() {
-            return;
-        }
-        let Some(missing) = self.forget(id) else { return };
-        if !missing.was_asked(slot) {
-            self.lag.sample(now.since(missing.since));
-        } else if missing.grafts == 1 {
-            self.answered.truncate(MAX_ANSWERED - 1);
-            self.answered.push_front((id, missing.since));
-        }
-    }
-
-    /// Notes another copy of a message. If a graft brought the first one, the graft was too early.
-    pub(crate) fn came_again(&mut self, now: Instant, id: ShortId) {
-        let at = self.answered.iter().position(|(of, _)| *of == id);
-        if let Some((_, since)) = at.and_then(|at| self.answered.remove(at)) {
-            self.lag.sample(now.since(since));
-        }
-    }
-
-    /// Returns how long to wait for an announced message before it is grafted.
-    fn wait<P: Peer>(&self, table: &Table<P>, is_lossy: bool) -> Duration {
-        let wait = if self.lag.is_measured() { self.lag.timeout() } else { table.typical_response_timeout() * 2 };
-        // Under high loss the lag consists of repeats in the tree, and a graft is faster than those.
-        if is_lossy { wait.min(table.typical_round_trip() * 3 / 5) } else { wait }
-    }
 }
 
 impl Missing {
-    fn new(now: Instant, due: Instant, slot: LinkSlot) -> Self {
-        Self { since: now, due, announcers: SmallVec::from_slice(&[Announcer { slot, grafts: 0 }]), grafts: 0 }
+    fn new(due: Instant, slot: LinkSlot) -> Self {
+        Self { due, announcers: SmallVec::from_slice(&[Announcer { slot, grafts: 0 }]), rounds: 0 }
     }
 
     /// Remembers another announcer. Returns false if it is known already, or if there are enough.
@@ -182,7 +142,7 @@ impl Missing {
     /// The round lasts until the nearest of them is overdue, so a long link does not hold up a short one.
     fn begin_round(&mut self, now: Instant, timeout_of: impl Fn(LinkSlot) -> Duration) -> SmallVec<[LinkSlot; 2]> {
         // After a request without an answer, two neighbours are asked at a time.
-        let count = if self.grafts == 0 { 1 } else { 2 };
+        let count = if self.rounds == 0 { 1 } else { 2 };
         let mut chosen: SmallVec<[LinkSlot; 2]> = SmallVec::new();
         for _ in 0..count {
             let others = self.announcers.iter_mut().filter(|announcer| !chosen.contains(&announcer.slot));
@@ -192,14 +152,9 @@ impl Missing {
             }
         }
         let timeout = chosen.iter().map(|slot| timeout_of(*slot)).min().unwrap_or_default();
-        self.due = now + timeout * (1 << self.grafts);
-        self.grafts += 1;
+        self.due = now + timeout * (1 << self.rounds);
+        self.rounds += 1;
         chosen
-    }
-
-    /// Whether a neighbour was asked for the message.
-    fn was_asked(&self, slot: Option<LinkSlot>) -> bool {
-        self.announcers.iter().any(|announcer| Some(announcer.slot) == slot && announcer.grafts > 0)
     }
 }
 
@@ -323,22 +278,22 @@ impl<P: Peer> Broadcast<P> {
             }
             return;
         }
-        let wait = if asks { Duration::ZERO } else { self.lazy.wait(cx.table, super::should_retransmit_early(cx)) };
+        let wait = if asks { Duration::ZERO } else { graft_delay(cx) };
         let lazy = &mut self.lazy;
         if let Some(missing) = lazy.missing.get_mut(&id) {
             let is_new = missing.add_announcer(slot);
-            if let Some(link) = self.links.get(slot).filter(|_| is_new && missing.grafts > 0) {
+            if let Some(link) = self.links.get(slot).filter(|_| is_new && missing.rounds > 0) {
                 // The backoff was meant for the announcers that have not answered.
                 missing.due = missing.due.min(cx.now + link.path.timeout());
             }
-            if asks && missing.grafts == 0 {
+            if asks && missing.rounds == 0 {
                 missing.due = cx.now;
             }
         } else if lazy.missing.len() < cx.budget.cap(MAX_MISSING)
             && usize::from(lazy.each[usize::from(slot)]) < MAX_MISSING_EACH
         {
             lazy.each[usize::from(slot)] += 1;
-            lazy.missing.insert(id, Missing::new(cx.now, cx.now + wait, slot));
+            lazy.missing.insert(id, Missing::new(cx.now + wait, slot));
             lazy.peak = lazy.peak.max(lazy.missing.len());
         } else {
             cx.stats.broadcast_announcements_ignored += 1;
@@ -360,7 +315,7 @@ impl<P: Peer> Broadcast<P> {
         let timeout_of = |slot| self.links.get(slot).map_or(Duration::ZERO, |link| link.path.retry_after(is_lossy));
         for (id, missing) in &mut self.lazy.missing {
             if missing.due <= cx.now {
-                if missing.grafts >= MAX_GRAFTS {
+                if missing.rounds >= MAX_GRAFTS {
                     given_up.push(*id);
                     continue;
                 }
@@ -378,6 +333,16 @@ impl<P: Peer> Broadcast<P> {
             self.lazy.note_loss(cx.now);
             self.send_control(cx, slot, tag::GRAFT, id);
         }
+    }
+}
+
+/// Returns how long to wait for an announced message before it is grafted.
+fn graft_delay<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+    // Under high loss a late message waits for repeats in the tree, and a graft is faster than those.
+    if super::should_retransmit_early(cx) {
+        cx.table.typical_round_trip() * 3 / 5
+    } else {
+        cx.table.typical_response_timeout() * 2
     }
 }
 
@@ -443,23 +408,5 @@ mod tests {
         broadcast.lazy.announce_at = Some(cx.now + Duration::from_secs(60));
         broadcast.lazy.announce_sooner(&mut cx);
         assert!(broadcast.lazy.announce_at.is_some_and(|at| at < cx.now + timing::reach(cx.table)));
-    }
-
-    #[test]
-    fn a_graft_waits_for_as_long_as_the_tree_takes_even_if_grafts_always_come_first() {
-        let mut lab = Lab::new(2);
-        let table = lab.parts(0).1.table;
-        let (tree, graft) = (Duration::from_secs(3), Duration::from_secs(1));
-        let mut lazy = Lazy::new();
-        for id in (0..20).map(ShortId) {
-            let now = Instant::from_micros(1_000_000);
-            let mut missing = Missing::new(now, now, 5);
-            missing.begin_round(now, |_| graft);
-            lazy.each[5] += 1;
-            lazy.missing.insert(id, missing);
-            lazy.on_message_arrived(now + graft, id, Some(5));
-            lazy.came_again(now + tree, id);
-        }
-        assert!((tree..tree * 2).contains(&lazy.wait(table, false)), "{:?}", lazy.wait(table, false));
     }
 }

@@ -147,8 +147,7 @@ impl<P: Peer> Broadcast<P> {
         }
         self.outbox_peak = self.outbox_peak.max(link.outbox.waiting(class));
 
-        let ack_deadline =
-            cx.now + self.flights.retransmissions.extend_timeout(link.path.retry_after(should_retransmit_early(cx)));
+        let ack_deadline = cx.now + link.path.retry_after(should_retransmit_early(cx));
         let has_seen_ack = self.flights.retransmissions.is_measured;
         let Some(flight) = self.flights.get_mut(place) else { return true };
         let has_timer = flight.pending.contains(slot);
@@ -292,7 +291,6 @@ impl<P: Peer> Broadcast<P> {
             self.flights.stop_answered_timers();
         } else if let Some(rtt) = self.flights.retransmissions.on_duplicate_ack(place, slot) {
             // A second ack shows that both copies arrived. The retransmission was spurious, so lengthen the timeout.
-            self.flights.retransmissions.on_spurious_retransmission(rtt, link.path.timeout());
             link.path.sample_late(rtt);
         }
     }
@@ -308,7 +306,6 @@ impl<P: Peer> Broadcast<P> {
             retransmissions.detect_spurious_timeout(cx.now, place, slot, &link.path, cx.uplink.backlog.jitter())
         {
             // The timing of the ack shows that the timeout was too short.
-            retransmissions.on_spurious_retransmission(rtt, link.path.timeout());
             link.path.sample_queue(rtt);
         }
 
@@ -361,7 +358,7 @@ impl<P: Peer> Broadcast<P> {
     /// Handles a missing ack: retransmits the message, asks the neighbour whether it arrived, or gives up.
     fn on_ack_timeout(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
-        let timeout = self.flights.retransmissions.extend_timeout(link.path.retry_after(should_retransmit_early(cx)));
+        let timeout = link.path.retry_after(should_retransmit_early(cx));
         let Some(flight) = self.flights.get_mut(place).filter(|flight| flight.pending.contains(slot)) else { return };
         if flight.queued.contains(slot) {
             // The message has not left the outbox yet. Its timer starts again when it does.

@@ -66,7 +66,6 @@ impl<P: Peer> Broadcast<P> {
     /// to stop pushing there. A retransmission only gets another ack.
     fn handle_duplicate(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace, short_id: ShortId) {
         cx.stats.broadcast_duplicates += 1;
-        self.lazy.came_again(cx.now, short_id);
         if self.is_manifest(place) {
             self.bulk.handle_question(cx.now, slot, short_id);
         }

@@ -1,5 +1,5 @@
 //! Limits retransmissions by a budget, and detects spurious ones. A retransmission, or *repeat*, is spurious if the
-//! ack was only late. The timeout then grows, so that this happens less often.
+//! ack was only late. The link's timeout then grows, so that this happens less often.
 
 use core::time::Duration;
 
@@ -15,8 +15,6 @@ use crate::time::Instant;
 const MAX_RETRANSMISSION_BUDGET: u16 = 256;
 /// Maximum number of repeats that are remembered, to learn from needless ones.
 const MAX_REMEMBERED: usize = 64;
-/// Each ack shrinks the extra wait that spurious retransmissions have caused, by one part in this many.
-const EXTRA_WAIT_DECAY_DIVISOR: u32 = 32;
 
 /// The last two attempts to bring a message to a neighbour.
 #[derive(Debug)]
@@ -33,16 +31,13 @@ pub(crate) struct Retransmissions {
     budget: u16,
     /// Newest first.
     last: VecDeque<Repeat>,
-    /// Extra wait before a retransmission: by how much recent acks have exceeded their timeout. It applies to all
-    /// neighbours, because a slow uplink delays all of them.
-    lateness: Duration,
     /// Whether any answer came yet.
     pub(crate) is_measured: bool,
 }
 
 impl Retransmissions {
     pub(crate) fn new() -> Self {
-        Self { budget: MAX_RETRANSMISSION_BUDGET, last: VecDeque::new(), lateness: Duration::ZERO, is_measured: false }
+        Self { budget: MAX_RETRANSMISSION_BUDGET, last: VecDeque::new(), is_measured: false }
     }
 
     /// Takes one repeat from the budget. Returns false if nothing is left.
@@ -55,18 +50,7 @@ impl Retransmissions {
     /// Adds one repeat to the budget, for an acknowledged message.
     pub(crate) fn earn_retransmission(&mut self) {
         self.budget = (self.budget + 1).min(MAX_RETRANSMISSION_BUDGET);
-        self.lateness -= self.lateness / EXTRA_WAIT_DECAY_DIVISOR;
         self.is_measured = true;
-    }
-
-    /// Returns how long to wait for an answer that a path gives within `timeout`.
-    pub(crate) fn extend_timeout(&self, timeout: Duration) -> Duration {
-        timeout + self.lateness
-    }
-
-    /// Records a spurious retransmission: the ack took `took`, although it was expected within `timeout`.
-    pub(crate) fn on_spurious_retransmission(&mut self, took: Duration, timeout: Duration) {
-        self.lateness = self.lateness.max(took.min(timeout * 4).saturating_sub(timeout));
     }
 
     /// Notes that a message is sent again or asked for. `first` is when it was first sent, if this is the second try.
@@ -167,18 +151,5 @@ mod tests {
             repeats.try_spend_budget()
         });
         assert!((2500..2500 + usize::from(MAX_RETRANSMISSION_BUDGET) + 1).contains(&spent.count()));
-    }
-
-    #[test]
-    fn a_needless_repeat_lengthens_the_wait_for_all_neighbours_until_answers_come_in_time() {
-        let mut repeats = Retransmissions::new();
-        let timeout = Duration::from_millis(20);
-        assert_eq!(repeats.extend_timeout(timeout), timeout);
-        repeats.on_spurious_retransmission(timeout * 2, timeout);
-        assert_eq!(repeats.extend_timeout(timeout), timeout * 2);
-        repeats.on_spurious_retransmission(timeout * 100, timeout);
-        assert_eq!(repeats.extend_timeout(timeout), timeout * 4);
-        (0..300).for_each(|_| repeats.earn_retransmission());
-        assert!(repeats.extend_timeout(timeout) < timeout * 11 / 10);
     }
 }
