@@ -68,8 +68,9 @@ impl<P: Peer> Broadcast<P> {
         let is_congested = self.flights.window.is_congested();
         self.tree.dirty |= self.tree.load.count(cx.now, no_neighbour_has_it, is_congested, self.links.len());
         let branches = self.tree.branches(&self.links);
-        // A large payload was counted as just one message, so its load shows only in the queue of the uplink.
-        if self.bulk.is_busy() && cx.uplink.backlog.is_nearly_full(cx.now) {
+        // The count misses a large payload, and messages that are few but too many for the uplink.
+        let is_payload_queued = self.bulk.is_busy() && cx.uplink.backlog.is_nearly_full(cx.now);
+        if is_payload_queued || cx.uplink.limit(cx.now).is_some() {
             self.tree.dirty |= self.tree.load.on_uplink_full(cx.now, branches.len());
         }
 

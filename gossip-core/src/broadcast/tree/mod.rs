@@ -11,6 +11,9 @@
 //! without a limit adverts could multiply for ever. The limit is [`Spacing`]: on each link the wait doubles from one
 //! advert to the next, and only the newest state is sent. That holds for any input and any order of packets. Only
 //! rounds reach all members. The root spaces them in the same way, and the surcharge of `load` changes only with them.
+//!
+//! Only a new parent is told without a wait, because it pushes nothing until then. An advert causes at most one such
+//! advert, so they cannot multiply.
 
 pub(super) mod load;
 
@@ -373,10 +376,11 @@ impl<P: Peer> Broadcast<P> {
             }
         }
         let renewed = self.tree.route.is_none_or(|before| (before.root, before.round) != (route.root, route.round));
+        let has_new_parent = self.tree.route.is_none_or(|before| before.parent != route.parent);
         self.tree.follow(cx.now, route);
         self.burden_children(cx.now, renewed);
         self.adopt_parent(cx.now, route);
-        self.tell_neighbours(cx, route);
+        self.tell_neighbours(cx, route, has_new_parent);
     }
 
     /// Repeats the adoption advert until the parent confirms it. If it were lost, the parent would never push to us.
@@ -395,14 +399,9 @@ impl<P: Peer> Broadcast<P> {
         self.tree.adopt_at = Some((slot, if at <= now { next } else { at }));
     }
 
-    fn tell_neighbours(&mut self, cx: &mut Cx<'_, P>, route: Route) {
+    fn tell_neighbours(&mut self, cx: &mut Cx<'_, P>, route: Route, has_new_parent: bool) {
         let hurry = self.tree.hurry;
         self.tree.tell_at = None;
-        // The former parent must go on pushing until the new one may be told.
-        let adoption_at = route
-            .parent
-            .and_then(|slot| self.links.get(slot))
-            .and_then(|link| link.adverts.wait(cx.now).filter(|_| !link.told.is_some_and(|told| told.parent)));
         for (slot, link) in self.links.iter_mut() {
             let parent = route.parent == Some(slot);
             let advert = Advert {
@@ -417,8 +416,8 @@ impl<P: Peer> Broadcast<P> {
             if link.told.is_some_and(|told| !is_news(told, advert)) {
                 continue;
             }
-            let pushes = link.advert.is_some_and(|advert| advert.child);
-            if let Some(at) = link.adverts.wait(cx.now).or(adoption_at.filter(|_| pushes)) {
+            let is_adoption = parent && has_new_parent;
+            if let Some(at) = link.adverts.wait(cx.now).filter(|_| !is_adoption) {
                 self.tree.tell_at = Some(self.tree.tell_at.map_or(at, |first| first.min(at)));
                 continue;
             }
