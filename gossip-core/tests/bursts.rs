@@ -254,7 +254,7 @@ fn a_hole_in_a_flood_without_flow_control_is_repaired() {
     config.broadcast.repair = false;
     cluster.start(4, 1, config);
     let now = cluster.now;
-    cluster.node(4).join(now, [1]).unwrap();
+    cluster.node(4).join(now, 1).unwrap();
     cluster.run(10);
 
     let mut accepted = Vec::new();

@@ -198,6 +198,8 @@ pub(crate) struct Broadcast<P> {
     last_ordered: Option<MessageId>,
     last_sent: LastSent,
     walk: Walk<P>,
+    /// When a pull last found no queued answer.
+    answers_queued_since: Instant,
     /// Rate limit for requests of missed messages.
     pull_rate_limit: Pacing,
     /// When a member that wrongly took this node for its neighbour was last told so, and which member that was.
@@ -235,6 +237,7 @@ impl<P: Peer> Broadcast<P> {
             last_ordered: None,
             last_sent: LastSent::default(),
             walk: Walk::new(now),
+            answers_queued_since: now,
             pull_rate_limit: Pacing::new(now, config.catch_up_bytes_per_second),
             last_rejected: None,
             bulk: Bulk::new(),

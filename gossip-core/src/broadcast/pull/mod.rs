@@ -12,6 +12,8 @@ mod recent;
 pub(super) mod request;
 pub(super) mod walk;
 
+use core::time::Duration;
+
 use gossip_collections::SmallVec;
 
 use super::accept::Arrival;
@@ -25,6 +27,7 @@ use crate::identity::Identity;
 use crate::lane::Lane;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
+use crate::time::Instant;
 use crate::wire::broadcast::{Message as WireMessage, ShortId, Wanted};
 use crate::wire::{Item as _, List, Writer, tag};
 
@@ -32,6 +35,8 @@ use crate::wire::{Item as _, List, Writer, tag};
 pub(crate) const MAX_PULLED: usize = 64;
 /// Maximum number of messages in a response that always goes in datagrams. A larger one may use a stream.
 const MAX_SMALL_RESPONSE_MESSAGES: usize = 16;
+/// Time after which queued answers show that this node cannot serve all members.
+const STANDING_QUEUE: Duration = Duration::from_secs(1);
 
 impl<P: Peer> Broadcast<P> {
     /// Handles messages that were not pushed along a link: responses to a pull, and copies sent straight to this node.
@@ -165,14 +170,28 @@ impl<P: Peer> Broadcast<P> {
             .iter()
             .flat_map(|range| range.sequences().map(move |sequence| MessageId::new(range.origin, sequence)));
         let places = ids.take(4 * MAX_PULLED).filter_map(|id| self.log.history.find(id)).take(MAX_PULLED);
-        let places: SmallVec<[MessagePlace; 4]> = places.collect();
+        let mut places: SmallVec<[MessagePlace; 4]> = places.collect();
         if !places.is_empty() {
             self.withdraw_answers(from.addr, &places);
+            self.leave_out_queued(cx.now, &mut places);
             let to = match from.lane {
                 Lane::Stream => Target { lane: Lane::Stream, ..Target::answer(from) },
                 Lane::Datagram => target_for(cx, from.addr, places.len()),
             };
             self.send_places(cx, to, places, interests);
+        }
+    }
+
+    /// While answers queue up, a message is queued for one member only. That member offers it to the others.
+    fn leave_out_queued(&mut self, now: Instant, requested: &mut SmallVec<[MessagePlace; 4]>) {
+        let queue = self.intents.queue_of(Lane::Datagram, &Intent::Messages(SmallVec::new()));
+        let answers =
+            queue.filter_map(|(_, intent)| if let Intent::Messages(places) = intent { Some(places) } else { None });
+        let mut answers = answers.peekable();
+        if answers.peek().is_none() {
+            self.answers_queued_since = now;
+        } else if now.since(self.answers_queued_since) > STANDING_QUEUE {
+            answers.for_each(|queued| requested.retain(|place| !queued.contains(place)));
         }
     }
 

@@ -167,16 +167,17 @@ impl<P: Peer> Broadcast<P> {
             Page::read(body).iter().for_each(|page| self.handle_page(cx, from, page));
         } else if let (Ok(cursor), false) = (Cursor::read(body), self.walk.has_cursor_in_packet) {
             self.walk.has_cursor_in_packet = true;
+            if cursor.token != SINGLE_PAGE {
+                self.intents.retain(|to, intent| to.addr != *from.addr || !matches!(intent, Intent::Page(_)));
+            }
             self.intents.push(cx.stats, Target { lane: from.lane, ..Target::answer(from) }, Intent::Page(cursor));
         }
     }
 
     fn handle_page(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: &Page<'_>) {
-        if page.token == SINGLE_PAGE {
-            return self.handle_announcements(cx, from, &mut page.entries());
-        }
         if page.token != self.walk.token || self.walk.peer.as_ref() != Some(from.addr) {
-            return;
+            // A page that comes late still shows missing messages.
+            return self.handle_announcements(cx, from, &mut page.entries());
         }
         let has_more = page.entries().count() < usize::from(page.remaining);
         let last = page.entries().last().filter(|_| has_more);
