@@ -38,8 +38,6 @@ const MORE_TRIES: u32 = 3;
 const DROP_COPIES: usize = 3;
 /// Number of queued questions and answers from which old ones are dropped.
 const LONG_QUEUE: usize = 16;
-/// Time for which a lost link, and a spurious timeout after it, are remembered.
-const SPURIOUS_MEMORY: Duration = Duration::from_secs(30);
 
 /// A measured member that may become a neighbour.
 #[derive(Clone, Copy, Debug)]
@@ -86,8 +84,6 @@ pub(crate) struct Overlay {
     pub(crate) lost_link: Option<Instant>,
     /// When a check was last answered that had to be repeated: packets are lost, not only members.
     late_answer: Option<Instant>,
-    /// Until when timeouts are longer, because a member has answered after it was given up.
-    patient_until: Instant,
     /// Since when the queue of questions and answers has not been empty.
     queued_since: Instant,
     /// Number of tries in a row that were not answered.
@@ -111,7 +107,6 @@ impl Overlay {
             misses: 0,
             lost_link: None,
             late_answer: None,
-            patient_until: now,
             queued_since: now,
             unanswered: 0,
             refused: 0,
@@ -132,19 +127,6 @@ impl Overlay {
         let mut asked = self.questions.iter().enumerate().filter(|(_, question)| question.row == row);
         let (at, rtt) = asked.find_map(|(at, question)| Some((at, question.tries.round_trip(now, token)?)))?;
         Some((self.questions.swap_remove(at), rtt))
-    }
-
-    /// Notes an answer that came after its question was given up. The last link may have been lost to such a delay.
-    fn note_spurious_timeout(&mut self, now: Instant) {
-        if self.lost_link.is_some_and(|at| now < at + SPURIOUS_MEMORY) {
-            self.patient_until = now + SPURIOUS_MEMORY;
-        }
-    }
-
-    /// Returns the minimum timeout of questions and checks. Without it, a busy member on a short path would do nothing
-    /// but lose its links and make them anew.
-    fn min_timeout<P>(&self, cx: &Cx<'_, P>) -> Duration {
-        if cx.now < self.patient_until { cx.config.membership.probe_timeout / 2 } else { Duration::ZERO }
     }
 
     /// Returns the factor by which questions are delayed. It doubles with every 8 unanswered tries, up to 32.
@@ -194,7 +176,7 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn ask_member(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, wanted: Option<Choice>) {
         let token = cx.rng.u32() as u16;
         let member = cx.table.row(row).member;
-        let timeout = patience(cx.table, row).max(cx.table.lateness(row, cx.now)).max(self.overlay.min_timeout(cx));
+        let timeout = patience(cx.table, row).max(cx.table.lateness(row, cx.now));
         let tries = Tries::new(cx.now, token, timeout);
         self.overlay.questions.push(Question { row, member, wanted, tries });
         self.send_question(cx, row, token, wanted);
@@ -212,7 +194,6 @@ impl<P: Peer> Broadcast<P> {
 
     /// Repeats requests for links that were not answered, up to three tries. Other questions are not repeated.
     pub(super) fn repeat_questions(&mut self, cx: &mut Cx<'_, P>) {
-        let min_timeout = self.overlay.min_timeout(cx);
         let mut at = 0;
         while let Some(question) = self.overlay.questions.get_mut(at) {
             if question.tries.due > cx.now {
@@ -226,7 +207,7 @@ impl<P: Peer> Broadcast<P> {
             let stays = cx.table.is_member(row, question.member) && question.tries.count < tries;
             if stays && wanted.is_some() {
                 let timeout = patience(cx.table, row) * (2 << question.tries.count);
-                let token = question.tries.repeat(cx.now, timeout.max(min_timeout));
+                let token = question.tries.repeat(cx.now, timeout);
                 self.send_question(cx, row, token, wanted);
                 at += 1;
             } else {
@@ -324,9 +305,6 @@ impl<P: Peer> Broadcast<P> {
             }
         }
         let Some((question, rtt)) = self.overlay.answered(cx.now, token, row) else {
-            if slot.is_none() {
-                self.overlay.note_spurious_timeout(cx.now);
-            }
             // The question was given up before this late answer, so an accepted link is no longer wanted.
             return (kind == LinkKind::Accept && slot.is_none()).then_some(LinkKind::Drop);
         };
@@ -413,7 +391,7 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn check(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot).filter(|link| link.check.is_none()) else { return };
         let token = cx.rng.u32() as u16;
-        link.check = Some(Tries::new(cx.now, token, link.path.timeout().max(self.overlay.min_timeout(cx))));
+        link.check = Some(Tries::new(cx.now, token, link.path.timeout()));
         let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
         self.tell_link(cx, to, LinkKind::Check, token);
     }
@@ -440,7 +418,7 @@ impl<P: Peer> Broadcast<P> {
         let queue = if self.bulk.is_busy() { cx.uplink.backlog.room(cx.now) } else { Duration::ZERO };
         for slot in self.links.all().iter() {
             let Some(link) = self.links.get_mut(slot) else { continue };
-            let timeout = link.path.timeout().max(self.overlay.min_timeout(cx));
+            let timeout = link.path.timeout();
             let Some(check) = link.check.as_mut().filter(|check| check.due <= cx.now) else { continue };
             if link.heard > check.last && !link.path.is_guessed() {
                 link.check = None;
