@@ -2,6 +2,7 @@
 
 pub(super) mod admission;
 pub(super) mod answer;
+mod cork;
 mod exchange;
 pub(super) mod guard;
 pub(super) mod listener;

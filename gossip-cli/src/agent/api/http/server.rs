@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::admission::Shortage;
+use super::cork::Cork;
 use super::exchange::{Answered, Exchange};
 use super::guard::{CARD, Guard};
 use super::patient::Patient;
@@ -147,7 +148,7 @@ async fn answer_requests(
     state: Arc<State>,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let stream = Patient::new(stream, Arc::clone(&exchange), guard.patience());
+    let stream = Cork::new(Patient::new(stream, Arc::clone(&exchange), guard.patience()));
     let service = service_fn(move |request| {
         let state = Arc::clone(&state);
         let exchange = Arc::clone(&exchange);
@@ -167,15 +168,15 @@ async fn answer_requests(
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEADER_PATIENCE);
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(&stream), service));
     let result = tokio::select! {
-        result = connection.as_mut() => result,
+        result = stream.run(connection.as_mut()) => result,
         _ = stopped.changed() => {
             connection.as_mut().graceful_shutdown();
-            connection.await
+            stream.run(connection).await
         }
     };
-    if let Err(error) = result {
+    if let Err(error) = result.and_then(|served| served.map_err(io::Error::other)) {
         tracing::debug!("a client's connection ended: {error}");
     }
 }
