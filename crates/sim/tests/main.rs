@@ -3,6 +3,7 @@
 mod a_member_that_pauses_is_declared_down_twice_at_most;
 mod a_run_repeats;
 mod a_scenario_is_read_strictly;
+mod a_slow_sender_loses_no_message;
 mod ablation;
 mod addresses_in_hints_arrive;
 mod aggregates;

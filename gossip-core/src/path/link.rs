@@ -36,6 +36,7 @@ pub(crate) struct Rate {
 impl Rate {
     /// Notes that these bytes have arrived within this time. The sender may have had too few to fill the link. So a low
     /// sample counts half, and only if it took long.
+    #[cfg_attr(not(any(feature = "direct", feature = "kv")), allow(dead_code, reason = "broadcast measures no rate"))]
     pub(crate) fn sample(&mut self, bytes: usize, took: Duration) {
         if bytes < MIN_SAMPLE_BYTES {
             return;

@@ -13,6 +13,7 @@ impl<P: Peer> Table<P> {
         Link { round_trip, rates: trouble.map(|trouble| trouble.rates).unwrap_or_default() }
     }
 
+    #[cfg(any(feature = "direct", feature = "kv"))]
     pub(crate) fn rates_mut(&mut self, index: MemberIndex) -> &mut Rates {
         &mut self.notes_mut(index).trouble_mut().rates
     }
