@@ -17,8 +17,8 @@ from .connections import ID_DIGITS, Event
 from .sides import Ability
 
 _PAYLOAD_BYTES = 100
-# memberlist, Serf and foca exchange their member lists once in this time.
-_IDLE_SECONDS = 30
+# The longest period of any side: a round of gossip's tree at rest. That rest begins after the same time.
+_IDLE_SECONDS = 60
 _LOSS_SECONDS = 30
 _STREAM_SECONDS = 2
 _MESSAGES = 40
@@ -114,6 +114,7 @@ async def _join(cluster: Cluster) -> Figures:
 
 
 async def _idle(cluster: Cluster) -> Figures:
+    await asyncio.sleep(_IDLE_SECONDS)
     cost = Cost(cluster)
     await asyncio.sleep(_IDLE_SECONDS)
     figures = cost.divided_by(_IDLE_SECONDS * len(cluster.live), "a second")
