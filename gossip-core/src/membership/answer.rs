@@ -172,7 +172,9 @@ impl<P: Peer> Membership<P> {
 
         let to = Target::to(from.addr.clone());
         let has_other_address = applied == Applied::Same && cx.table.row(index).addr != join.record.addr;
-        if applied == Applied::Older || has_other_address {
+        let can_recheck = from.is_known() && from.lane == Lane::Datagram && cx.table.row(index).member == from.sender;
+        let is_outdated = applied == Applied::Older && (!can_recheck || self.may_correct(cx, from, index));
+        if is_outdated || has_other_address {
             // The member table lists the joiner as down, in a later generation, or at another address. Send the joiner
             // that record, so that it can publish a newer one.
             self.intents.push(cx.stats, to.clone(), Intent::Records(SmallVec::from_slice(&[index])));
