@@ -70,6 +70,8 @@ pub(super) struct Follower {
     pub(super) dropped: Option<u64>,
     /// It changes with each repair, so that older reports do not request the same messages again.
     pub(super) token: u64,
+    /// Whether the member has requested messages since it last reached a mark.
+    pub(super) is_in_repair: bool,
     pub(super) ask_at: Instant,
     /// Whether an intent for the member is queued.
     pub(super) is_queued: bool,

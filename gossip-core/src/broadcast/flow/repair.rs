@@ -36,8 +36,15 @@ impl<P: Peer> Broadcast<P> {
             cx.events.push(Event::LeftBehind(member));
         }
 
+        follower.is_in_repair |= !report.wanted.is_empty();
+        let is_repaired = follower.received >= self.flow.window.mark && core::mem::take(&mut follower.is_in_repair);
+        let lacks_more = follower.received < self.flow.window.last();
         if report.token == follower.token && follower.is_awaited() {
             self.begin_repair(cx, from, report);
+        }
+        if is_repaired && lacks_more {
+            // The hole may reach beyond the mark.
+            self.set_mark(cx);
         }
         self.flow.review_soon(cx.now);
     }
