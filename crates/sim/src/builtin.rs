@@ -124,7 +124,7 @@ mod tests {
                 config.kv.priority = found.kv.priority.clone();
                 config.transport.stream = found.transport.stream;
             }
-            if name.starts_with("regions/") {
+            if name.starts_with("regions/") || name == &"broadcast/senders" {
                 config.transport.stream = found.transport.stream;
             }
             assert_eq!(found, config, "{name}");

@@ -36,6 +36,9 @@ const MAX_DOUBLINGS: u32 = 5;
 const WALKS_PER_DOUBLING: u32 = 4;
 /// Age at which a fingerprint mismatch is treated as a new one, in multiples of the age at which a message is settled.
 const MISMATCH_LIFETIME_FACTOR: u32 = 25;
+/// Number of full requests without a new message after which the walk skips the rest of an origin. A digest lists a range,
+/// which may have a hole of any length.
+const MAX_REQUESTS_IN_VAIN: u8 = 8;
 /// The token of a page that is requested outside of a walk.
 pub(in crate::broadcast) const SINGLE_PAGE: u8 = 0;
 
@@ -55,6 +58,8 @@ pub(in crate::broadcast) struct Walk<P> {
     own_rest: Option<Identity>,
     /// Number of pages of the last walk that showed no missing message.
     idle_pages: u32,
+    /// Number of full requests since the peer's last new message.
+    requests_in_vain: u8,
     /// Number of walks since the last new message.
     pub(in crate::broadcast) idle_walks: u32,
     /// Whether the packet that is being handled had a cursor.
@@ -72,6 +77,7 @@ impl<P: Peer> Walk<P> {
             lost_at: now,
             own_rest: None,
             idle_pages: 0,
+            requests_in_vain: 0,
             idle_walks: 0,
             has_cursor_in_packet: false,
         }
@@ -148,6 +154,7 @@ impl<P: Peer> Broadcast<P> {
         if self.walk.peer.as_ref() != Some(from) {
             return;
         }
+        self.walk.requests_in_vain = 0;
         let silent_at = cx.now + timing::settled_after(cx);
         if self.was_member_at(cx.now.saturating_sub(AGE_UNIT * u32::from(age))) {
             self.walk.lost_at = self.walk.lost_at.max(silent_at);
@@ -181,7 +188,7 @@ impl<P: Peer> Broadcast<P> {
         }
         let has_more = page.entries().count() < usize::from(page.remaining);
         let last = page.entries().last().filter(|_| has_more);
-        let rest = last.map(|last| Identity::new(last.origin.id, last.origin.generation.saturating_add(1)));
+        let rest = last.map(|last| after(last.origin));
 
         // The next page begins where the shorter of the two has ended.
         let own_rest = self.walk.own_rest;
@@ -201,7 +208,8 @@ impl<P: Peer> Broadcast<P> {
         if self.walk.peer.as_ref() != Some(from.addr) {
             self.handle_announcements(cx, from, &mut digest.iter());
         } else if let Some(request) = self.request_missing(cx, from, &mut digest.iter(), self.walk.position) {
-            if self.walk.own_rest.is_none() && request.messages > MAX_SMALL_RESPONSE_MESSAGES {
+            if self.walk.own_rest.is_none() && request.rest.is_none() && request.messages > MAX_SMALL_RESPONSE_MESSAGES
+            {
                 self.begin_walk_after(cx, request);
             } else {
                 self.advance_walk(cx, request, None);
@@ -250,7 +258,12 @@ impl<P: Peer> Broadcast<P> {
         let walk = &mut self.walk;
         walk.idle_pages = walk.idle_pages.saturating_add(u32::from(request.messages == 0));
         let unlisted = rest.into_iter().chain(walk.own_rest).min().map(|origin| MessageId::new(origin, 0));
-        let next = request.rest.or(unlisted);
+        let mut next = request.rest.or(unlisted);
+        walk.requests_in_vain += u8::from(request.rest.is_some());
+        if walk.requests_in_vain > MAX_REQUESTS_IN_VAIN {
+            walk.requests_in_vain = 0;
+            next = next.map(|id| MessageId::new(after(id.origin()), 0));
+        }
         if next > walk.position {
             walk.position = next;
             self.ask_for_page(cx, request.to, request.messages);
@@ -291,4 +304,9 @@ impl<P: Peer> Broadcast<P> {
         let entries = &mut self.log.digest_from(cursor.start).take(MAX_PULLED);
         _ = packet.section(tag::MESSAGE_PAGE, |w| Page::write(cursor.token, remaining, entries, w));
     }
+}
+
+/// The lowest origin above this one.
+fn after(origin: Identity) -> Identity {
+    Identity::new(origin.id, origin.generation.saturating_add(1))
 }
