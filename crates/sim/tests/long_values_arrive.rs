@@ -20,7 +20,7 @@ fn jitter_does_not_make_a_fast_uplink_count_as_slow() {
         event = [{ at = "45s", kv = { on = "random", op = "set", keys = 160, values = 5000, times = 1 } }]
     "#;
     let [seconds] = worst(text, ["kv.converged_s"]);
-    assert!(seconds < 20.0, "{seconds} s");
+    assert!(seconds < 14.0, "{seconds} s");
 }
 
 #[test]

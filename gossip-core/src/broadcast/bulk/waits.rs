@@ -147,7 +147,8 @@ impl<P: Peer> Bulk<P> {
         let Some(partner) = self.partners.get_mut(slot) else { return false };
         let Some(asked) = partner.take_asked(0) else { return false };
         partner.window.lost(cx.now);
-        if !asked.pushed {
+        // A first timeout proves no loss (RFC 9002 §6.2).
+        if !asked.pushed && (asked.overtaken.is_some() || asked.again) {
             self.downlink.on_loss(cx.now, asked.at, in_flight);
         }
         // Parts of one lost request count once.
