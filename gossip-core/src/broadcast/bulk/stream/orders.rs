@@ -171,7 +171,7 @@ impl<P: Peer> Bulk<P> {
     ) -> bool {
         let orders = self.neighbours.get_mut(slot).map(|neighbour| &mut neighbour.orders);
         let Some(orders) = orders.filter(|orders| orders.are_due()) else { return false };
-        packet.list(tag::BODY_ORDER, |w| {
+        let written = packet.list(tag::BODY_ORDER, |w| {
             while orders.open_bytes < orders.window && orders.open.len() < MAX_ORDERS {
                 let Some((short, first)) = orders.wanted.front().copied() else { break };
                 let Some(body) = self.bodies.get(short).filter(|body| body.is_ordered && first < body.parts()) else {
@@ -194,6 +194,10 @@ impl<P: Peer> Bulk<P> {
             }
             Ok(false)
         });
+        if written == 0 && orders.wanted.is_empty() {
+            // Pushed parts have come before the order could leave. The neighbour still has to stop pushing.
+            _ = packet.section(tag::BODY_ORDER, |_| Ok(()));
+        }
         orders.are_due()
     }
 
