@@ -22,6 +22,7 @@ use crate::hub::Hub;
 impl<P: Peer> Handle<P> {
     /// Returns a stream of the messages of one topic. Streams are independent: opening or dropping one has no effect on
     /// other streams or on [`Handle::events`], and [`Handle::subscribe`] and [`Handle::unsubscribe`] have none on streams.
+    /// This node's own messages are left out.
     ///
     /// # Errors
     /// If the topic is too long or reserved, or if the node filters topics and has `broadcast.max_topics` already.

@@ -113,7 +113,7 @@ fn undelivered(name: &str, failure: SendFailure) -> ApiError {
             ApiError::failed(message).hint("it may still be read there, but a crash loses it; `gossip status` there shows the state of the disk")
         }
         SendFailure::Undelivered(_) | SendFailure::Missed => {
-            ApiError::failed(message).hint("it may have arrived anyway: perhaps only the acknowledgement was lost")
+            ApiError::failed(message).hint("it may have arrived anyway: perhaps only the acknowledgement was lost, or later than `direct.timeout`")
         }
         _ => ApiError::failed(message),
     }
