@@ -86,7 +86,7 @@ class Cluster:
         if self.side is SERF:
             self.connections[port] = SerfConnection(*streams, contacts)
         elif self.side is AGENT:
-            self.connections[port] = AgentConnection(streams, await self._connect(port), contacts)
+            self.connections[port] = AgentConnection(*streams, contacts)
         else:
             self.connections[port] = Connection(*streams)
         self._cleanup.callback(self.connections[port].writer.close)

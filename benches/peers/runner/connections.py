@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import json
 import re
+import socket
 from collections.abc import AsyncIterator, Sequence
 
 import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
@@ -47,21 +48,32 @@ class Connection:
 
 
 class AgentConnection(Connection):
-    """The HTTP API of `gossip agent`. Events take a connection of their own."""
+    """The HTTP API of `gossip agent`. Commands take a connection of their own."""
 
-    def __init__(self, commands: Streams, events: Streams, contacts: Sequence[str]) -> None:
-        super().__init__(*commands)
-        self._events = events
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, contacts: Sequence[str]) -> None:
+        super().__init__(reader, writer)
         self._contacts = contacts
-        self._host, self._port = self.writer.get_extra_info("peername")
+        self._host, self._port = writer.get_extra_info("peername")
+        self._commands = self._connect()
         # HTTP/1.0 has no chunks, so each event is a line.
-        events[1].write(f"GET /v1/events HTTP/1.0\r\nhost: {self._host}\r\n\r\n".encode())
+        writer.write(f"GET /v1/events HTTP/1.0\r\nhost: {self._host}\r\n\r\n".encode())
+
+    def _connect(self) -> socket.socket:
+        commands = socket.create_connection((self._host, self._port))
+        commands.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        return commands
 
     def _request(self, route: str, **fields: object) -> None:
-        """Nobody reads the response. A refusal shows as a missing member or delivery."""
+        """Responses are dropped. A refusal shows as a missing member or delivery."""
+        with contextlib.suppress(BlockingIOError):
+            while self._commands.recv(1 << 16, socket.MSG_DONTWAIT):
+                pass
+            # The agent has closed an idle connection.
+            self._commands.close()
+            self._commands = self._connect()
         body = json.dumps(fields)
         headers = f"host: {self._host}\r\ncontent-type: application/json\r\ncontent-length: {len(body)}"
-        self.writer.write(f"{route} HTTP/1.1\r\n{headers}\r\n\r\n{body}".encode())
+        self._commands.sendall(f"{route} HTTP/1.1\r\n{headers}\r\n\r\n{body}".encode())
 
     def start(self) -> None:
         if self._contacts:
@@ -75,10 +87,9 @@ class AgentConnection(Connection):
         self._request("PUT /v1/key", key=str(self._port), value=value)
 
     async def events(self) -> AsyncIterator[Event]:
-        reader, writer = self._events
-        with contextlib.closing(writer):
-            await reader.readuntil(b"\r\n\r\n")
-            async for line in reader:
+        try:
+            await self.reader.readuntil(b"\r\n\r\n")
+            async for line in self.reader:
                 match json.loads(line.strip() or "{}"):
                     case {"event": "start"}:
                         yield "started", self._port
@@ -88,6 +99,8 @@ class AgentConnection(Connection):
                         yield "key", int(key)
                     case {"event": "message", "payload": payload}:
                         yield "message", int(payload[:ID_DIGITS])
+        finally:
+            self._commands.close()
 
 
 class SerfConnection(Connection):
