@@ -93,8 +93,8 @@ class AgentConnection(Connection):
                 match json.loads(line.strip() or "{}"):
                     case {"event": "start"}:
                         yield "started", self._port
-                    case {"event": "member", "change": "up" | "down" as change, "name": name}:
-                        yield change, int(name)
+                    case {"event": "member", "change": "up" | "down" as change, "addr": addr}:
+                        yield change, int(addr.rpartition(":")[2])
                     case {"event": "key", "key": key}:
                         yield "key", int(key)
                     case {"event": "message", "payload": payload}:
