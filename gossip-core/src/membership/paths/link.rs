@@ -2,7 +2,9 @@
 
 use crate::membership::table::Table;
 use crate::membership::table::row::MemberIndex;
-use crate::path::link::{Link, Rates};
+use crate::path::link::Link;
+#[cfg(any(feature = "direct", feature = "kv"))]
+use crate::path::link::Rates;
 use crate::peer::Peer;
 
 impl<P: Peer> Table<P> {
