@@ -3,13 +3,14 @@
 import asyncio
 import os
 import signal
+import socket
 import subprocess
 import tempfile
 import time
 from pathlib import Path
 from unittest import mock
 
-from gossip_mesh import AgentUnreachable, Change, Error, InvalidInput, Mesh, Unconfirmed
+from gossip_mesh import AgentUnreachable, Change, Error, InvalidInput, Mesh, Unconfirmed, _invite
 
 from .support import HAS_PROC, LOOPBACK, Case, agent_pid, eventually, soon, take
 
@@ -140,6 +141,15 @@ class AgentTest(Case):
         """)
         self.assertIn("after the fork", await self.line(parent))
         self.assertEqual([await self.line(parent), await self.line(parent)], ["kept", "kept"])
+
+    async def test_a_founder_chooses_again_if_another_process_takes_its_free_port(self) -> None:
+        free_port = _invite._free_port
+        with socket.create_server(("127.0.0.1", 0)) as other:
+            taken = [other.getsockname()[1]]
+            with mock.patch.object(_invite, "_free_port", lambda *args: taken.pop() if taken else free_port(*args)):
+                a = await self.member("a", data_dir=self.folder / "a")
+        address = (await a.api.call("GET /v1/info"))["bind"]
+        self.assertEqual(_invite.contacts_of((self.folder / "a" / "invite").read_text()), [address])
 
     async def test_streams_workers_and_tasks_go_on_after_the_agent_is_killed(self) -> None:
         a = await self.member("a", data_dir=self.folder / "a")

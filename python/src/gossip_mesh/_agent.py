@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import errno
 import json
 import logging
 import os
@@ -82,11 +83,17 @@ def default_socket() -> str:
     return usual if not default.exists() and os.path.exists(usual) else str(default)
 
 
+def has_lost_its_port(error: Error, options: dict[str, str]) -> bool:
+    """Whether the user's options ask for any free port, and another process has taken the chosen one."""
+    return options.get("bind", "").endswith(":0") and f"(os error {errno.EADDRINUSE})" in str(error)
+
+
 class Agent:
     """A child process that ends with this one. It is started again if a signal kills it."""
 
     def __init__(self, invite: str, options: dict[str, str], more: Sequence[str]) -> None:
         self.invite, self._options, self._more = invite, options, more
+        self._given = dict(options)
         self._temporary_socket = _new_socket()
         self.socket = _named_socket(more) or self._temporary_socket
         self._process: subprocess.Popen[bytes] | None = None
@@ -117,7 +124,14 @@ class Agent:
             log.warning("the agent was killed by signal %d: starting it again", -code)
             await asyncio.sleep(0.2)
             await self.stop()
-            await self.start()
+            try:
+                await self.start()
+            except Error as error:
+                if not has_lost_its_port(error, self._given):
+                    raise
+                await self.stop()
+                self._options["bind"] = self._given["bind"]
+                await self.start()
         raise Error(f"the agent has ended with exit code {code}", "the logger gossip_mesh.agent has its last words")
 
     async def stop(self) -> None:

@@ -53,11 +53,15 @@ def _free_port(host: str, wanted: int) -> int:
     return _DEFAULT_PORT
 
 
+def kept_invite(options: dict[str, str]) -> Path | None:
+    return Path(options["data-dir"], "invite") if "data-dir" in options else None
+
+
 def found(binary: str, options: dict[str, str]) -> str:
     """Returns an invite whose contact is this machine, and sets the port of `bind`. A data directory keeps it."""
     if os.environ.get("GOSSIP_INVITE") == "":
         log.warning("GOSSIP_INVITE is set but empty, so this member has a cluster of its own")
-    kept = Path(options["data-dir"], "invite") if "data-dir" in options else None
+    kept = kept_invite(options)
     if kept and kept.exists():
         return kept.read_text()
     bind = urlsplit(f"//{options.get('bind', '')}")

@@ -9,12 +9,12 @@ from collections.abc import AsyncGenerator, Coroutine, Generator, Mapping, Seque
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from ._agent import Agent, default_socket, find_binary
+from ._agent import Agent, default_socket, find_binary, has_lost_its_port
 from ._calls import TaskOptions, check_options
 from ._committee import Committee
 from ._feed import Feed
 from ._http import Client, log
-from ._invite import contacts_of, found
+from ._invite import contacts_of, found, kept_invite
 from ._keys import Keys
 from ._loops import in_service, tell
 from ._messages import Messages, tag_list
@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 _FINISH_SECONDS = 5
 # The same after a signal.
 GRACE_SECONDS = 30
+
+_PORT_RETRIES = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,13 +109,27 @@ class Mesh(Keys, Messages, Tasks, Committee):
                 "use Mesh.connect(), or start the outer gossip with GOSSIP_PASS_INVITE=1",
             )
 
-        async def join() -> Mesh:
+        async def start(options: dict[str, str]) -> Mesh:
             secret = invite or await asyncio.to_thread(found, find_binary(), options)
             agent = Agent(secret, options, [*args, *(f"--tag={tag}" for tag in tag_list(tags))])
             mesh = cls(Client(agent.socket), agent)
             mesh._slots = slots
             is_named = name is not None or any(it.startswith(("--name", "--id", "--config")) for it in args)
             return await mesh._open(60, invite if wait else None, is_new=not (invite and is_named))
+
+        async def join() -> Mesh:
+            # The invite of a new cluster names its port, so the port is chosen before the agent can bind it.
+            kept = kept_invite(options)
+            is_founder = not invite and not (kept and kept.exists())
+            for _ in range(_PORT_RETRIES if is_founder else 0):
+                try:
+                    return await start(dict(options))
+                except Error as error:
+                    if not has_lost_its_port(error, options):
+                        raise
+                if kept:
+                    kept.unlink()
+            return await start(dict(options))
 
         return Opening(join())
 
