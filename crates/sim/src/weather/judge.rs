@@ -8,7 +8,7 @@ use super::draw::LIMITS;
 use super::physics::{OVERHEAD, Physics, last_disturbance};
 use crate::metrics::Plan;
 use crate::report::{SeedReport, Value};
-use crate::scenario::spec::{Action, Broadcast, Class, Kv, Op, Pick};
+use crate::scenario::spec::{Action, Broadcast, Class, Groups, Kv, Op, Partition, Pick};
 use crate::scenario::{Scenario, Spec};
 
 /// Share of losses above which live members may look dead.
@@ -207,10 +207,10 @@ impl Judge<'_> {
         // Each interval, down members are contacted in case they are back.
         let down = self.any(|action| matches!(action, Action::Crash(_) | Action::Churn(_) | Action::Partition(_)));
         let contacts = if down { 1.0 / self.spec.config.membership.reconnect_interval.as_secs_f64() } else { 0.0 };
-        // Nodes that start later fetch the messages that the others keep, slowly.
+        // Nodes that start later, or were cut off, fetch the messages that the others keep.
         let steady = Plan::new(self.spec).steady.iter().map(|(from, to)| to.since(*from).as_secs_f64()).sum::<f64>();
         let said = self.loads().map(|load| load.times as f64 * (load.bytes as f64 + OVERHEAD)).sum::<f64>();
-        let fetched = self.newcomers() * said / steady.max(1.0);
+        let fetched = (self.newcomers() + self.cut_off_from_senders()) * said / steady.max(1.0);
         let limit = (100.0 + 100.0 * probes + 50.0 * contacts + fetched) * (1.0 + 4.0 * self.physics.loss);
         self.at_most(bounds, "traffic.bytes_per_node_s", limit);
     }
@@ -238,6 +238,15 @@ impl Judge<'_> {
         let restarts =
             self.shares(|action| if let Action::Restart(restart) = action { Some(&restart.who.pick) } else { None });
         churn.sum::<usize>() as f64 / nodes as f64 + restarts
+    }
+
+    /// If all nodes publish during a cut, the share of their deliveries that must wait for its end.
+    fn cut_off_from_senders(&self) -> f64 {
+        let shares = self.spec.events.iter().map(|event| match &event.action {
+            Action::Partition(Partition { groups: Groups::Fractions(sides), .. }) => 2.0 * sides.iter().sum::<f64>(),
+            _ => 0.0,
+        });
+        if super::senders::do_all_publish(self.spec) { shares.sum() } else { 0.0 }
     }
 
     /// Sum of the shares of all nodes that events pick.
