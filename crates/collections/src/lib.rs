@@ -16,6 +16,7 @@ mod reassembly;
 pub mod set;
 mod short;
 pub mod small;
+mod sort;
 pub mod table;
 pub mod varint;
 
@@ -23,6 +24,7 @@ pub use backoff::{backoff, doubled};
 pub use bucket::TokenBucket;
 pub use cursor::Cursor;
 pub use reassembly::{Piece, Reassembly, ReassemblyLimits};
+pub use sort::{sort, sort_by_key};
 
 #[cfg(feature = "fast")]
 pub use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -92,6 +94,17 @@ mod tests {
         let map: crate::map::BTreeMap<u8, ()> = (0..9).map(|key| (key, ())).collect();
         assert_eq!(map.range((Bound::Excluded(5), Bound::Excluded(5))).count(), 0);
         assert_eq!(map.range((Bound::Included(7), Bound::Included(2))).count(), 0);
+    }
+
+    #[test]
+    fn the_shared_sort_is_a_stable_sort() {
+        for len in 0..200 {
+            let mut list: Vec<(usize, u64)> = numbers(len as u64, 40).take(len).enumerate().collect();
+            let mut model = list.clone();
+            crate::sort_by_key(&mut list, |(_, key)| *key);
+            model.sort_by_key(|(_, key)| *key);
+            assert_eq!(list, model);
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@
 
 use core::fmt::Debug;
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, sort};
 
 use crate::clock::Stamp;
 use crate::codec::{Codec, DecodeError, Reader};
@@ -169,7 +169,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
     pub fn forget_past(&mut self, may_go: &dyn Fn(&Dot<W>) -> bool) {
         let mut shown: SmallVec<[W; 2]> = SmallVec::new();
         self.content.dots(&mut |writer, _| shown.push(*writer));
-        shown.sort_unstable();
+        sort(&mut shown);
         self.past
             .retain(|(writer, counter)| shown.binary_search(writer).is_ok() || !may_go(&Dot::new(*writer, *counter)));
     }
@@ -240,7 +240,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         };
         self.heads = before;
         self.heads.extend(new);
-        self.heads.sort_unstable();
+        sort(&mut self.heads);
         other.past.iter().for_each(|(writer, counter)| self.outlived(&Dot::new(*writer, *counter)));
         outlived.iter().for_each(|dot| self.outlived(dot));
         self.prune(|_| false);

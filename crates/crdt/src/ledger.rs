@@ -13,6 +13,8 @@ use core::hash::Hasher as _;
 
 use siphasher::sip::SipHasher24;
 
+use gossip_collections::sort_by_key;
+
 use crate::codec::{Codec, DecodeError, Reader};
 use crate::tally::{Tally, Total};
 
@@ -55,7 +57,7 @@ impl<T: Total> Ledger<T> {
     fn merge(&mut self, new: impl Iterator<Item = (u64, Entry<T>)>, is_later: impl Fn(&Entry<T>, &Entry<T>) -> bool) {
         self.entries.extend(new);
         // The sort is stable, and merges sorted runs in linear time.
-        self.entries.sort_by_key(|(id, _)| *id);
+        sort_by_key(&mut self.entries, |(id, _)| *id);
         self.entries.dedup_by(|(new_id, new), (id, known)| {
             if new_id != id {
                 return false;

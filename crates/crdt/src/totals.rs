@@ -4,7 +4,7 @@ use alloc::borrow::Cow;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use gossip_collections::BTreeMap;
+use gossip_collections::{BTreeMap, sort};
 
 use crate::codec::{Codec, DecodeError, Reader, read_map};
 use crate::context::Context;
@@ -185,7 +185,7 @@ impl<W: Writer, T: Total> Totals<W, T> {
                 return true;
             }
         }
-        named.sort_unstable();
+        sort(&mut named);
         ledger.iter().any(|(id, tally)| named.binary_search(&id).is_err() && accepts(tally))
     }
 

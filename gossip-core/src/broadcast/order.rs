@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use gossip_collections::{BTreeMap, BTreeSet, SmallVec};
+use gossip_collections::{BTreeMap, BTreeSet, SmallVec, sort};
 
 use super::log::gaps::report_gap;
 use super::message::{Held, MessagePlace};
@@ -138,7 +138,7 @@ impl<P: Peer> Broadcast<P> {
         if missing.is_empty() {
             return self.deliver_now(cx, message, short);
         }
-        missing.sort_unstable();
+        sort(&mut missing);
         missing.dedup();
         let due = cx.now + cx.config.broadcast.ordered_wait;
         self.order.hold(Waiting { message, short, missing, due });

@@ -5,6 +5,8 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
+use gossip_collections::sort;
+
 use super::trouble::{ContactFault, ContactTrouble};
 use crate::event::{Event, MemberChange};
 use crate::membership::{Absence, RESTART_TIME, Retries, Status};
@@ -318,7 +320,7 @@ impl<P: Peer> Contact<P> {
         let members = node.members();
         let me = members.get(node.identity().id).map(|me| me.addr);
         found.retain(|addr| Some(addr) != me);
-        found.sort_unstable();
+        sort(&mut found);
         found.dedup();
         found.truncate(MAX_ADDRESSES);
         let mut addresses = self.addresses.take().unwrap_or_default();

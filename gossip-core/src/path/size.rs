@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use gossip_collections::BTreeMap;
+use gossip_collections::map::BTreeMap;
 
 use crate::peer::Peer;
 use crate::time::Instant;

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, sort};
 
 use super::Relay;
 use super::echo::echo_delay;
@@ -140,7 +140,7 @@ impl<P: Peer> Relay<P> {
         if (!is_named || round > 0) && (round < 2 || cx.table.paths.connectivity.uses_relays()) {
             relays.extend(self.favourites.iter().copied().chain(self.nat.first()));
         }
-        relays.sort_unstable();
+        sort(&mut relays);
         relays.dedup();
         relays.iter().for_each(|relay| self.test_relay(cx, row, *relay, flags));
         if round == 2 {

@@ -2,7 +2,8 @@
 
 use alloc::vec::Vec;
 use core::time::Duration;
-use gossip_collections::{BTreeMap, VecDeque};
+use gossip_collections::VecDeque;
+use gossip_collections::map::BTreeMap;
 
 use crate::broadcast::overlay::estimate::Path;
 use crate::budget::Budget;

@@ -1,6 +1,6 @@
 //! Connects messages with payloads that are too long for one, which `bulk` sends in parts.
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, sort};
 
 use super::MAX_ASKED;
 use super::arrival::Circumstances;
@@ -198,7 +198,7 @@ impl<P: Peer> Broadcast<P> {
             }
         }
         let mut lost = core::mem::take(&mut self.bulk.lost);
-        lost.sort_unstable();
+        sort(&mut lost);
         for run in lost.chunk_by(|a, b| a.origin() == b.origin() && b.sequence - a.sequence <= 1) {
             report_gap(cx, run[0].origin(), run[0].sequence, run[run.len() - 1].sequence);
         }

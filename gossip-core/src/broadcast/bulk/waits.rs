@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, sort_by_key};
 
 use super::Bulk;
 use super::partners::{Asked, Partner, PartnerSlot};
@@ -133,7 +133,7 @@ impl<P: Peer> Bulk<P> {
         }
         // Partners that lost requests come last. Their waits are long, and would hold back parts that others have.
         cx.rng.shuffle(&mut slots);
-        slots.sort_unstable_by_key(|slot| self.partners.get(*slot).map(|partner| partner.doublings));
+        sort_by_key(&mut slots, |slot| self.partners.get(*slot).map(|partner| partner.doublings));
         slots.iter().for_each(|slot| self.ask_more(cx, *slot, true));
     }
 

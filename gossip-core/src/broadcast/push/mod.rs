@@ -24,7 +24,7 @@ mod send_window;
 use core::cmp::Reverse;
 use core::time::Duration;
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, sort};
 
 use self::flights::AckTimer;
 use super::message::MessagePlace;
@@ -107,7 +107,7 @@ impl<P: Peer> Broadcast<P> {
         let mut others: SmallVec<[(Duration, LinkSlot); MAX_LINKS]> = SmallVec::new();
         others.extend(self.links.iter().map(|(slot, link)| (link.path.shortest, slot)));
         others.retain(|(_, slot)| !branches.contains(*slot));
-        others.sort_unstable();
+        sort(&mut others);
         others.iter().take(URGENT_FANOUT.saturating_sub(branches.len())).map(|(_, slot)| *slot).collect()
     }
 

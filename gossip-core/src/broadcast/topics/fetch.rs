@@ -1,7 +1,8 @@
 //! Fetches content that was left out on the way, but is wanted here: from the neighbour that left it out, which may not
 //! know that it is wanted, then from the origin, which keeps its own messages, or from neighbours that want the topic.
 
-use gossip_collections::{BTreeMap, SmallVec};
+use gossip_collections::SmallVec;
+use gossip_collections::map::BTreeMap;
 
 use crate::broadcast::accept::{Arrival, MessageKind};
 use crate::broadcast::log::gaps::report_gap;

@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, sort};
 
 use super::UNIT;
 use crate::broadcast::Broadcast;
@@ -182,7 +182,7 @@ impl<P: Peer> Broadcast<P> {
             let Burden { rank, stays, .. } = link.burden;
             children.push((!stays, rank.unwrap_or(u8::MAX), link.path.shortest, slot));
         }
-        children.sort_unstable();
+        sort(&mut children);
         for (slot, link) in self.links.iter_mut() {
             match children.iter().position(|(.., child)| *child == slot) {
                 Some(rank) => {

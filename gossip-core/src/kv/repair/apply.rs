@@ -1,6 +1,6 @@
 //! Applies a delta: merges its entries, and adds its range of counters to the causal context.
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, sort};
 use gossip_crdt::Dot;
 
 use super::arrival::Frame;
@@ -75,7 +75,7 @@ impl<P: Peer> KvState<P> {
                     depends_on_missing_writes = true;
                     let is_unseen = |counter: &u64| !self.context.contains(&Dot::new(writer, *counter));
                     refused.extend(counters.into_iter().filter(is_unseen));
-                    refused.sort_unstable();
+                    sort(&mut refused);
                 }
                 Ok(Some((key, item))) => {
                     // An item is stale if this node has seen all its latest writes. Its other writes stay unseen: the
@@ -85,7 +85,7 @@ impl<P: Peer> KvState<P> {
                     if self.join_remote(cx, &key, &item).is_rejected() || is_stale {
                         let is_unseen = |dot: &&Dot<_>| dot.writer == writer && !self.context.contains(dot);
                         refused.extend(item.dots().iter().filter(is_unseen).map(|dot| dot.counter));
-                        refused.sort_unstable();
+                        sort(&mut refused);
                     }
                 }
             }

@@ -5,7 +5,8 @@
 
 use core::time::Duration;
 
-use gossip_collections::{BTreeMap, backoff};
+use gossip_collections::backoff;
+use gossip_collections::map::BTreeMap;
 
 use crate::budget::Budget;
 use crate::time::Instant;

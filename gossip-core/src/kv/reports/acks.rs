@@ -8,7 +8,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::{BTreeMap, BTreeSet, SmallVec, backoff};
+use gossip_collections::{BTreeMap, BTreeSet, SmallVec, backoff, sort};
 
 use crate::event::Event;
 use crate::identity::{Identity, NodeId};
@@ -139,7 +139,7 @@ impl Awaiting {
     pub(in crate::kv) fn add<P: Peer>(&mut self, cx: &mut Cx<'_, P>, version: Version, wanted: usize) {
         let live = cx.table.rows().filter(|row| row.status.is_live() && row.member.id != cx.me.id);
         let mut members: Vec<(NodeId, bool)> = live.map(|row| (row.member.id, false)).collect();
-        members.sort_unstable();
+        sort(&mut members);
         if wanted == 0 {
             cx.events.push(Event::Acknowledged(version));
         } else {

@@ -8,6 +8,8 @@ use core::time::Duration;
 
 use gossip_crdt::{Census, Codec as _, Dot, Retirement};
 
+use gossip_collections::sort;
+
 use super::roll_call::RESTART_TIME;
 use super::upkeep::{MAX_WRITES, is_gone, room};
 use super::{HORIZON, Watched, max_ledger_bytes};
@@ -47,7 +49,7 @@ fn batch_bytes<P>(cx: &Cx<'_, P>) -> usize {
 fn totals_of(item: &Item, writer: Identity) -> Vec<Dot<Identity>> {
     let mut totals = Vec::new();
     item.content().each_total(&mut |total, _| totals.extend(Some(*total).filter(|total| total.writer == writer)));
-    totals.sort_unstable();
+    sort(&mut totals);
     totals
 }
 
@@ -197,7 +199,7 @@ impl<P: Peer> KvMut<'_, P> {
             let me = self.state.writer_identity(*self.cx.me);
             let mut present = item.dots();
             present.retain(|dot| !is_gone(&self.cx, me, dot.writer));
-            present.sort_unstable();
+            sort(&mut present);
             // A small ledger is never folded, so it is exact after an absence of any length.
             let may_fold = is_full || watched.ledger_bytes > max_value(&self.cx) / 2;
             let terms = Retirement {

@@ -4,6 +4,8 @@
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use gossip_collections::sort_by_key;
+
 use super::saved::SavedMember;
 use crate::membership::Membership;
 use crate::membership::table::Table;
@@ -71,7 +73,7 @@ impl<P: Peer> Membership<P> {
         let live = table.indices().filter(|index| table.row(*index).status.is_live());
         let live = live.filter(|index| *index != ME).take(MAX_LIVE_SAVED);
         let mut down: Vec<_> = table.down().iter().map(|at| MemberIndex(*at)).collect();
-        down.sort_unstable_by_key(|index| (Reverse(table.notes(*index).verdict().map(|verdict| verdict.at)), *index));
+        sort_by_key(&mut down, |index| (Reverse(table.notes(*index).verdict().map(|verdict| verdict.at)), *index));
         let absent = self.absent.addrs.iter().map(|addr| (addr, self.restored_hints(addr)));
         let away = down.into_iter().map(entry).chain(absent);
         live.map(entry).chain(away.filter(|(addr, _)| table.find_addr(addr).is_none()).take(MAX_SAVED))

@@ -3,7 +3,7 @@
 
 use alloc::boxed::Box;
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, sort_by_key};
 
 use super::row::{MemberIndex, NONE};
 use super::{Table, row_of};
@@ -54,7 +54,7 @@ impl<P: Peer> Table<P> {
                 }
                 at = row.next_in_bucket;
             }
-            found[before..].sort_unstable_by_key(|index| self.position(*index));
+            sort_by_key(&mut found[before..], |index| self.position(*index));
             let covered = (bucket << (32 - LOG_BUCKETS)) | (u32::MAX >> LOG_BUCKETS);
             if covered >= last {
                 return (found, last);

@@ -3,6 +3,8 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use gossip_collections::sort;
+
 use super::{DATAGRAM_ROUNDS, DOUBT_PAUSE, DOUBT_ROUNDS, Kept, Nat, WITNESS_ROUNDS};
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Membership, Status};
@@ -74,7 +76,7 @@ impl<P: Peer> Relay<P> {
             let fits = |row| table.row(row).status == Status::Alive && is_open(row);
             candidates.extend(table.sample(cx.rng, CANDIDATES, fits));
         }
-        candidates.sort_unstable();
+        sort(&mut candidates);
         candidates.dedup();
         candidates.retain(|row| *row != ME && cx.table.live_row(*row).is_some() && !self.nat.has(*row));
         let by_stream = self.nat.is_stream_only || is_lost && round >= DATAGRAM_ROUNDS;

@@ -6,6 +6,8 @@ mod look;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use gossip_collections::sort_by_key;
+
 use super::advert::{Advert, RELAYS};
 use super::route::{Arrival, Way};
 use super::{Relay, put_first};
@@ -214,7 +216,7 @@ impl<P: Peer> Relay<P> {
             self.look(cx, membership, round);
         }
         let nat = &mut self.nat;
-        nat.relays.sort_by_key(Kept::rank);
+        sort_by_key(&mut nat.relays, Kept::rank);
         nat.relays.iter_mut().take(RELAYS).for_each(|relay| relay.wanted = cx.now);
         let is_lost = nat.relays.is_empty() && nat.look.is_some_and(|(round, _)| round >= DATAGRAM_ROUNDS);
         let lacks_datagrams = nat.is_stream_only || nat.is_hidden && is_lost;
@@ -340,7 +342,7 @@ impl<P: Peer> Relay<P> {
                 nat.look = Some((0, now + cx.config.membership.gossip_interval));
             }
         }
-        nat.relays.sort_by_key(Kept::rank);
+        sort_by_key(&mut nat.relays, Kept::rank);
         nat.publish_at.get_or_insert(now + PUBLISH_DELAY);
         if lane == Lane::Stream && !was_stream_only {
             self.routes.values_mut().for_each(|ways| (ways.route.is_direct, ways.route.bound[0]) = (false, None));

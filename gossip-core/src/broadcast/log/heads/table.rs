@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::BTreeMap;
+use gossip_collections::{BTreeMap, sort};
 
 use super::head::{Head, Millis, Published, clock, millis};
 use crate::broadcast::log::origin::Origin;
@@ -193,7 +193,7 @@ impl Heads {
         let counted = self.heads.iter().filter(|(origin, _)| self.members == 0 || has_ended(**origin));
         let mut by_age: Vec<_> = counted.map(|(origin, head)| (head.last.at, *origin)).collect();
         let excess = by_age.len().saturating_sub(self.capacity);
-        by_age.sort_unstable();
+        sort(&mut by_age);
         for (at, origin) in by_age.into_iter().take(excess) {
             if self.heads[&origin].deadline.is_none() {
                 self.heads.remove(&origin);

@@ -7,6 +7,8 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use gossip_collections::{sort, sort_by_key};
+
 use super::list::{FormerMember, FormerMembers, QUESTIONS};
 use crate::identity::{Identity, NodeId};
 use crate::membership::table::row::{ME, MemberIndex};
@@ -26,7 +28,7 @@ impl<P: Peer> Membership<P> {
         let missing = self.former.iter().filter(|former| former.status == Some(Status::Down));
         let mut ids: Vec<NodeId> = rows.chain(missing.map(|former| former.member.id)).collect();
         ids.retain(|id| *id != cx.table.row(ME).member.id);
-        ids.sort_unstable();
+        sort(&mut ids);
 
         list(out, ids.into_iter().take(MAX_SAVED), |out, id| {
             if let Some(former) = self.former.get(id) {
@@ -54,7 +56,7 @@ impl<P: Peer> Membership<P> {
     /// Takes the members that were read from disk.
     fn set_former_members(&mut self, cx: &Cx<'_, P>, mut members: Vec<FormerMember<P>>) {
         members.retain(|former| cx.table.find(former.member.id).is_none());
-        members.sort_unstable_by_key(|former| former.member.id);
+        sort_by_key(&mut members, |former| former.member.id);
         members.dedup_by_key(|former| former.member.id);
         let config = &cx.config.membership;
         self.absent.cluster_size = 0;
