@@ -100,3 +100,36 @@ fn a_join_through_the_own_address_succeeds_at_once() {
     cluster.node(1).join(now, 1).unwrap();
     assert_eq!(cluster.node(1).poll_event(), Some(Event::Join { contact: 1, result: Ok(1) }));
 }
+
+/// Runs four members that have one name as their contact. `resolve` takes a member and its count of look-ups.
+fn with_one_name(resolve: impl Fn(u64, u64) -> u64) -> Cluster {
+    let mut cluster = Cluster::empty();
+    let mut all = [1, 2, 3, 4].map(|at| (at, Contacts::new(vec!["peers".into()], cluster.now), 0));
+    (1..=4).for_each(|at| cluster.start(at, 1, Config::lan()));
+    for _ in 0..90 {
+        let now = cluster.now;
+        for (at, contacts, lookups) in &mut all {
+            for event in cluster.events.remove(at).unwrap_or_default() {
+                contacts.handle_event(cluster.node(*at), now, &event);
+            }
+            contacts.handle_timeout(cluster.node(*at), now);
+            while let Some(name) = contacts.poll_lookup() {
+                contacts.handle_resolved(cluster.node(*at), now, &name, Ok(vec![resolve(*at - 1, *lookups) + 1]));
+                *lookups += 1;
+            }
+        }
+        cluster.run(1);
+    }
+    cluster
+}
+
+#[test]
+fn a_name_that_yields_one_member_at_a_time_leaves_no_islands() {
+    assert!(is_one(&with_one_name(|at, lookups| ((at ^ 1) + lookups) % 4)));
+}
+
+#[test]
+fn a_name_that_is_switched_to_another_running_cluster_does_not_merge_it() {
+    let cluster = with_one_name(|at, lookups| if lookups < 3 { at ^ 1 } else { 3 });
+    assert!(cluster.nodes.values().all(|node| node.members().live() == 2));
+}

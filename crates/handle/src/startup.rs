@@ -85,7 +85,7 @@ impl<P: Peer> Startup<P> {
 
     pub(crate) fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         self.answer_by.take_if(|at| *at <= now);
-        if self.contacts.poll_timeout().is_some_and(|at| at <= now) {
+        if self.contacts.next_timeout().is_some_and(|at| at <= now) {
             self.contacts.handle_timeout(node, now);
         }
         if self.readiness_timeout().is_some_and(|at| at <= now) {
@@ -94,7 +94,7 @@ impl<P: Peer> Startup<P> {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        [self.answer_by, self.contacts.poll_timeout(), self.readiness_timeout()].into_iter().flatten().min()
+        [self.answer_by, self.contacts.next_timeout(), self.readiness_timeout()].into_iter().flatten().min()
     }
 
     pub(crate) fn progress(&self, node: &Node<P>) -> Progress {

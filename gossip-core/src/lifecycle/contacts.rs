@@ -1,15 +1,15 @@
-//! Finds the cluster through contacts. Names may appear late, move, and stand for several addresses.
+//! Looks up the names of contacts, and keeps their addresses in the node's address book. Names may appear late, move, and
+//! stand for several addresses.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use gossip_collections::sort;
-
+use super::contact::{Contact, Lookup};
 use super::trouble::{ContactFault, ContactTrouble};
-use crate::event::{Event, MemberChange};
-use crate::membership::{Absence, RESTART_TIME, Retries, Status};
+use crate::event::Event;
+use crate::membership::RESTART_TIME;
 use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::{Instant, earliest};
@@ -17,8 +17,6 @@ use crate::time::{Instant, earliest};
 /// First and longest pause before names are resolved again.
 const FIRST_LOOKUP_PAUSE: Duration = Duration::from_millis(500);
 const MAX_LOOKUP_PAUSE: Duration = Duration::from_secs(30);
-/// Maximum number of addresses of one name.
-const MAX_ADDRESSES: usize = 256;
 
 /// The contacts (seed nodes) of a member. Each is asked for as long as it is configured and no member.
 ///
@@ -28,44 +26,15 @@ pub struct Contacts<P = SocketAddr> {
     contacts: Vec<Contact<P>>,
     lookup_at: Option<Instant>,
     lookup_pause: Duration,
-    retries: Retries,
+    /// Whether a contact is missing, or the member is alone.
+    is_searching: bool,
     /// Addresses of removed contacts, which the node may still ask.
     removed: Vec<P>,
+    removed_at: Option<Instant>,
+    /// The address at which others see this member. Behind NAT it may be a contact.
+    outer_address: Option<P>,
     /// Whether the member votes in the committee.
     has_seat: bool,
-}
-
-#[derive(Debug)]
-struct Contact<P> {
-    name: String,
-    since: Instant,
-    lookup: Lookup,
-    /// Since when look-ups fail, and the last error.
-    error: Option<(Instant, String)>,
-    /// `None` until a look-up has succeeded. This member's own address is left out.
-    addresses: Option<Vec<Address<P>>>,
-    /// Whether a member was ever seen at one of its addresses.
-    met: bool,
-    /// Whether one of its addresses was ever passed to [`Node::join`].
-    given: bool,
-    /// Whether one of its addresses sent a packet that is sealed by an unknown key.
-    foreign_key: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lookup {
-    Idle,
-    Queued,
-    Running,
-}
-
-#[derive(Debug)]
-struct Address<P> {
-    addr: P,
-    /// Whether it was passed to [`Node::join`].
-    given: bool,
-    /// `None` while it needs no question: it is a member, or has answered for a member at another address.
-    absence: Option<Absence>,
 }
 
 impl<P: Peer> Contacts<P> {
@@ -75,7 +44,9 @@ impl<P: Peer> Contacts<P> {
             contacts: Vec::new(),
             lookup_at: None,
             lookup_pause: Duration::ZERO,
-            retries: Retries::default(),
+            is_searching: true,
+            removed_at: None,
+            outer_address: None,
             removed: Vec::new(),
             has_seat: false,
         };
@@ -88,7 +59,7 @@ impl<P: Peer> Contacts<P> {
         let removed = self.contacts.iter().filter(|contact| !names.contains(&contact.name));
         self.removed.extend(removed.flat_map(Contact::addresses).map(|address| address.addr.clone()));
         if !self.removed.is_empty() {
-            self.retries.due_at = Some(now);
+            self.removed_at = Some(now);
         }
         self.contacts.retain(|contact| names.contains(&contact.name));
         for name in names {
@@ -97,6 +68,7 @@ impl<P: Peer> Contacts<P> {
             }
         }
         self.contacts.iter_mut().for_each(Contact::look_up);
+        self.is_searching = true;
         self.lookup_pause = FIRST_LOOKUP_PAUSE;
         self.lookup_at = (!self.contacts.is_empty()).then(|| now + FIRST_LOOKUP_PAUSE);
     }
@@ -111,15 +83,10 @@ impl<P: Peer> Contacts<P> {
         self.contacts.iter().any(Contact::has_missing)
     }
 
+    /// A seat has to find restarted contacts before they found a second committee. Call [`Self::handle_timeout`] next.
     #[doc(hidden)]
     pub fn set_has_seat(&mut self, has_seat: bool) {
         self.has_seat = has_seat;
-    }
-
-    /// Whether the member has a seat, and all its contacts are away. If they return without their memory, it has to
-    /// find them before they found a second committee.
-    fn is_urgent(&self) -> bool {
-        self.has_seat && self.contacts.iter().all(Contact::is_missing)
     }
 
     /// Whether any contact has ever answered.
@@ -157,70 +124,72 @@ impl<P: Peer> Contacts<P> {
         contact.lookup = Lookup::Idle;
         match found {
             Ok(found) => {
-                contact.take_addresses(node, now, found);
-                contact.join(node, now);
+                for addr in contact.take_addresses(node, now, found) {
+                    if self.addresses().all(|kept| *kept != addr) {
+                        node.membership_mut(now).0.address_book.remove_name(&addr);
+                    }
+                }
             }
             Err(error) => contact.error = Some((contact.error.as_ref().map_or(now, |(since, _)| *since), error)),
         }
-        self.wake(node, now);
+        self.handle_timeout(node, now);
+        self.review(node, now);
     }
 
     /// Follows the members at the contacts' addresses. Call it with every event of the node.
     pub fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
         match event {
-            _ if self.contacts.is_empty() => return,
-            Event::Members(_) | Event::Join { .. } | Event::SeenAt { .. } | Event::Lagged(_) => {}
+            Event::Members(_) | Event::Join { .. } | Event::Lagged(_) => {}
+            Event::SeenAt { observed, .. } => self.outer_address = Some(observed.clone()),
             #[cfg(feature = "sealed")]
-            Event::ForeignKey { .. } => {}
+            Event::ForeignKey { peer, .. } => {
+                for contact in &mut self.contacts {
+                    let is_sender = contact.addresses().any(|address| address.addr == *peer);
+                    contact.foreign_key |= is_sender;
+                }
+            }
             _ => return,
         }
-        for contact in &mut self.contacts {
-            match event {
-                Event::Members(changes) => {
-                    for member in changes {
-                        let has_left = member.change == MemberChange::Left;
-                        let is_gone = has_left || member.change == MemberChange::Down;
-                        let is_missing = is_gone && node.members().at(&member.addr).is_none();
-                        contact.saw(&member.addr, is_missing.then(|| Absence::new(now, has_left)));
-                    }
-                }
-                Event::Lagged(_) => contact.review(node, now),
-                // Behind NAT, a contact may be the outer address of this member.
-                Event::Join { contact: addr, result: Ok(_) } | Event::SeenAt { observed: addr, .. } => {
-                    contact.saw(addr, None);
-                }
-                #[cfg(feature = "sealed")]
-                Event::ForeignKey { peer, .. } if contact.addresses().any(|at| at.addr == *peer) => {
-                    contact.foreign_key = true;
-                }
-                _ => (),
-            }
+
+        let was_searching = self.is_searching;
+        self.review(node, now);
+        if self.is_searching && !was_searching {
+            self.lookup_pause = FIRST_LOOKUP_PAUSE;
+            self.lookup_at = Some(now + FIRST_LOOKUP_PAUSE);
         }
-        self.wake(node, now);
     }
 
-    /// Resolves names again, and asks one missing address.
+    /// Resolves names again, if that is due. It can be called at any time.
     pub fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
-        let alone = is_alone(node);
-        if self.lookup_at.take_if(|at| *at <= now).is_some() {
-            self.contacts.iter_mut().filter(|contact| alone || contact.has_missing()).for_each(Contact::look_up);
-            self.lookup_pause = gossip_collections::doubled(self.lookup_pause, MAX_LOOKUP_PAUSE);
-        }
+        let (membership, cx) = node.membership_mut(now);
+        // A member that is a contact itself keeps the others from founding a committee.
+        let are_all_elsewhere = self.contacts.iter().all(|contact| !contact.is_own());
+        membership.address_book.set_urgent(&cx, self.has_seat && are_all_elsewhere);
+        self.removed_at = None;
         for addr in core::mem::take(&mut self.removed) {
             if self.addresses().all(|kept| *kept != addr) {
-                node.forget_contact(&addr);
+                membership.forget_contact(&addr);
             }
         }
-        if self.retries.take_due(now) {
-            self.contacts.iter_mut().for_each(|contact| contact.join(node, now));
-            self.retry(node, now);
+
+        if self.lookup_at.take_if(|at| *at <= now).is_some() {
+            let alone = is_alone(node);
+            let due = self.contacts.iter_mut().filter(|contact| alone || contact.has_missing() || contact.may_move);
+            due.for_each(Contact::look_up);
+            self.lookup_pause = gossip_collections::doubled(self.lookup_pause, MAX_LOOKUP_PAUSE);
+            self.review(node, now);
         }
-        self.wake(node, now);
     }
 
     /// The next time to call [`Self::handle_timeout`]. `None` while all contacts are members.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.lookup_at, self.retries.due_at])
+        earliest([self.lookup_at.filter(|_| self.is_searching), self.removed_at])
+    }
+
+    /// As [`Self::poll_timeout`], but it includes the routine look-ups of names whose addresses are all members. They find
+    /// other parts of a split cluster. A driver that calls [`Self::handle_timeout`] in each turn does not need this.
+    pub fn next_timeout(&self) -> Option<Instant> {
+        earliest([self.lookup_at, self.removed_at])
     }
 
     /// The contacts that cannot be resolved, or have not answered within `membership.join_timeout` and since.
@@ -231,8 +200,7 @@ impl<P: Peer> Contacts<P> {
         let are_all_missing = self.contacts.iter().all(Contact::is_missing);
         let trouble = |contact: &Contact<P>| {
             let is_overdue = !contact.met && now >= contact.since + node.config().membership.join_timeout;
-            let gone_since =
-                contact.addresses().filter_map(|address| Some(address.absence?.since)).max().unwrap_or(now);
+            let gone_since = contact.addresses().filter_map(|address| address.missing_since).max().unwrap_or(now);
             let (since, reason) = match &contact.error {
                 _ if !contact.is_missing() => return None,
                 Some((since, error)) => (*since, ContactFault::Unresolved(error.clone())),
@@ -254,125 +222,17 @@ impl<P: Peer> Contacts<P> {
         self.contacts.iter().filter_map(trouble).collect()
     }
 
-    /// Asks the missing address whose pause has been over for longest.
-    fn retry(&mut self, node: &mut Node<P>, now: Instant) {
-        self.retries.is_urgent = self.is_urgent();
-        let addresses = self.contacts.iter_mut().flat_map(|contact| contact.addresses.iter_mut().flatten());
-        let missing = addresses.filter_map(|address| Some((&address.addr, address.absence.as_mut()?)));
-        if let Some(addr) = self.retries.choose(now, node.members().live(), missing) {
-            node.rejoin(now, addr);
-        }
-    }
-
-    /// Starts the timers that have work, and stops the others.
-    fn wake(&mut self, node: &Node<P>, now: Instant) {
-        let alone = is_alone(node);
-        if self.contacts.iter().any(|contact| alone || contact.has_missing()) {
-            self.lookup_at.get_or_insert(now + self.lookup_pause);
-        } else {
-            (self.lookup_at, self.lookup_pause) = (None, FIRST_LOOKUP_PAUSE);
-        }
-
-        self.retries.is_urgent = self.is_urgent();
-        let missing = self.contacts.iter().flat_map(Contact::addresses).filter_map(|address| address.absence.as_ref());
-        if self.removed.is_empty() {
-            self.retries.plan(now, &node.config().membership, node.members().live(), missing);
-        }
-    }
-}
-
-impl<P: Peer> Contact<P> {
-    fn new(name: String, since: Instant) -> Self {
-        Self {
-            name,
-            since,
-            lookup: Lookup::Idle,
-            error: None,
-            addresses: None,
-            met: false,
-            given: false,
-            foreign_key: false,
-        }
-    }
-
-    fn addresses(&self) -> impl Iterator<Item = &Address<P>> {
-        self.addresses.iter().flatten()
-    }
-
-    /// Whether the name is unresolved, or all its addresses are missing. A name of this member alone is not missing.
-    fn is_missing(&self) -> bool {
-        let missing = |all: &Vec<Address<P>>| !all.is_empty() && all.iter().all(|one| one.absence.is_some());
-        self.addresses.as_ref().is_none_or(missing)
-    }
-
-    fn has_missing(&self) -> bool {
-        self.addresses.is_none() || self.addresses().any(|address| address.absence.is_some())
-    }
-
-    fn look_up(&mut self) {
-        if self.lookup == Lookup::Idle {
-            self.lookup = Lookup::Queued;
-        }
-    }
-
-    /// Replaces the addresses. Those that stay keep their state.
-    fn take_addresses(&mut self, node: &Node<P>, now: Instant, mut found: Vec<P>) {
-        let members = node.members();
-        let me = members.get(node.identity().id).map(|me| me.addr);
-        found.retain(|addr| Some(addr) != me);
-        sort(&mut found);
-        found.dedup();
-        found.truncate(MAX_ADDRESSES);
-        let mut addresses = self.addresses.take().unwrap_or_default();
-        addresses.retain(|address| found.contains(&address.addr));
-        found.retain(|addr| addresses.iter().all(|address| address.addr != *addr));
-        for addr in found {
-            let status = status_at(node, &addr);
-            self.met |= status.is_some();
-            let absence = Absence::new(now, status == Some(Status::Left));
-            addresses.push(Address {
-                addr,
-                given: false,
-                absence: (!status.is_some_and(Status::is_live)).then_some(absence),
-            });
-        }
-        (self.addresses, self.error) = (Some(addresses), None);
-    }
-
-    /// Passes new addresses to the node, which takes a limited number at a time. A join merges clusters. So a name that
-    /// has led to this cluster once is not followed to a stranger, unless this member is alone. With a keyring,
-    /// [`Node::rejoin`] follows it all the same: a stranger could not answer.
-    fn join(&mut self, node: &mut Node<P>, now: Instant) {
-        let may_merge = !(self.met && self.given) || is_alone(node);
-        for address in self.addresses.iter_mut().flatten().filter(|address| may_merge && !address.given) {
-            address.given = node.join_once(now, address.addr.clone()).is_ok();
-            self.given |= address.given;
-        }
-    }
-
-    /// Notes that a member is at an address, or was there.
-    fn saw(&mut self, addr: &P, absence: Option<Absence>) {
-        if let Some(address) = self.addresses.iter_mut().flatten().find(|address| address.addr == *addr) {
-            address.absence = absence;
-            self.met = true;
-        }
-    }
-
-    /// Reads the member table, because events were lost.
+    /// Reads the states of the addresses from the address book, and plans the next look-up.
     fn review(&mut self, node: &Node<P>, now: Instant) {
-        for address in self.addresses.iter_mut().flatten() {
-            let Some(status) = status_at(node, &address.addr) else { continue };
-            let absence = address.absence.unwrap_or(Absence::new(now, status == Status::Left));
-            address.absence = (!status.is_live()).then_some(absence);
-            self.met = true;
+        for contact in &mut self.contacts {
+            contact.review(node, self.outer_address.as_ref());
         }
-    }
-}
 
-/// Returns the status of the live member at an address, or else that of one that was there.
-fn status_at<P: Peer>(node: &Node<P>, addr: &P) -> Option<Status> {
-    let members = node.members().since_start();
-    members.at(addr).or_else(|| members.iter().find(|row| row.addr == addr)).map(|row| row.status)
+        let alone = is_alone(node);
+        self.is_searching = self.contacts.iter().any(|contact| alone || contact.has_missing());
+        let is_needed = self.is_searching || self.contacts.iter().any(|contact| contact.may_move);
+        self.lookup_at = is_needed.then(|| self.lookup_at.unwrap_or(now + self.lookup_pause));
+    }
 }
 
 fn is_alone<P: Peer>(node: &Node<P>) -> bool {

@@ -30,6 +30,7 @@
 
 #[cfg(feature = "kv")]
 mod arrival;
+mod contact;
 #[cfg(feature = "kv")]
 mod contact_check;
 mod contacts;

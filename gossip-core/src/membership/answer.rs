@@ -17,7 +17,7 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use super::updates::repair::PageIntent;
-use super::{Applied, Intent, MemberIndex, Membership};
+use super::{Applied, Intent, MemberIndex, Membership, Merge};
 use crate::event::Event;
 use crate::explain::explain;
 use crate::lane::Lane;
@@ -198,9 +198,12 @@ impl<P: Peer> Membership<P> {
 
     /// Handles a contact's cookie: repeats the JOIN with it.
     pub(super) fn handle_cookie(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, cookie: u64) {
-        if self.is_running() && self.joining.takes_cookie(cx.now, &cx.config.membership, from.addr, cookie) {
-            if from.row.is_some() || self.former.get(from.sender.id).is_some() {
-                self.joining.has_returned(from.addr);
+        if self.is_running() && self.handshakes.takes_cookie(cx.now, &cx.config.membership, from.addr, cookie) {
+            let is_known = from.row.is_some() || self.former.get(from.sender.id).is_some();
+            if let Some(handshake) =
+                self.handshakes.get_mut(from.addr).filter(|it| is_known && it.merge == Merge::IfKnown)
+            {
+                handshake.merge = Merge::Always;
             }
             // If this node considers the contact down, tell it now. The contact may get no other chance to refute that.
             if let Some(index) = down_sender(cx, from) {
@@ -212,7 +215,7 @@ impl<P: Peer> Membership<P> {
 
     /// Handles a contact's WELCOME, which completes a join and starts the download of the member table.
     pub(super) fn handle_welcome(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, welcome: Welcome) {
-        if !self.is_running() || !self.joining.is_contact(from.addr) {
+        if !self.is_running() || !self.is_contact(from.addr) {
             return;
         }
         if welcome.generation > cx.me.generation {
@@ -222,18 +225,19 @@ impl<P: Peer> Membership<P> {
             // The cluster remembers a higher generation of this node, as after its clock went back. Take a generation
             // above that one, and join again.
             self.take_generation_after(cx, welcome.generation);
-            self.joining.again(cx.now);
+            self.restart_handshake(cx, from.addr);
             return;
         }
 
         self.mark_known_by_sender(cx, from);
         self.joined_cluster(from);
         self.profiles.contact = cx.table.find(from.sender.id);
-        self.absent.remove(from.addr);
-        self.note_contact(cx, from.addr, None);
+        self.address_book.note_member(cx, from.addr);
+        self.joining.restarted.take_if(|addr| addr == from.addr);
         let live = usize::try_from(welcome.live).unwrap_or(usize::MAX);
         self.repair.catch_up(cx.now, &cx.config.membership, live.min(cx.config.membership.max_members));
-        if self.joining.welcomed(from.addr) {
+        let had_failed = self.address_book.take_failure(from.addr);
+        if self.handshakes.complete(from.addr) || had_failed {
             cx.events.push(Event::Join { contact: from.addr.clone(), result: Ok(live) });
         }
     }

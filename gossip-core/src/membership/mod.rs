@@ -14,6 +14,7 @@
 //! - A *relay* is a member that forwards packets to one that cannot be reached directly. A member's profile lists the
 //!   relays that reach it.
 
+mod address_book;
 mod answer;
 mod detection;
 mod facade;
@@ -25,17 +26,21 @@ mod table;
 mod timers;
 mod updates;
 
+pub(crate) use address_book::entry::AddressSource;
+pub(crate) use address_book::merging::Merge;
+pub(crate) use address_book::retries::RESTART_TIME;
+pub(crate) use address_book::snapshot::SavedMember;
 pub use facade::{Hearing, Member, Members};
 pub(crate) use intent::Intent;
 #[cfg(feature = "kv")]
 pub(crate) use lifecycle::former::list::FormerMember;
-pub(crate) use lifecycle::retries::{Absence, RESTART_TIME, Retries};
 pub(crate) use table::Table;
 pub(crate) use table::row::{ME, MemberIndex};
 pub use table::row::{Status, Verdict};
 
 use gossip_collections::{SmallVec, VecDeque};
 
+use self::address_book::AddressBook;
 use self::detection::checks::Checks;
 use self::detection::indirect::IndirectProbes;
 use self::detection::lenience::{Lateness, Wariness};
@@ -45,14 +50,13 @@ use self::detection::promises::Promises;
 use self::detection::responders::Responders;
 use self::detection::roll_call::state::RollCall;
 use self::detection::schedule::Schedule;
-use self::lifecycle::absent::Absent;
 use self::lifecycle::cluster::Cluster;
+use self::lifecycle::cookies::Cookies;
 use self::lifecycle::former::list::FormerMembers;
-use self::lifecycle::join::{Cookies, Joining};
-use self::lifecycle::kept::KeptContacts;
+use self::lifecycle::handshakes::Handshakes;
+use self::lifecycle::join::Joining;
 use self::lifecycle::leave::Phase;
 use self::lifecycle::namesake::Namesakes;
-pub(crate) use self::lifecycle::saved::SavedMember;
 use self::paths::coordinates::Coordinates;
 use self::updates::apply::{Applied, Tombstone};
 use self::updates::lazy::Lazy;
@@ -115,9 +119,8 @@ pub(crate) struct Membership<P> {
     /// Detects two running nodes that use the same id.
     namesakes: Namesakes<P>,
     joining: Joining<P>,
-    kept_contacts: KeptContacts<P>,
-    /// The addresses of former members that are missing from the table. They are contacted now and then.
-    absent: Absent<P>,
+    handshakes: Handshakes<P>,
+    pub(crate) address_book: AddressBook<P>,
     former: FormerMembers<P>,
     cluster: Cluster,
     /// Makes and verifies the cookies by which a joiner proves its address.
@@ -136,8 +139,6 @@ pub(crate) struct Membership<P> {
     /// When the next round of gossip is due. `None` while there is nothing to spread.
     gossip_at: Option<Instant>,
     last_gossip_at: Instant,
-    /// When to contact a member that is down, in case a partition has healed.
-    reconnect_at: Instant,
 }
 
 impl<P: Peer> Membership<P> {
@@ -162,8 +163,8 @@ impl<P: Peer> Membership<P> {
             partition: Partition::default(),
             namesakes: Namesakes::new(),
             joining: Joining::new(),
-            kept_contacts: KeptContacts::new(),
-            absent: Absent::new(),
+            handshakes: Handshakes::new(),
+            address_book: AddressBook::new(now, config),
             former: FormerMembers::new(),
             cluster: Cluster::default(),
             cookies: Cookies::new(rng),
@@ -176,7 +177,6 @@ impl<P: Peer> Membership<P> {
             phase: Phase::Running,
             gossip_at: None,
             last_gossip_at: Instant::ZERO,
-            reconnect_at: now + config.reconnect_interval,
         }
     }
 
@@ -199,7 +199,7 @@ impl<P: Peer> Membership<P> {
 
     #[cfg(any(feature = "broadcast", feature = "kv"))]
     pub(crate) fn is_joining(&self) -> bool {
-        self.joining.is_under_way()
+        self.handshakes.is_awaited()
     }
 
     /// Exchanges profiles with a member, and pings it. The ping and its ack carry the fingerprints of all protocols.
@@ -250,7 +250,7 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn accepts_sections_from(&self, table: &Table<P>, source: &Source<'_, P>) -> bool {
         source.is_known()
             || source.row.is_some_and(|row| table.row(row).member == source.sender)
-            || self.joining.is_contact(source.addr)
+            || self.is_contact(source.addr)
     }
 
     /// Whether a packet is authenticated well enough to process all its sections, although its sender is not known.
@@ -259,7 +259,7 @@ impl<P: Peer> Membership<P> {
         match proof {
             Proof::Unsealed => true,
             // A packet from outside the table may be a replay from a member that this node has forgotten.
-            Proof::Fresh => source.row.is_some() || self.joining.is_asked(source.addr),
+            Proof::Fresh => source.row.is_some() || self.handshakes.get(source.addr).is_some(),
             Proof::MaybeReplayed => false,
             #[cfg(feature = "identities")]
             Proof::Own => true,

@@ -1,14 +1,9 @@
 //! Timers of the membership protocol.
 
-use core::time::Duration;
-
-use super::{Intent, MemberIndex, Membership, Phase, Status};
-use crate::event::{Event, JoinError};
-use crate::explain::explain;
+use super::{Intent, Membership, Phase, Status};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::time::{Instant, earliest};
-use crate::wire::membership::Ping;
 
 /// Maximum number of rounds of gossip that a slow loop sends in one turn.
 const MAX_ROUNDS_PER_TURN: u32 = 4;
@@ -31,13 +26,13 @@ impl<P: Peer> Membership<P> {
         earliest([
             leaving,
             Some(self.schedule.poll_timeout()),
-            Some(self.reconnect_at),
+            Some(self.address_book.poll_timeout()),
             self.checks.poll_timeout(),
             self.roll_call.poll_timeout(),
             self.promises.poll_timeout(),
             self.indirect.poll_timeout(),
             self.joining.poll_timeout(),
-            self.kept_contacts.poll_timeout(),
+            self.handshakes.poll_timeout(),
             self.size_prober.poll_timeout(),
             self.repair.poll_timeout(),
             self.partition.poll_timeout(),
@@ -56,9 +51,8 @@ impl<P: Peer> Membership<P> {
             self.check_promises(cx);
             self.run_checks(cx);
             self.handle_indirect_timeouts(cx);
-            self.reconnect(cx);
-            self.retry_missing_contact(cx);
-            self.ask_contacts(cx);
+            self.handle_join_timers(cx);
+            self.handle_retry_timer(cx);
             self.probe_path(cx);
             self.repair(cx);
             self.watch_partition(cx);
@@ -93,60 +87,6 @@ impl<P: Peer> Membership<P> {
         if self.is_in_minority(cx.table) && cx.table.alive() <= cx.config.membership.suspicion.observers {
             self.ping_a_down_member(cx);
         }
-    }
-
-    /// Pings a random member that is down, and returns it.
-    fn ping_a_down_member(&mut self, cx: &mut Cx<'_, P>) -> Option<MemberIndex> {
-        let index = cx.table.random_down(cx.rng)?;
-        let number = self.recheck_number(cx, index);
-        // The member may receive and not send. It must not take this ping for a sign that it is heard.
-        self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Ping { number, promise: Ping::DEAF });
-        Some(index)
-    }
-
-    fn ask_contacts(&mut self, cx: &mut Cx<'_, P>) {
-        self.joining.meet(cx.now, &cx.config.membership, cx.table);
-        while let Some(contact) = self.joining.expired(cx.now) {
-            explain!(
-                WARN,
-                ?contact,
-                "join failed: no answer within `membership.join_timeout`; the contact is asked again"
-            );
-            cx.events.push(Event::Join { contact, result: Err(JoinError::NoAnswer) });
-        }
-        while let Some((contact, cookie)) = self.joining.due(cx.now, &cx.config.membership) {
-            self.join_by_stream(cx, &contact);
-            self.intents.push(cx.stats, Target::to(contact), Intent::Join { cookie });
-        }
-    }
-
-    /// Contacts members that are down for as long as they are remembered, so that a split of any length heals.
-    fn reconnect(&mut self, cx: &mut Cx<'_, P>) {
-        if cx.now < self.reconnect_at {
-            return;
-        }
-        let interval = cx.config.membership.reconnect_interval.max(cx.table.typical_response_timeout());
-        // Each wait is up to a quarter shorter, so that members do not act in step.
-        let jitter = Duration::from_micros(cx.rng.below(interval.as_micros() as usize / 4) as u64);
-        self.reconnect_at = cx.now + (interval - jitter);
-        // This comes first, because it waits while any other contact is asked.
-        if cx.table.live().len() == 1 {
-            self.joining.retry(cx.now, &cx.config.membership, cx.rng);
-        }
-        if let Some(index) = self.ping_a_down_member(cx) {
-            // Only a join gets an answer over the stream lane, and the datagrams of a deaf node may not pass.
-            let needs_join = self.is_deaf(cx) && cx.config.transport.stream.is_some();
-            // If the two have declared each other down, an encrypted ping proves too little. A join is proved by its cookie.
-            #[cfg(feature = "identities")]
-            let needs_join = needs_join || self.takes_unsigned() == Some(false);
-            if needs_join {
-                self.joining.ask_once(cx.now, &cx.config.membership, &cx.table.row(index).addr, true);
-            }
-        }
-        #[cfg(feature = "identities")]
-        self.repeat_signature(cx);
-        self.rejoin_behind_nat(cx, |status| status == Status::Down);
-        self.ask_absent(cx);
     }
 
     fn gossip(&mut self, cx: &mut Cx<'_, P>) {

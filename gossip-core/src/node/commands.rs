@@ -19,12 +19,13 @@ use crate::error::CommandError;
 use crate::identity::{Identity, NodeId};
 #[cfg(feature = "kv")]
 use crate::kv::{CatchUp, Kv, KvMut};
-use crate::membership::{Members, name};
+use crate::membership::{AddressSource, Members, Membership, Merge, name};
 #[cfg(feature = "kv")]
 use crate::monitor::Monitor;
 #[cfg(feature = "direct")]
 use crate::payload::Payload;
 use crate::peer::Peer;
+use crate::protocol::Cx;
 use crate::stats::{Queues, Stats};
 use crate::time::Instant;
 
@@ -38,34 +39,35 @@ impl<P: Peer> Node<P> {
     /// # Errors
     /// While leaving, or with more than 64 contacts.
     pub fn join(&mut self, now: Instant, contact: P) -> Result<(), CommandError> {
-        self.membership.join(&mut self.shared.cx(now), contact)
+        self.membership.join(&mut self.shared.cx(now), contact, AddressSource::Join)
     }
 
     #[doc(hidden)]
     pub fn join_once(&mut self, now: Instant, contact: P) -> Result<(), CommandError> {
-        self.membership.join_once(&self.shared.cx(now), contact)
+        self.membership.join(&mut self.shared.cx(now), contact, AddressSource::Fallback)
     }
 
-    pub(crate) fn forget_contact(&mut self, contact: &P) {
-        self.membership.forget_contact(contact);
+    pub(crate) fn membership(&self) -> &Membership<P> {
+        &self.membership
+    }
+
+    pub(crate) fn membership_mut(&mut self, now: Instant) -> (&mut Membership<P>, Cx<'_, P>) {
+        (&mut self.membership, self.shared.cx(now))
     }
 
     /// Asks a contact of an earlier [`Node::join`] once more. A failure is not reported. The question merges two clusters
     /// only if this node has never seen a member at that address.
     #[doc(hidden)]
     pub fn retry_join(&mut self, now: Instant, contact: &P) {
-        self.membership.retry_join(&self.shared.cx(now), contact);
+        self.membership.retry_join(&mut self.shared.cx(now), contact);
     }
 
     /// As [`Node::retry_join`], for a contact that may have restarted without its memory. The question also merges two
     /// clusters if the answer comes from a member that this node remembers, or is encrypted by this node's keyring.
     #[doc(hidden)]
     pub fn rejoin(&mut self, now: Instant, contact: &P) {
-        #[cfg(feature = "sealed")]
-        let is_encrypted = self.keyring().is_some();
-        #[cfg(not(feature = "sealed"))]
-        let is_encrypted = false;
-        self.membership.rejoin(&self.shared.cx(now), contact, is_encrypted);
+        let merge = if self.membership.address_book.has_keyring { Merge::Always } else { Merge::IfKnown };
+        self.membership.send_single_join(&mut self.shared.cx(now), contact, merge);
     }
 
     /// Tells others whether this node is still joining. Their [`Node::catch_up`] with it ends in [`CatchUp::Joining`] then.

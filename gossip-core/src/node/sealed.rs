@@ -34,6 +34,7 @@ impl<P: Peer> Node<P> {
     /// as libp2p.
     pub fn set_keyring(&mut self, now: Instant, keyring: Keyring) {
         self.shared.advance(now);
+        self.membership.address_book.has_keyring = true;
         match &mut self.seal {
             Some(seal) => seal.set_keyring(keyring),
             None => {

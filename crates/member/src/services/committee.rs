@@ -60,6 +60,7 @@ impl<P: Peer> Services<P> {
         let is_draining = self.phase() >= Phase::Draining;
         self.with_seats(node, now, |seats, cx| seats.advance(cx, knows_cluster, is_draining));
         self.contacts.set_has_seat(self.committee.committee().has_vote());
+        self.contacts.handle_timeout(node, now);
         self.announce_awaited_contact(node, now);
         // A founding needs more contacts than being ready does.
         if knows_cluster && self.awaits_contact() {

@@ -9,7 +9,7 @@ use crate::event::Event;
 use crate::explain::explain;
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
-use crate::membership::Membership;
+use crate::membership::{Membership, Merge};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source};
 use crate::relay::Signal;
@@ -60,7 +60,8 @@ impl<P: Peer> Membership<P> {
 
     /// Adds the cluster's identity to a packet.
     pub(in crate::membership) fn write_cluster(&self, to: &P, packet: &mut Writer<'_>) {
-        let flags = if self.joining.merges(to) { ASKED_FOR } else { 0 };
+        let merges = self.handshakes.get(to).is_some_and(|handshake| handshake.merge == Merge::Always);
+        let flags = if merges { ASKED_FOR } else { 0 };
         _ = packet.section(tag::CLUSTER, |w| {
             w.u8(flags)?;
             w.u64(self.cluster.id.unwrap_or_default())
@@ -91,7 +92,7 @@ impl<P: Peer> Membership<P> {
                 }
             }
             (tag::SEEN_AT, _) => {
-                let Some(seen) = read_peer::<P>(body).filter(|_| self.joining.is_contact(from.addr)) else { return };
+                let Some(seen) = read_peer::<P>(body).filter(|_| self.is_contact(from.addr)) else { return };
                 if let Some(row) = cx.table.find(from.sender.id) {
                     let hidden = from.lane == Lane::Stream || seen != cx.table.row(crate::membership::ME).addr;
                     cx.table.signals.raise(Signal::Welcomed { row, addr: from.addr.clone(), hidden });
@@ -107,6 +108,8 @@ impl<P: Peer> Membership<P> {
 
     fn seen_at(&mut self, cx: &mut Cx<'_, P>, observed: P) {
         let advertised = cx.table.row(crate::membership::ME).addr.clone();
+        // Behind NAT, a contact may be the outer address of this node.
+        self.address_book.note_member(cx, &observed);
         let differs = observed != advertised;
         if core::mem::replace(&mut self.cluster.seen, differs) != differs {
             cx.events.push(Event::SeenAt { observed, advertised });
@@ -119,9 +122,9 @@ impl<P: Peer> Membership<P> {
         let told = self.cluster.told.take().filter(|(sender, _)| *sender == from.sender);
         let Some((_, told)) = told else { return true };
         // Parts of a cluster that restart without its identity each create a new one.
-        let remembered = !self.cluster.resumed && self.absent.contains(from.addr);
+        let remembered = !self.cluster.resumed && self.address_book.is_remembered(from.addr);
         let known = remembered || cx.table.find(from.sender.id).is_some();
-        if told.id == self.cluster.id || told.asked_for || known || self.joining.is_given(from.addr) {
+        if told.id == self.cluster.id || told.asked_for || known || self.address_book.is_named(from.addr) {
             self.learn_cluster(told.id);
             return true;
         }

@@ -1,7 +1,5 @@
 //! The part of membership that relays read and call.
 
-use gossip_collections::SmallVec;
-
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::detection::quorum::Evidence;
@@ -55,11 +53,11 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn joins_any_generation(&self, table: &Table<P>, contact: &P) -> bool {
         table.paths.connectivity.lacks_datagrams()
             || self.joining.company == Company::Unheard
-            || self.joining.has_restarted(contact)
+            || self.joining.restarted.as_ref() == Some(contact)
     }
 
     pub(crate) fn awaits_cookie(&self, contact: &P) -> bool {
-        self.joining.awaits_cookie(contact)
+        self.handshakes.get(contact).is_some_and(|handshake| handshake.asked_at.is_some())
     }
 
     /// Repeats the question to a contact over the stream lane, if datagrams may not pass.
@@ -102,7 +100,7 @@ impl<P: Peer> Membership<P> {
     ) {
         let is_verdict = || record.member == *cx.me && matches!(record.claim, Claim::Down { .. });
         if from.lane == Lane::Stream && is_verdict() && from.is_known() && self.accepts_commands() {
-            self.joining.ask_once(cx.now, &cx.config.membership, from.addr, true);
+            self.retry_join(cx, from.addr);
             let to = Target { lane: Lane::Stream, ..Target::to(from.addr.clone()) };
             self.intents.push(cx.stats, to, Intent::Join { cookie: 0 });
         }
@@ -119,7 +117,7 @@ impl<P: Peer> Membership<P> {
         // Those that this node holds down may be the only ones that run.
         let down = table.random_down(cx.rng).filter(|_| open.is_none() || cx.rng.below(4) == 0);
         if let Some(index) = down.or(open) {
-            self.joining.ask_once(cx.now, &cx.config.membership, &table.row(index).addr, true);
+            self.retry_join(cx, &table.row(index).addr.clone());
         }
         self.rejoin_behind_nat(cx, |status| status != Status::Left);
     }
@@ -130,17 +128,15 @@ impl<P: Peer> Membership<P> {
         let fits = |(id, addr): &&(NodeId, P)| {
             table.find(*id).map(|index| table.row(index)).is_some_and(|row| is_chosen(row.status) && row.addr != *addr)
         };
-        let contacts: SmallVec<[&(NodeId, P); 8]> = table.signals.contacts().iter().filter(fits).collect();
-        if !contacts.is_empty() && self.accepts_commands() {
-            let addr = &contacts[cx.rng.below(contacts.len())].1;
-            self.joining.ask_once(cx.now, &cx.config.membership, addr, true);
-            // After a restart it may refuse the join, but it asks an unknown prober to let it in.
-            self.intents.push(cx.stats, Target::to(addr.clone()), Intent::Ping { number: cx.rng.u32(), promise: 0 });
+        let count = table.signals.contacts().iter().filter(fits).count();
+        if count == 0 || !self.accepts_commands() {
+            return;
         }
-    }
-
-    /// Asks one of the contacts again. They may all have restarted, and have given the cluster a new identity.
-    pub(crate) fn join_as_if_alone(&mut self, cx: &mut Cx<'_, P>) {
-        self.joining.retry(cx.now, &cx.config.membership, cx.rng);
+        let chosen = table.signals.contacts().iter().filter(fits).nth(cx.rng.below(count));
+        if let Some((_, addr)) = chosen.cloned() {
+            self.retry_join(cx, &addr);
+            // After a restart it may refuse the join, but it asks an unknown prober to let it in.
+            self.intents.push(cx.stats, Target::to(addr), Intent::Ping { number: cx.rng.u32(), promise: 0 });
+        }
     }
 }

@@ -140,7 +140,7 @@ impl<P: Peer> Membership<P> {
         }
         self.schedule.add_member(cx.rng, index, cx.table.live().len());
         // Other members behind the same broken link may be back too, so the next one is contacted soon.
-        self.reconnect_at = cx.now + cx.config.membership.gossip_interval;
+        self.address_book.set_next_round(cx.now + cx.config.membership.gossip_interval);
     }
 
     /// Withdraws a tentative verdict, because its member has answered. The member need not refute it.
@@ -187,9 +187,7 @@ impl<P: Peer> Membership<P> {
     /// Follows up on a changed row. `change` is reported to the application.
     fn changed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, record: &Record<P>, change: Option<MemberChange>) {
         let status = cx.table.row(index).status;
-        self.absent.remove(&record.addr);
-        self.joining.met(&record.addr);
-        self.follow_contact(cx, index);
+        self.address_book.follow(cx, index);
         if !status.is_live() {
             let tombstone = Tombstone { member: record.member, incarnation: record.incarnation, at: cx.now };
             self.tombstones.push_back((cx.now + cx.config.membership.forget_after, tombstone));

@@ -142,12 +142,11 @@ impl<P: Peer> Membership<P> {
 
     /// Joins a member that was put out for want of a signature, at most once in `join_timeout`. The answer has its
     /// signature, if it has a key pair.
-    fn ask_for_signature(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>) {
+    fn ask_for_signature(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         let (Some(signer), Some(row)) = (&self.signing.0, from.row) else { return };
         let lacks = !signer.has(row) && signer.accepts(from.sender.id) && cx.table.row(row).addr == *from.addr;
-        if lacks && self.is_running() && !self.joining.is_contact(from.addr) {
-            let config = &cx.config.membership;
-            self.joining.add_quietly(cx.now, config.join_retry * 2 / 3, config, from.addr);
+        if lacks && self.handshakes.get(from.addr).is_none() {
+            self.retry_join(cx, from.addr);
         }
     }
 

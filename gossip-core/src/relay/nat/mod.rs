@@ -232,7 +232,7 @@ impl<P: Peer> Relay<P> {
         earliest([nat.look.map(|(_, at)| at), nat.publish_at, nat.relays.iter().map(|relay| relay.due).min()])
     }
 
-    fn drop_relays(&mut self, cx: &Cx<'_, P>, membership: &mut Membership<P>) {
+    fn drop_relays(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>) {
         let Nat { relays, former, look, publish_at, .. } = &mut self.nat;
         relays.retain(|relay| {
             let is_there = cx.table.live_row(relay.row).is_some_and(|row| row.member == relay.member);

@@ -37,7 +37,7 @@ impl<P: Peer> Membership<P> {
 
     /// Number of known members that have not left.
     fn cluster_size(&self, table: &Table<P>) -> usize {
-        let missing_since_restart = self.former.missing() + self.absent.unnamed(table.len());
+        let missing_since_restart = self.former.missing() + self.address_book.unnamed(table.len());
         table.live().len() + table.down().len() + missing_since_restart
     }
 

@@ -59,7 +59,7 @@ impl<P: Peer> Membership<P> {
         sort_by_key(&mut members, |former| former.member.id);
         members.dedup_by_key(|former| former.member.id);
         let config = &cx.config.membership;
-        self.absent.cluster_size = 0;
+        self.address_book.note_names_known();
         self.former = FormerMembers {
             down: members.len(),
             left: 0,

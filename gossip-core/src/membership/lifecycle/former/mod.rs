@@ -2,7 +2,7 @@
 //! as down, until it returns, leaves or is forgotten.
 //!
 //! They get no rows in the member table. Their records are old and unsigned, so they must not spread, nor outrank the
-//! records of others. [`super::absent`] contacts their addresses.
+//! records of others. The [address book](crate::membership::address_book) has their addresses.
 
 #[cfg(feature = "kv")]
 mod file;
@@ -92,7 +92,7 @@ impl<P: Peer> Membership<P> {
         let Some(at) = self.former.position(id) else { return };
         if self.former.members[at].status == Some(Status::Down) {
             self.former.set_status(at, Some(Status::Left));
-            self.absent.remove(&self.former.members[at].addr);
+            self.address_book.forget_remembered(cx, &self.former.members[at].addr);
             report(cx, &self.former.members[at], MemberChange::Left);
         }
     }

@@ -1,0 +1,139 @@
+//! One contact: a name, and the addresses of its last look-up.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::net::{IpAddr, SocketAddr};
+
+use gossip_collections::sort;
+
+use crate::membership::{AddressSource, ME};
+use crate::node::Node;
+use crate::peer::Peer;
+use crate::time::Instant;
+
+/// Maximum number of addresses of one name.
+const MAX_ADDRESSES: usize = 256;
+
+#[derive(Debug)]
+pub(super) struct Contact<P> {
+    pub(super) name: String,
+    /// Whether another look-up may have another result. That of an IP address has not.
+    pub(super) may_move: bool,
+    pub(super) since: Instant,
+    pub(super) lookup: Lookup,
+    /// Since when look-ups fail, and the last error.
+    pub(super) error: Option<(Instant, String)>,
+    /// `None` until a look-up has succeeded. This member's own address is left out.
+    pub(super) addresses: Option<Vec<Address<P>>>,
+    /// Whether a member was ever seen at one of its addresses.
+    pub(super) met: bool,
+    /// Whether one of its addresses sent a packet that is sealed by an unknown key.
+    pub(super) foreign_key: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Lookup {
+    Idle,
+    Queued,
+    Running,
+}
+
+#[derive(Debug)]
+pub(super) struct Address<P> {
+    pub(super) addr: P,
+    /// Whether it was asked as a way to this member's cluster.
+    is_joined: bool,
+    /// A copy from the address book.
+    pub(super) missing_since: Option<Instant>,
+}
+
+impl<P: Peer> Contact<P> {
+    pub(super) fn new(name: String, since: Instant) -> Self {
+        let may_move = name.parse::<SocketAddr>().is_err() && name.parse::<IpAddr>().is_err();
+        Self {
+            name,
+            may_move,
+            since,
+            lookup: Lookup::Idle,
+            error: None,
+            addresses: None,
+            met: false,
+            foreign_key: false,
+        }
+    }
+
+    pub(super) fn addresses(&self) -> impl Iterator<Item = &Address<P>> {
+        self.addresses.iter().flatten()
+    }
+
+    /// Whether the name stands for this member alone.
+    pub(super) fn is_own(&self) -> bool {
+        self.addresses.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    /// Whether the name is unresolved, or all its addresses are missing.
+    pub(super) fn is_missing(&self) -> bool {
+        !self.is_own() && self.addresses().all(|address| address.missing_since.is_some())
+    }
+
+    pub(super) fn has_missing(&self) -> bool {
+        self.addresses.is_none() || self.addresses().any(|address| address.missing_since.is_some())
+    }
+
+    pub(super) fn look_up(&mut self) {
+        if self.lookup == Lookup::Idle {
+            self.lookup = Lookup::Queued;
+        }
+    }
+
+    /// Takes the result of a look-up, and joins through new addresses. Returns the addresses that are gone.
+    ///
+    /// A name that has led to this cluster may move to a foreign one. So a new address counts as a contact only if the
+    /// same look-up or the next one shows that the name still stands for this cluster.
+    pub(super) fn take_addresses(&mut self, node: &mut Node<P>, now: Instant, mut found: Vec<P>) -> Vec<P> {
+        let (membership, mut cx) = node.membership_mut(now);
+        let names_this_cluster = found.is_empty() || found.iter().any(|addr| cx.table.find_addr(addr).is_some());
+        let seeks_a_cluster = !self.met || cx.table.live().len() == 1;
+        found.retain(|addr| *addr != cx.table.row(ME).addr);
+        sort(&mut found);
+        found.dedup();
+        found.truncate(MAX_ADDRESSES);
+
+        self.error = None;
+        let addresses = self.addresses.get_or_insert_default();
+        for addr in &found {
+            if addresses.iter().all(|address| address.addr != *addr) {
+                addresses.push(Address { addr: addr.clone(), is_joined: false, missing_since: Some(now) });
+            }
+        }
+
+        let source = if seeks_a_cluster || names_this_cluster { AddressSource::Name } else { AddressSource::MovedName };
+        for address in addresses.iter_mut().filter(|address| !address.is_joined) {
+            membership.address_book.add(&cx, &address.addr, source);
+            if seeks_a_cluster {
+                address.is_joined = membership.join(&mut cx, address.addr.clone(), source).is_ok();
+            } else if names_this_cluster {
+                address.is_joined = true;
+                if cx.table.find_addr(&address.addr).is_none() {
+                    membership.retry_join(&mut cx, &address.addr);
+                }
+            }
+        }
+
+        let gone =
+            addresses.iter().map(|address| &address.addr).filter(|addr| !found.contains(addr)).cloned().collect();
+        addresses.retain(|address| found.contains(&address.addr));
+        gone
+    }
+
+    /// Copies the states of the addresses from the address book.
+    pub(super) fn review(&mut self, node: &Node<P>, outer_address: Option<&P>) {
+        for address in self.addresses.iter_mut().flatten() {
+            let is_own = Some(&address.addr) == outer_address;
+            if let Some(entry) = node.membership().address_book.get(&address.addr) {
+                address.missing_since = entry.missing_since().filter(|_| !is_own);
+                self.met |= is_own || entry.was_met();
+            }
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Asks missing addresses again, so that a split of any length heals.
+//!
+//! A *round* runs once in each `membership.reconnect_interval`. It asks one missing contact, one member that is down, and
+//! one member of a snapshot. Between the rounds, the timer fires only for contacts that are about to restart.
+
+use core::time::Duration;
+
+use super::AddressBook;
+use super::entry::{AddressSource, Entry, State};
+use crate::config::MembershipConfig;
+use crate::membership::{Intent, MemberIndex, Membership, Status};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Target};
+use crate::time::{Instant, earliest};
+use crate::wire::membership::Ping;
+
+/// The pause between two questions to a contact is this part of the time for which it has been missing.
+const RETRY_SHARE: u32 = 16;
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(60);
+/// Time after the goodbye of a contact in which it is asked between the rounds. It may come back without its memory, and
+/// is a cluster of its own until it is asked.
+pub(crate) const RESTART_TIME: Duration = Duration::from_secs(30);
+/// In that time, it is asked three times in each `membership.join_retry` by about this many members.
+const EAGER_MEMBERS: usize = 8;
+
+#[derive(Debug)]
+pub(super) struct RetryTimer {
+    round_at: Instant,
+    early_at: Option<Instant>,
+    /// Whether to ask once in each `membership.join_retry` while all names are missing.
+    is_urgent: bool,
+}
+
+impl RetryTimer {
+    pub(super) fn new(now: Instant, config: &MembershipConfig) -> Self {
+        Self { round_at: now + config.reconnect_interval, early_at: None, is_urgent: false }
+    }
+}
+
+impl Entry {
+    fn is_missing_contact(&self) -> bool {
+        self.state != State::Member && !matches!(self.source, AddressSource::Snapshot | AddressSource::Fallback)
+    }
+
+    fn may_restart(&self, now: Instant) -> bool {
+        self.is_missing_contact() && self.state == State::Left && now < self.since + RESTART_TIME
+    }
+
+    fn is_pause_over(&self, now: Instant) -> bool {
+        now >= self.asked_at + (now.since(self.since) / RETRY_SHARE).min(MAX_RETRY_PAUSE)
+    }
+}
+
+impl<P: Peer> AddressBook<P> {
+    pub(in crate::membership) fn poll_timeout(&self) -> Instant {
+        self.timer.early_at.map_or(self.timer.round_at, |at| at.min(self.timer.round_at))
+    }
+
+    pub(in crate::membership) fn set_next_round(&mut self, at: Instant) {
+        self.timer.round_at = at;
+    }
+
+    pub(crate) fn set_urgent(&mut self, cx: &Cx<'_, P>, is_urgent: bool) {
+        if core::mem::replace(&mut self.timer.is_urgent, is_urgent) != is_urgent {
+            self.plan(cx);
+        }
+    }
+
+    fn needs_a_name_urgently(&self) -> bool {
+        let mut names = self.entries.values().filter(|entry| entry.source.is_name()).peekable();
+        self.timer.is_urgent && names.peek().is_some() && names.all(Entry::is_missing_contact)
+    }
+
+    /// Sets the timer for the next question between the rounds, if one is needed.
+    pub(super) fn plan(&mut self, cx: &Cx<'_, P>) {
+        let retry = cx.config.membership.join_retry;
+        let eager_pause = retry / 3 * cx.table.live().len().div_ceil(EAGER_MEMBERS).max(1) as u32;
+        let next = earliest([
+            self.entries.values().any(|entry| entry.may_restart(cx.now)).then(|| cx.now + eager_pause),
+            self.needs_a_name_urgently().then(|| cx.now + retry),
+        ]);
+        self.timer.early_at = next.and(earliest([self.timer.early_at, next]));
+    }
+}
+
+impl<P: Peer> Membership<P> {
+    pub(in crate::membership) fn handle_retry_timer(&mut self, cx: &mut Cx<'_, P>) {
+        let now = cx.now;
+        if self.address_book.timer.early_at.take_if(|at| *at <= now).is_some() {
+            self.address_book.plan(cx);
+            let is_urgent = self.address_book.needs_a_name_urgently();
+            self.ask_contact(cx, false, &|entry| entry.may_restart(now) || is_urgent && entry.source.is_name());
+        }
+        if self.address_book.timer.round_at <= now {
+            self.run_retry_round(cx);
+        }
+    }
+
+    fn run_retry_round(&mut self, cx: &mut Cx<'_, P>) {
+        let now = cx.now;
+        let interval = cx.config.membership.reconnect_interval.max(cx.table.typical_response_timeout());
+        // Each wait is up to a quarter shorter, so that members do not act in step.
+        let jitter = Duration::from_micros(cx.rng.below(interval.as_micros() as usize / 4) as u64);
+        self.address_book.timer.round_at = now + (interval - jitter);
+
+        if cx.table.live().len() == 1 {
+            self.join_as_if_alone(cx);
+        } else {
+            self.ask_contact(cx, false, &|entry| entry.is_missing_contact() && entry.is_pause_over(now));
+        }
+
+        if let Some(index) = self.ping_a_down_member(cx) {
+            // Only a join gets an answer over the stream lane, and the datagrams of a deaf node may not pass.
+            let needs_join = self.is_deaf(cx) && cx.config.transport.stream.is_some();
+            // If the two have declared each other down, an encrypted ping proves too little. A join is proved by its cookie.
+            #[cfg(feature = "identities")]
+            let needs_join = needs_join || self.takes_unsigned() == Some(false);
+            if needs_join {
+                self.retry_join(cx, &cx.table.row(index).addr.clone());
+            }
+        }
+        #[cfg(feature = "identities")]
+        self.repeat_signature(cx);
+        self.rejoin_behind_nat(cx, |status| status == Status::Down);
+
+        if let Some(addr) = self.address_book.random_remembered(cx) {
+            self.retry_join(cx, &addr);
+        }
+    }
+
+    /// Asks any contact. They may all have restarted, and have given the cluster a new identity.
+    pub(crate) fn join_as_if_alone(&mut self, cx: &mut Cx<'_, P>) {
+        self.ask_contact(cx, true, &|entry| entry.source != AddressSource::Snapshot);
+    }
+
+    /// Asks the due contact that has waited longest.
+    fn ask_contact(&mut self, cx: &mut Cx<'_, P>, is_alone: bool, is_due: &dyn Fn(&Entry) -> bool) {
+        let book = &mut self.address_book;
+        let due = book.entries.iter_mut().filter(|(_, entry)| is_due(entry));
+        let Some((addr, entry)) = due.min_by_key(|(_, entry)| entry.asked_at) else { return };
+        entry.asked_at = cx.now;
+        let addr = addr.clone();
+        let merge = book.merge_for_contact(&book.entries[&addr], is_alone);
+        self.send_single_join(cx, &addr, merge);
+    }
+
+    /// Pings a random member that is down, and returns it.
+    pub(in crate::membership) fn ping_a_down_member(&mut self, cx: &mut Cx<'_, P>) -> Option<MemberIndex> {
+        let index = cx.table.random_down(cx.rng)?;
+        let number = self.recheck_number(cx, index);
+        // The member may receive and not send. It must not take this ping for a sign that it is heard.
+        self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Ping { number, promise: Ping::DEAF });
+        Some(index)
+    }
+}

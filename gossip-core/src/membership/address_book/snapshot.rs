@@ -1,0 +1,149 @@
+//! The members of a restored snapshot that are not in the table yet. They may be on the other side of a partition, so
+//! they are asked again, and the next snapshot lists them too.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use gossip_collections::sort_by_key;
+
+use super::AddressBook;
+use super::entry::{AddressSource, Entry, State};
+use super::merging::Merge;
+use crate::membership::Membership;
+use crate::membership::lifecycle::handshakes::Kind;
+use crate::membership::table::Table;
+use crate::membership::table::row::{ME, MemberIndex};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::relay::Advert;
+use crate::time::Instant;
+
+/// Maximum number of members of a snapshot that are asked at once to let this node in.
+const ASKED_AT_ONCE: usize = 8;
+/// Maximum number of down or absent members in a snapshot. As many of its live members are kept as absent.
+const MAX_SAVED: usize = 64;
+/// Maximum number of live members in a snapshot. One that answers is enough, and each change rewrites the list.
+const MAX_LIVE_SAVED: usize = 4096;
+
+/// A member as a snapshot lists it.
+#[derive(Clone, Debug)]
+pub(crate) struct SavedMember<P> {
+    pub(crate) addr: P,
+    /// The hints of its transport, which may be the only way to reach the address.
+    pub(crate) hints: Box<[u8]>,
+}
+
+#[derive(Debug)]
+pub(super) struct Restored<P> {
+    /// The members with hints. They stay when a member enters the table, since its profile comes later.
+    hinted: Vec<SavedMember<P>>,
+    forgotten_at: Instant,
+    /// The size of the cluster before the restart. It is 0 if the members are known by name.
+    cluster_size: usize,
+}
+
+impl<P> Restored<P> {
+    pub(super) fn new() -> Self {
+        Self { hinted: Vec::new(), forgotten_at: Instant::ZERO, cluster_size: 0 }
+    }
+}
+
+impl<P: Peer> AddressBook<P> {
+    fn remembered(&self) -> impl Iterator<Item = &P> {
+        self.entries.iter().filter(|(_, entry)| entry.state == State::Remembered).map(|(addr, _)| addr)
+    }
+
+    pub(in crate::membership) fn is_remembered(&self, addr: &P) -> bool {
+        self.get(addr).is_some_and(|entry| entry.state == State::Remembered)
+    }
+
+    /// Number of absent members, if only their addresses are known. Members may have returned at other addresses, so
+    /// each of the table's `rows` accounts for one.
+    pub(in crate::membership) fn unnamed(&self, rows: usize) -> usize {
+        self.remembered().take(self.restored.cluster_size.saturating_sub(rows)).count()
+    }
+
+    /// Notes that the list of former members counts the absent ones.
+    #[cfg(feature = "kv")]
+    pub(in crate::membership) fn note_names_known(&mut self) {
+        self.restored.cluster_size = 0;
+    }
+
+    pub(in crate::membership) fn forget_remembered(&mut self, cx: &Cx<'_, P>, addr: &P) {
+        if self.is_remembered(addr) {
+            self.set_state(cx, addr, State::Unmet);
+        }
+    }
+
+    /// Returns an address to ask. All are forgotten `membership.forget_after` after the start.
+    pub(super) fn random_remembered(&mut self, cx: &mut Cx<'_, P>) -> Option<P> {
+        if cx.now >= self.restored.forgotten_at {
+            self.restored = Restored::new();
+            for addr in self.remembered().cloned().collect::<Vec<_>>() {
+                self.forget_remembered(cx, &addr);
+            }
+        }
+        let count = Some(self.remembered().count()).filter(|count| *count > 0)?;
+        self.remembered().nth(cx.rng.below(count)).cloned()
+    }
+}
+
+impl<P: Peer> Membership<P> {
+    pub(crate) fn absent_members(&self) -> usize {
+        self.address_book.remembered().count()
+    }
+
+    pub(crate) fn restored_hints(&self, addr: &P) -> &[u8] {
+        self.address_book.restored.hinted.iter().find(|saved| saved.addr == *addr).map_or(&[], |saved| &saved.hints)
+    }
+
+    /// Returns the addresses and hints for a snapshot: live members, then those that failed last, then absent ones.
+    pub(crate) fn to_remember<'a>(&'a self, table: &'a Table<P>) -> impl Iterator<Item = (&'a P, &'a [u8])> {
+        let entry = move |index| {
+            let addr = &table.row(index).addr;
+            let hints = Advert::split(table.hints(index).1).0;
+            (addr, if hints.is_empty() { self.restored_hints(addr) } else { hints })
+        };
+        let live = table.indices().filter(|index| table.row(*index).status.is_live());
+        let live = live.filter(|index| *index != ME).take(MAX_LIVE_SAVED);
+        let mut down: Vec<_> = table.down().iter().map(|at| MemberIndex(*at)).collect();
+        sort_by_key(&mut down, |index| (Reverse(table.notes(*index).verdict().map(|verdict| verdict.at)), *index));
+        let absent = self.address_book.remembered().map(|addr| (addr, self.restored_hints(addr)));
+        let away = down.into_iter().map(entry).chain(absent);
+        live.map(entry).chain(away.filter(|(addr, _)| table.find_addr(addr).is_none()).take(MAX_SAVED))
+    }
+
+    /// Asks a few of the members that a former generation of this node knew to let it in, and keeps the others for
+    /// later.
+    pub(crate) fn remember(&mut self, cx: &mut Cx<'_, P>, members: &[SavedMember<P>]) {
+        if members.is_empty() {
+            return;
+        }
+        let config = &cx.config.membership;
+        // The list begins with the live members, and does not say where they end.
+        let random = (0..ASKED_AT_ONCE / 2).map(|_| &members[cx.rng.below(members.len())]);
+        let first = if members.len() <= ASKED_AT_ONCE { ASKED_AT_ONCE } else { ASKED_AT_ONCE / 2 };
+        let asked: Vec<_> = members.iter().take(first).chain(random).collect();
+        for member in &asked {
+            self.handshakes.begin(cx.now, &member.addr, Kind::Repeated, Merge::Never);
+        }
+        let (front, rest) = members.split_at(members.len().min(MAX_SAVED));
+        let back = &rest[rest.len().saturating_sub(MAX_SAVED)..];
+        self.address_book.restored = Restored {
+            hinted: front.iter().chain(back).chain(asked).filter(|saved| !saved.hints.is_empty()).cloned().collect(),
+            forgotten_at: cx.now + config.forget_after,
+            cluster_size: members.len() + 1,
+        };
+
+        let entries = &mut self.address_book.entries;
+        entries.retain(|_, entry| entry.source != AddressSource::Snapshot);
+        for saved in front.iter().chain(back).filter(|saved| cx.table.rows().all(|row| row.addr != saved.addr)) {
+            let new = Entry::new(cx.now, AddressSource::Snapshot, State::Unmet);
+            let entry = entries.entry(saved.addr.clone()).or_insert(new);
+            if !entry.was_met() {
+                entry.set_state(cx.now, State::Remembered);
+            }
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Cookies, by which a joiner proves its address.
+
+use core::hash::Hasher as _;
+use core::time::Duration;
+
+use siphasher::sip::SipHasher24;
+
+use crate::identity::NodeId;
+use crate::peer::Peer;
+use crate::random::Rng;
+use crate::time::Instant;
+
+/// Length of a cookie period. A cookie is valid in the period in which it was made, and in the next one.
+const COOKIE_LIFE: Duration = Duration::from_secs(30);
+
+/// Proof of addresses without any state: a cookie is SipHash-2-4 of address, id and time under a secret of this node.
+#[derive(Debug)]
+pub(in crate::membership) struct Cookies {
+    secret: [u8; 16],
+}
+
+impl Cookies {
+    pub(in crate::membership) fn new(rng: &mut Rng) -> Self {
+        let mut secret = [0; 16];
+        secret[..8].copy_from_slice(&rng.u64().to_be_bytes());
+        secret[8..].copy_from_slice(&rng.u64().to_be_bytes());
+        Self { secret }
+    }
+
+    pub(in crate::membership) fn make<P: Peer>(&self, now: Instant, addr: &P, id: NodeId) -> u64 {
+        self.cookie(epoch(now), addr, id)
+    }
+
+    pub(in crate::membership) fn proves<P: Peer>(&self, now: Instant, addr: &P, id: NodeId, cookie: u64) -> bool {
+        let epoch = epoch(now);
+        cookie == self.cookie(epoch, addr, id) || cookie == self.cookie(epoch.wrapping_sub(1), addr, id)
+    }
+
+    fn cookie<P: Peer>(&self, epoch: u64, addr: &P, id: NodeId) -> u64 {
+        let mut encoded = [0; 255];
+        let len = addr.encode(&mut encoded);
+        let mut hasher = SipHasher24::new_with_key(&self.secret);
+        hasher.write(&epoch.to_be_bytes());
+        hasher.write(id.as_bytes());
+        hasher.write(&encoded[..len]);
+        // Zero stands for no cookie.
+        hasher.finish().max(1)
+    }
+}
+
+fn epoch(now: Instant) -> u64 {
+    now.as_micros() / COOKIE_LIFE.as_micros() as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Instant {
+        Instant::from_micros(seconds * 1_000_000)
+    }
+
+    #[test]
+    fn a_cookie_proves_one_address_of_one_node_for_a_while() {
+        let cookies = Cookies::new(&mut Rng::new([1; 32]));
+        let id = NodeId::from_name("a");
+        let cookie = cookies.make(at(100), &7_u64, id);
+        assert!(cookies.proves(at(100), &7_u64, id, cookie));
+        assert!(cookies.proves(at(120), &7_u64, id, cookie));
+        assert!(!cookies.proves(at(170), &7_u64, id, cookie));
+        assert!(!cookies.proves(at(100), &8_u64, id, cookie));
+        assert!(!cookies.proves(at(100), &7_u64, NodeId::from_name("b"), cookie));
+        assert!(!cookies.proves(at(100), &7_u64, id, 0));
+    }
+}

@@ -1,0 +1,259 @@
+//! The joins in flight. A handshake sends JOIN once, or repeats it for `join_timeout`. It is forgotten after that time.
+
+use alloc::vec::Vec;
+
+use crate::config::MembershipConfig;
+use crate::membership::address_book::merging::Merge;
+use crate::time::Instant;
+
+/// Maximum number of handshakes.
+pub(in crate::membership) const MAX_HANDSHAKES: usize = 64;
+/// Number of questions to each contact after which the time between two of them doubles, and how often it does. Many
+/// members may join through one contact behind a slow link.
+const BRISK: u32 = 3;
+const MAX_DOUBLINGS: u32 = 2;
+/// Longest time to wait for a contact's second answer, in units of `join_retry`. The contact may have been down before.
+const LONGEST_WAIT: u32 = 8;
+/// Number of further questions that repeat a cookie. A join then does not start over for each lost packet. Later
+/// questions have none, because a contact that has restarted may be unable to read those with a cookie.
+const COOKIE_REPEATS: u8 = 2;
+
+/// The kinds of handshakes, the least important first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::membership) enum Kind {
+    /// No further JOIN is sent. A late response still counts.
+    Single,
+    Repeated,
+    /// JOIN is repeated, and the application waits for the outcome.
+    Reported,
+}
+
+#[derive(Debug)]
+pub(in crate::membership) struct Handshake<P> {
+    addr: P,
+    kind: Kind,
+    pub(in crate::membership) merge: Merge,
+    began_at: Instant,
+    /// When the first JOIN was sent that has got no cookie.
+    pub(in crate::membership) asked_at: Option<Instant>,
+    /// The last cookie, and the number of JOINs that will still repeat it.
+    cookie: u64,
+    cookie_repeats: u8,
+}
+
+impl<P> Handshake<P> {
+    pub(in crate::membership) fn is_repeated(&self) -> bool {
+        self.kind != Kind::Single
+    }
+
+    /// Whether another JOIN would come too soon.
+    pub(in crate::membership) fn is_busy(&self, now: Instant, config: &MembershipConfig) -> bool {
+        self.is_repeated() || now < self.began_at + config.join_retry
+    }
+}
+
+#[derive(Debug)]
+pub(in crate::membership) struct Handshakes<P> {
+    /// The oldest comes first.
+    open: Vec<Handshake<P>>,
+    /// The position of the handshake whose turn is next, and the time of that turn.
+    turn: usize,
+    turn_at: Option<Instant>,
+    /// Number of turns since a repeated handshake began.
+    turns: u32,
+}
+
+impl<P: Clone + Eq> Handshakes<P> {
+    pub(in crate::membership) fn new() -> Self {
+        Self { open: Vec::new(), turn: 0, turn_at: None, turns: 0 }
+    }
+
+    pub(in crate::membership) fn get(&self, addr: &P) -> Option<&Handshake<P>> {
+        self.open.iter().find(|handshake| handshake.addr == *addr)
+    }
+
+    pub(in crate::membership) fn get_mut(&mut self, addr: &P) -> Option<&mut Handshake<P>> {
+        self.open.iter_mut().find(|handshake| handshake.addr == *addr)
+    }
+
+    /// Begins a handshake, or goes on with one of a more important kind. Returns `None` if there is no room.
+    pub(in crate::membership) fn begin(
+        &mut self,
+        now: Instant,
+        addr: &P,
+        kind: Kind,
+        merge: Merge,
+    ) -> Option<&mut Handshake<P>> {
+        if self.get(addr).is_some_and(|open| open.kind > kind) {
+            let open = self.get_mut(addr)?;
+            open.merge = open.merge.max(merge);
+            return Some(open);
+        }
+
+        self.remove(addr);
+        if self.open.len() == MAX_HANDSHAKES {
+            let lesser = self.open.iter().position(|open| (open.kind, open.merge) < (kind, merge))?;
+            self.open.remove(lesser);
+        }
+        if kind != Kind::Single {
+            self.hurry(now);
+        }
+        let addr = addr.clone();
+        self.open.push(Handshake { addr, kind, merge, began_at: now, asked_at: None, cookie: 0, cookie_repeats: 0 });
+        self.open.last_mut()
+    }
+
+    pub(in crate::membership) fn remove(&mut self, addr: &P) {
+        self.open.retain(|handshake| handshake.addr != *addr);
+    }
+
+    /// Ends the backoff of the repeated handshakes.
+    pub(in crate::membership) fn hurry(&mut self, now: Instant) {
+        self.turn_at = Some(now);
+        self.turns = 0;
+    }
+
+    /// Whether a join of the application has no outcome yet.
+    #[cfg(any(feature = "broadcast", feature = "kv"))]
+    pub(in crate::membership) fn is_awaited(&self) -> bool {
+        self.open.iter().any(|handshake| handshake.kind == Kind::Reported)
+    }
+
+    pub(in crate::membership) fn poll_timeout(&self) -> Option<Instant> {
+        self.turn_at
+    }
+
+    /// Forgets the handshakes whose time is over. Returns the address of one whose failure is to be reported.
+    pub(in crate::membership) fn poll_failed(&mut self, now: Instant, config: &MembershipConfig) -> Option<P> {
+        while self.open.first()?.began_at + config.join_timeout <= now {
+            let oldest = self.open.remove(0);
+            if oldest.kind == Kind::Reported {
+                return Some(oldest.addr);
+            }
+        }
+        None
+    }
+
+    /// Returns the address whose turn has come, and the cookie for its JOIN, or 0.
+    pub(in crate::membership) fn poll_turn(&mut self, now: Instant, config: &MembershipConfig) -> Option<(P, u64)> {
+        self.turn_at.take_if(|at| *at <= now)?;
+        let count = self.open.len();
+        let at = (self.turn..self.turn + count).map(|at| at % count).find(|at| self.open[*at].is_repeated())?;
+        self.turn = (at + 1) % count;
+
+        // At first each address is asked once per `join_retry`, however many there are.
+        let waiting = self.open.iter().filter(|handshake| handshake.is_repeated()).count() as u32;
+        self.turns = self.turns.saturating_add(1);
+        let doublings = (self.turns / waiting).saturating_sub(BRISK).min(MAX_DOUBLINGS);
+        self.turn_at = Some(now + config.join_retry / waiting * (1 << doublings));
+
+        let handshake = &mut self.open[at];
+        handshake.asked_at.get_or_insert(now);
+        let cookie = if handshake.cookie_repeats > 0 { handshake.cookie } else { 0 };
+        handshake.cookie_repeats = handshake.cookie_repeats.saturating_sub(1);
+        Some((handshake.addr.clone(), cookie))
+    }
+
+    /// Whether to answer a cookie. Only the first one after a JOIN counts, because a slow contact sends one for each
+    /// repetition. Its next response may take as long, so no JOIN is repeated before.
+    pub(in crate::membership) fn takes_cookie(
+        &mut self,
+        now: Instant,
+        config: &MembershipConfig,
+        addr: &P,
+        cookie: u64,
+    ) -> bool {
+        let Some(handshake) = self.get_mut(addr) else { return false };
+        let Some(asked_at) = handshake.asked_at.take() else { return false };
+        handshake.cookie = cookie;
+        handshake.cookie_repeats = COOKIE_REPEATS;
+        let wait = (now.since(asked_at) * 3 / 2).min(config.join_retry * LONGEST_WAIT);
+        self.turn_at = self.turn_at.map(|at| at.max(now + wait));
+        true
+    }
+
+    /// Notes a WELCOME. Returns whether the application waits for it.
+    pub(in crate::membership) fn complete(&mut self, addr: &P) -> bool {
+        let Some(handshake) = self.get_mut(addr) else { return false };
+        handshake.asked_at = None;
+        let is_reported = core::mem::replace(&mut handshake.kind, Kind::Single) == Kind::Reported;
+        if is_reported {
+            self.remove(addr);
+        }
+        is_reported
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Instant {
+        Instant::from_micros(seconds * 1_000_000)
+    }
+
+    fn begun(kind: Kind, count: usize) -> (Handshakes<usize>, MembershipConfig) {
+        let mut handshakes = Handshakes::new();
+        (1..=count).for_each(|addr| assert!(handshakes.begin(at(0), &addr, kind, Merge::Always).is_some()));
+        (handshakes, MembershipConfig::default())
+    }
+
+    #[test]
+    fn contacts_are_asked_in_turn_until_their_time_is_over() {
+        let (mut handshakes, config) = begun(Kind::Reported, 2);
+        assert_eq!([0, 0, 1].map(|now| handshakes.poll_turn(at(now), &config)), [Some((1, 0)), None, Some((2, 0))]);
+        assert!(handshakes.complete(&1));
+        assert_eq!(handshakes.poll_turn(at(2), &config), Some((2, 0)));
+        assert_eq!([9, 10, 10].map(|now| handshakes.poll_failed(at(now), &config)), [None, Some(2), None]);
+        assert_eq!((handshakes.poll_turn(at(11), &config), handshakes.poll_timeout()), (None, None));
+    }
+
+    #[test]
+    fn a_contact_that_does_not_answer_is_asked_less_often() {
+        let (mut handshakes, config) = begun(Kind::Reported, 1);
+        let mut now = at(0);
+        for wait in [1, 1, 1, 2, 4, 4] {
+            assert_eq!(handshakes.poll_turn(now, &config), Some((1, 0)));
+            now = now + config.join_retry * wait;
+            assert_eq!(handshakes.poll_timeout(), Some(now));
+        }
+    }
+
+    #[test]
+    fn a_single_join_is_not_repeated_and_may_get_a_late_response() {
+        let (mut handshakes, config) = begun(Kind::Single, 1);
+        handshakes.get_mut(&1).unwrap().asked_at = Some(at(0));
+        assert_eq!((handshakes.poll_failed(at(9), &config), handshakes.poll_turn(at(9), &config)), (None, None));
+        assert!(handshakes.takes_cookie(at(9), &config, &1, 9));
+        assert!(handshakes.poll_failed(at(10), &config).is_none() && handshakes.get(&1).is_none());
+    }
+
+    #[test]
+    fn one_cookie_of_a_slow_contact_is_answered_and_its_next_response_awaited() {
+        let (mut handshakes, config) = begun(Kind::Reported, 1);
+        let moment = |units: u32| at(0) + config.join_retry * units;
+        assert_eq!([0, 1].map(|units| handshakes.poll_turn(moment(units), &config)), [Some((1, 0)); 2]);
+        assert_eq!([(); 2].map(|()| handshakes.takes_cookie(moment(2), &config, &1, 9)), [true, false]);
+        assert_eq!(handshakes.poll_timeout(), Some(moment(5)));
+        assert_eq!(handshakes.poll_turn(moment(5), &config), Some((1, 9)));
+        assert!(handshakes.takes_cookie(moment(30), &config, &1, 9));
+        assert_eq!(handshakes.poll_timeout(), Some(moment(38)), "the contact was down for a while");
+    }
+
+    #[test]
+    fn a_cookie_is_repeated_twice() {
+        let (mut handshakes, config) = begun(Kind::Reported, 1);
+        assert_eq!(handshakes.poll_turn(at(0), &config), Some((1, 0)));
+        assert!(handshakes.takes_cookie(at(0), &config, &1, 9));
+        assert_eq!([2, 4, 6].map(|now| handshakes.poll_turn(at(now), &config).unwrap().1), [9, 9, 0]);
+    }
+
+    #[test]
+    fn only_a_less_important_handshake_makes_room() {
+        for (kind, makes_room) in [(Kind::Single, true), (Kind::Repeated, true), (Kind::Reported, false)] {
+            let (mut handshakes, _) = begun(kind, MAX_HANDSHAKES);
+            assert_eq!(handshakes.begin(at(0), &0, Kind::Reported, Merge::Always).is_some(), makes_room);
+            assert_eq!(handshakes.open.len(), MAX_HANDSHAKES);
+        }
+    }
+}
