@@ -95,7 +95,7 @@ pub enum CommandError {
 impl fmt::Display for CommandError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Leaving => f.write_str("this node is leaving the cluster"),
+            Self::Leaving => f.write_str("this node is leaving the cluster, or has stopped"),
             Self::TooLarge { max } => write!(f, "too large: at most {max} bytes"),
             Self::Disabled => f.write_str("it is turned off"),
             Self::UnknownMember => f.write_str("no such member is known"),

@@ -18,6 +18,7 @@ mod kv_storms;
 mod layers_have_both_lanes;
 mod long_values_arrive;
 mod members_come_and_go;
+mod nat_that_appears_costs_no_verdict;
 mod no_setting_makes_data_wrong;
 mod nodes_live_through_the_scenario;
 mod payloads_use_the_stream_lane;

@@ -66,7 +66,7 @@ impl fmt::Display for BroadcastError {
                 )
             }
             Self::Disabled => f.write_str("broadcast is turned off"),
-            Self::Leaving => f.write_str("this node is leaving the cluster"),
+            Self::Leaving => f.write_str("this node is leaving the cluster, or has stopped"),
         }
     }
 }

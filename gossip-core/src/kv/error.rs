@@ -109,7 +109,7 @@ impl fmt::Display for KvError {
             Self::NoSuchMember => f.write_str("no other live member has this id"),
             Self::Comparing => f.write_str("a comparison with a member is running, and there is one at a time"),
             Self::Disabled => f.write_str("the key-value map is turned off"),
-            Self::Leaving => f.write_str("this node is leaving the cluster"),
+            Self::Leaving => f.write_str("this node is leaving the cluster, or has stopped"),
         }
     }
 }

@@ -25,7 +25,7 @@ const ESTABLISHED_MS: u64 = 60_000;
 const MAX_JOINING_SOURCES: usize = 16;
 /// Time for which contacts and former members that have not answered are awaited, in units of `membership.join_retry`.
 const SILENCE_WAITS: u32 = 3;
-/// Time for which the list of members and their names are awaited, in the same unit. A large cluster takes longer.
+/// Time without progress after which missing members and metadata are not awaited any more, in the same unit.
 const MEMBER_LIST_WAITS: u32 = 8;
 
 #[derive(Debug)]
@@ -54,6 +54,9 @@ enum Step {
 #[derive(Debug)]
 struct Copying {
     began: Instant,
+    /// The highest number of members with their metadata so far, and when it was reached.
+    complete_members: usize,
+    completed_at: Instant,
     source: Option<Source>,
     /// Sources that have not answered.
     silent: BTreeSet<NodeId>,
@@ -118,6 +121,8 @@ impl Arrival {
             Step::Meeting => {
                 self.step = Step::Copying(Copying {
                     began: now,
+                    complete_members: 0,
+                    completed_at: now,
                     source: None,
                     silent: BTreeSet::new(),
                     joining: BTreeSet::new(),
@@ -154,11 +159,18 @@ impl Arrival {
         let config = &node.config().membership;
         let members = node.members();
         let waited = now.since(copying.began);
-        let lacks_members = members.since_start().len() < self.expected_members
-            || members.iter().any(|member| member.status.is_live() && members.awaits_metadata(member.id));
+        let rows = members.since_start().len();
+        let incomplete = members.iter().filter(|member| member.status.is_live() && members.awaits_metadata(member.id));
+        let complete = rows - incomplete.count();
+        if complete > copying.complete_members {
+            copying.complete_members = complete;
+            copying.completed_at = now;
+        }
+
+        let lacks_members = complete < rows.max(self.expected_members);
         let may_find_older =
             contacts.has_missing() && members.iter().all(|member| lead(node, member.id) < ESTABLISHED_MS);
-        let waits = lacks_members && waited < config.join_retry * MEMBER_LIST_WAITS
+        let waits = lacks_members && now.since(copying.completed_at) < config.join_retry * MEMBER_LIST_WAITS
             || may_find_older && waited < config.join_retry * SILENCE_WAITS;
 
         if has_keys && !waits {

@@ -49,7 +49,9 @@ pub(super) struct Address<P> {
 
 impl<P: Peer> Contact<P> {
     pub(super) fn new(name: String, since: Instant) -> Self {
-        let may_move = name.parse::<SocketAddr>().is_err() && name.parse::<IpAddr>().is_err();
+        let is_multiaddr_without_name = name.starts_with('/') && !name.starts_with("/dns");
+        let may_move =
+            !is_multiaddr_without_name && name.parse::<SocketAddr>().is_err() && name.parse::<IpAddr>().is_err();
         Self {
             name,
             may_move,

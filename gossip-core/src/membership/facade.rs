@@ -171,6 +171,25 @@ impl<'a, P: Peer> Members<'a, P> {
         self.table.revision()
     }
 
+    /// The numbers of the rows that have changed after a revision, some of them twice. `None` if too many have.
+    pub(crate) fn rows_changed_since(&self, revision: u64) -> Option<impl Iterator<Item = usize> + use<'a, P>> {
+        Some(self.table.revised_since(revision)?.map(|index| index.0 as usize))
+    }
+
+    /// All rows have lower numbers than this one.
+    pub(crate) fn row_limit(&self) -> usize {
+        self.table.peak()
+    }
+
+    pub(crate) fn live_in_row(&self, row: usize) -> Option<Member<'a, P>> {
+        let index = MemberIndex(row as u32);
+        self.table.live_row(index).map(|_| Member::of(self.table, self.former, index))
+    }
+
+    pub(crate) fn owner(&self) -> crate::Identity {
+        self.table.row(ME).member
+    }
+
     /// Whether a member has newer metadata than this node has received.
     pub fn awaits_metadata(&self, id: NodeId) -> bool {
         let notes = self.table.find(id).map(|index| self.table.notes(index));

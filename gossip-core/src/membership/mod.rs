@@ -42,8 +42,8 @@ use gossip_collections::{SmallVec, VecDeque};
 
 use self::address_book::AddressBook;
 use self::detection::checks::Checks;
+use self::detection::false_verdicts::FalseVerdicts;
 use self::detection::indirect::IndirectProbes;
-use self::detection::lenience::{Lateness, Wariness};
 use self::detection::minority::state::Minority;
 use self::detection::partition::Partition;
 use self::detection::promises::Promises;
@@ -89,8 +89,6 @@ pub(crate) const MAX_HINTS: usize = 256;
 pub(crate) struct Membership<P> {
     /// The packets that wait to be sent.
     intents: Intents<P, Intent>,
-    /// Whether the driver has left urgent packets here when it last took one. The transport is then the bottleneck.
-    is_backlogged: bool,
     /// The members whose changed records have yet to be gossiped.
     updates: UpdateQueue,
     /// Changes that are announced by short notices. A receiver requests the records that it lacks.
@@ -108,9 +106,7 @@ pub(crate) struct Membership<P> {
     roll_call: RollCall,
     minority: Minority,
     /// Counts recent reports of failures that proved false.
-    wariness: Wariness,
-    /// The delay that a member which reads late has shown last.
-    lateness: Lateness,
+    false_verdicts: FalseVerdicts,
     /// When a section last arrived from the address of a known member.
     last_heard_at: Instant,
     /// The times at which live members were marked down, within the last minute.
@@ -145,7 +141,6 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn new(now: Instant, config: &MembershipConfig, rng: &mut Rng) -> Self {
         Self {
             intents: Intents::new(MAX_INTENTS),
-            is_backlogged: false,
             updates: UpdateQueue::new(),
             lazy: Lazy::new(),
             schedule: Schedule::new(now, config, rng),
@@ -156,8 +151,7 @@ impl<P: Peer> Membership<P> {
             responders: Responders::default(),
             roll_call: RollCall::default(),
             minority: Minority::default(),
-            wariness: Wariness::default(),
-            lateness: Lateness::default(),
+            false_verdicts: FalseVerdicts::default(),
             last_heard_at: now,
             recent_failures: VecDeque::new(),
             partition: Partition::default(),
@@ -181,15 +175,10 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Takes the next intent of the highest urgency, such as a probe or its answer.
-    pub(crate) fn poll_urgent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
+    pub(crate) fn poll_urgent(&mut self, table: &mut Table<P>, lane: Lane) -> Option<(Target<P>, Intent)> {
         let urgent = self.intents.pop_urgent(lane)?;
-        self.is_backlogged = self.intents.has_urgent();
+        table.paths.own_delay.is_backlogged = self.intents.has_urgent();
         Some(urgent)
-    }
-
-    /// Whether the transport takes fewer packets than failure detection needs at the moment.
-    pub(crate) fn is_backlogged(&self) -> bool {
-        self.is_backlogged
     }
 
     /// Whether an intent of the highest urgency is queued.

@@ -5,9 +5,6 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::time::{Instant, earliest};
 
-/// Maximum number of rounds of gossip that a slow loop sends in one turn.
-const MAX_ROUNDS_PER_TURN: u32 = 4;
-
 impl<P: Peer> Membership<P> {
     pub(super) fn next_timer(&self) -> Option<Instant> {
         let leaving = match self.phase {
@@ -68,13 +65,8 @@ impl<P: Peer> Membership<P> {
 
     /// Does the work of each probe interval.
     fn begin_period(&mut self, cx: &mut Cx<'_, P>) {
-        while self.schedule.poll_timeout() <= cx.now {
-            if let Some(ping) = self.schedule.poll_ping(cx.now, &cx.config.membership, cx.table, cx.rng) {
-                if ping.promise.is_none() {
-                    self.expect_lateness(cx, ping.target);
-                }
-                self.probe(cx, ping.target, ping.promise);
-            }
+        if let Some(ping) = self.schedule.poll_ping(cx.now, &cx.config.membership, cx.table, cx.rng) {
+            self.probe(cx, ping.target, ping.promise);
         }
         self.review_former_members(cx);
         self.watch_minority(cx);
@@ -104,9 +96,8 @@ impl<P: Peer> Membership<P> {
         if updates {
             let config = &cx.config.membership;
             let table = &*cx.table;
-            let rounds = table.paths.turns.periods_per_turn(config.gossip_interval, MAX_ROUNDS_PER_TURN);
             let is_alive = |index| table.row(index).status == Status::Alive;
-            for index in table.pick(cx.rng, config.fanout * rounds as usize, is_alive) {
+            for index in table.pick(cx.rng, config.fanout, is_alive) {
                 self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Gossip);
             }
         }

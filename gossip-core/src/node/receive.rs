@@ -305,7 +305,7 @@ impl<P: Peer> Node<P> {
             #[cfg(feature = "identities")]
             _ if trust.is_unsigned => cx.stats.ignored_sections += 1,
             #[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
-            section => self.handle_trusted_section(now, source, trust, section),
+            section => self.handle_trusted_section(now, source, trust, &section),
             #[cfg(not(any(feature = "broadcast", feature = "direct", feature = "kv")))]
             _ => (),
         }
@@ -314,9 +314,9 @@ impl<P: Peer> Node<P> {
     /// Passes a section to one of the protocols above membership.
     #[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
     #[cfg_attr(not(feature = "kv"), expect(unused_variables, reason = "only the key-value store reads `trust`"))]
-    fn handle_trusted_section(&mut self, now: Instant, source: &Source<'_, P>, trust: Trust, section: Section<'_, P>) {
+    fn handle_trusted_section(&mut self, now: Instant, source: &Source<'_, P>, trust: Trust, section: &Section<'_, P>) {
         let cx = &mut self.shared.cx(now);
-        match section {
+        match *section {
             #[cfg(feature = "direct")]
             Section::Direct(section) => self.direct.handle(cx, source, section),
             #[cfg(feature = "direct")]

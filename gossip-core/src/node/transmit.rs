@@ -125,7 +125,7 @@ impl<P: Peer> Node<P> {
         loop {
             self.shared.advance(now);
             // The turns of a slow loop look like a queue, and a limit would hold its acks back for whole turns.
-            let is_prompt = self.shared.table.paths.turns.pace().is_zero();
+            let is_prompt = self.shared.table.paths.own_delay.turns.pace().is_zero();
             self.shared.pacing.limit(self.shared.uplink.limit(self.shared.now).filter(|_| is_prompt));
             if !self.shared.pacing.allows(self.shared.now) {
                 return None;
@@ -234,7 +234,7 @@ impl<P: Peer> Node<P> {
 
     /// Takes the most urgent intent of all protocols.
     fn poll_purpose(&mut self, lane: Lane) -> Option<(Target<P>, Purpose)> {
-        if let Some((to, intent)) = self.membership.poll_urgent(lane) {
+        if let Some((to, intent)) = self.membership.poll_urgent(&mut self.shared.table, lane) {
             return Some((to, Purpose::Membership(intent)));
         }
         if self.shared.pacing.is_short() {
@@ -463,7 +463,7 @@ impl<P: Peer> Node<P> {
     /// take the rest.
     fn fill_with_gossip(&mut self, now: Instant, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
         let cx = &mut self.shared.cx(now);
-        if self.membership.may_be_down(cx.now, cx.table, row) {
+        if self.membership.may_be_down(cx.table, row) {
             // The receiver may be down, so gossip would be wasted. It gets at most the report that it is down, which it
             // can then refute.
             return self.membership.write_claim_against(cx.now, cx.table, row, packet);

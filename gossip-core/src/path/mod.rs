@@ -42,8 +42,7 @@ use crate::peer::Peer;
 #[derive(Debug)]
 pub(crate) struct Paths<P> {
     pub(crate) typical: typical::Typical,
-    pub(crate) lag: lag::Lag,
-    pub(crate) turns: turns::Turns,
+    pub(crate) own_delay: OwnDelay,
     pub(crate) sizes: size::PacketSizes<P>,
     pub(crate) connectivity: connectivity::Connectivity,
 }
@@ -52,10 +51,18 @@ impl<P: Peer> Paths<P> {
     pub(crate) fn new(probe_timeout: Duration) -> Self {
         Self {
             typical: typical::Typical::new(probe_timeout),
-            lag: lag::Lag::default(),
-            turns: turns::Turns::default(),
+            own_delay: OwnDelay::default(),
             sizes: size::PacketSizes::new(),
             connectivity: connectivity::Connectivity::default(),
         }
     }
+}
+
+/// The delays that this node adds to every path: in running its timers, in reading, and in sending.
+#[derive(Debug, Default)]
+pub(crate) struct OwnDelay {
+    pub(crate) turns: turns::Turns,
+    pub(crate) lag: lag::Lag,
+    /// Whether the driver has left urgent packets behind when it last took one. The transport is then the bottleneck.
+    pub(crate) is_backlogged: bool,
 }

@@ -45,11 +45,6 @@ impl Turns {
         self.late.filter(|late| !late.is_stall).map_or(Duration::ZERO, |late| late.gap)
     }
 
-    /// The number of periods whose work one turn has to do: between 1 and `most`.
-    pub(crate) fn periods_per_turn(&self, period: Duration, most: u32) -> u32 {
-        (1..most).find(|count| period * (count + 1) > self.pace()).unwrap_or(most)
-    }
-
     /// Whether the packets that are read now may have waited through a stall.
     pub(crate) fn has_just_stalled(&self, now: Instant) -> bool {
         self.late.is_some_and(|late| late.is_stall && now < late.grace_until)

@@ -26,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// The time by which an echo is late on every path, because the member or this node reads its packets late.
 pub(super) fn echo_delay<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex) -> Duration {
-    cx.table.lateness(row, cx.now).max(cx.table.paths.lag.delay())
+    cx.table.ack_delay(row, cx.now).max(cx.table.paths.own_delay.lag.delay())
 }
 
 impl<P: Peer> Relay<P> {

@@ -226,6 +226,7 @@ impl<P: Peer> Relay<P> {
         while let Some(signal) = cx.table.signals.raised.pop() {
             match signal {
                 Signal::Silent(row) => self.search(cx, row, true),
+                Signal::Unheard => self.ask_for_own_address(cx),
                 Signal::FrameLost(row) => {
                     if self.frame_lost(cx, row) {
                         on_pieces(cx, row);

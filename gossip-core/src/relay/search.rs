@@ -73,6 +73,8 @@ pub(super) struct Budget {
     pub(super) needless: [Option<Instant>; 2],
     /// When this node last told a member where it is seen.
     pub(super) noticed: Instant,
+    /// When this node last asked where it is seen.
+    pub(super) asked_for_address: Instant,
     pub(super) survey: Option<Survey>,
 }
 
@@ -157,7 +159,7 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Where many packets are lost, a relay would often win by chance, and then lose twice as many.
-    fn lossy_rounds(&self, cx: &Cx<'_, P>) -> usize {
+    pub(super) fn lossy_rounds(&self, cx: &Cx<'_, P>) -> usize {
         let is_lossy = self.budget.needless[0].is_some_and(|at| cx.now.since(at) < MEMORY);
         if is_lossy && !self.knows_hidden { LOSSY_ROUNDS } else { 0 }
     }

@@ -14,6 +14,8 @@ const MAX_SIGNALS: usize = 256;
 pub(crate) enum Signal<P> {
     /// A member does not answer.
     Silent(MemberIndex),
+    /// The helpers of a probe do not reply either. NAT may have appeared in front of this node.
+    Unheard,
     /// A member answers no frame.
     #[cfg_attr(not(feature = "direct"), allow(dead_code, reason = "direct messages alone confirm frames"))]
     FrameLost(MemberIndex),

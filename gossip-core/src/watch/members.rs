@@ -3,9 +3,9 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use gossip_collections::BTreeMap;
+use gossip_collections::{BTreeMap, sort};
 
-use crate::identity::NodeId;
+use crate::identity::{Identity, NodeId};
 use crate::membership::{Member, Members, Status};
 use crate::peer::Peer;
 
@@ -86,8 +86,10 @@ pub enum MemberUpdate<P> {
 #[derive(Debug)]
 pub struct MemberView<P> {
     seen: BTreeMap<NodeId, LiveMember<P>>,
-    /// The revision of the member table at the last refresh.
-    revision: Option<u64>,
+    /// The live member in each row of the table, at the last refresh.
+    rows: Vec<Option<NodeId>>,
+    /// The node of that table, and the table's revision.
+    revision: Option<(Identity, u64)>,
 }
 
 impl<P: Peer> Default for MemberView<P> {
@@ -99,27 +101,30 @@ impl<P: Peer> Default for MemberView<P> {
 impl<P: Peer> MemberView<P> {
     /// A view that has seen nobody.
     pub fn new() -> Self {
-        Self { seen: BTreeMap::new(), revision: None }
+        Self { seen: BTreeMap::new(), rows: Vec::new(), revision: None }
     }
 
     /// Returns the changes since the last call, at most one for each member. Those that have gone come first. The call
-    /// takes constant time if the table has not changed, and reads all of it otherwise.
+    /// reads only the changed members, unless there were dozens of changes.
     pub fn refresh(&mut self, members: &Members<'_, P>) -> Vec<MemberUpdate<P>> {
+        let changed = self.changed_rows(members);
+        let mut previous = Vec::new();
+        for row in &changed {
+            let id = members.live_in_row(*row).map(|member| member.id);
+            previous.extend(core::mem::replace(&mut self.rows[*row], id).filter(|before| Some(*before) != id));
+        }
+        sort(&mut previous);
+
         let mut updates = Vec::new();
-        if self.revision.replace(members.revision()) == Some(members.revision()) {
-            return updates;
+        for id in previous {
+            match members.get(id).map(|member| member.status) {
+                Some(Status::Alive | Status::Suspect) => {}
+                Some(Status::Left) => updates.extend(self.seen.remove(&id).map(MemberUpdate::Left)),
+                Some(Status::Down) | None => updates.extend(self.seen.remove(&id).map(MemberUpdate::Down)),
+            }
         }
 
-        self.seen.retain(|id, seen| {
-            match members.get(*id).map(|member| member.status) {
-                Some(Status::Alive | Status::Suspect) => return true,
-                Some(Status::Left) => updates.push(MemberUpdate::Left(seen.clone())),
-                Some(Status::Down) | None => updates.push(MemberUpdate::Down(seen.clone())),
-            }
-            false
-        });
-
-        for member in members.iter().filter(|member| member.status.is_live()) {
+        for member in changed.into_iter().filter_map(|row| members.live_in_row(row)) {
             let is_same = self.seen.get(&member.id).is_some_and(|seen| seen.is_same(&member));
             if is_same || members.awaits_first_metadata(member.id) {
                 continue;
@@ -129,6 +134,20 @@ impl<P: Peer> MemberView<P> {
             updates.push(if is_new { MemberUpdate::Up(live) } else { MemberUpdate::Changed(live) });
         }
         updates
+    }
+
+    /// Returns the rows to read, ascending, and counts them as read.
+    fn changed_rows(&mut self, members: &Members<'_, P>) -> Vec<usize> {
+        self.rows.resize(self.rows.len().max(members.row_limit()), None);
+        let last = self.revision.replace((members.owner(), members.revision()));
+        let last = last.filter(|(owner, _)| *owner == members.owner());
+        let Some(changed) = last.and_then(|(_, revision)| members.rows_changed_since(revision)) else {
+            return (0..self.rows.len()).collect();
+        };
+        let mut changed: Vec<usize> = changed.collect();
+        sort(&mut changed);
+        changed.dedup();
+        changed
     }
 
     /// The live members at the last refresh, by id.

@@ -5,6 +5,9 @@
 //! nodes that such a fault has ever affected are also counted separately. A verdict that was passed while the process
 //! was down stays true, however late it spreads. A Down event is false if no fault had affected its subject by then.
 //! Later faults are no excuse.
+//!
+//! A node with a link fault may be cut off, and then has to consider the others down. That is its own view. Such a verdict
+//! is counted apart, and is false once a node without a link fault holds it.
 
 use std::collections::BTreeSet;
 
@@ -23,6 +26,8 @@ type Verdict = (usize, u64, u64);
 pub(super) struct Accuracy {
     /// Verdicts against running nodes, without excuse.
     killed: BTreeSet<Verdict>,
+    /// Such verdicts at nodes with a link fault.
+    own_view: BTreeSet<Verdict>,
     /// Verdicts that were passed while the process was down.
     right: BTreeSet<Verdict>,
     /// Verdicts against running nodes that a pause, lag or link fault has ever affected.
@@ -46,12 +51,16 @@ struct Touch {
     /// Number of current pause, lag and link faults, and the end of the last one.
     faults: usize,
     end: Option<Instant>,
+    /// The same for link faults alone.
+    link_faults: usize,
+    link_end: Option<Instant>,
 }
 
 impl Accuracy {
     pub(super) fn new(plan: &Plan) -> Self {
         Self {
             killed: BTreeSet::new(),
+            own_view: BTreeSet::new(),
             right: BTreeSet::new(),
             faulted: BTreeSet::new(),
             slow: plan.slow,
@@ -78,19 +87,24 @@ impl Accuracy {
             Observation::FaultBegan { node, fault } => self.nodes[node].begin(fault),
             Observation::FaultEnded { node, fault } => self.nodes[node].end(at, fault),
             Observation::Row {
-                subject, held: Some(Held { status: Status::Down, generation, incarnation }), ..
+                observer,
+                subject,
+                held: Some(Held { status: Status::Down, generation, incarnation }),
+                ..
             } => {
-                self.verdict(at, (subject, generation, incarnation), cluster);
+                self.verdict(at, observer, (subject, generation, incarnation), cluster);
             }
-            Observation::Reported { subject, generation, incarnation, change: MemberChange::Down, .. } => {
-                self.down_events += u64::from(!self.nodes[subject].ever);
-                self.verdict(at, (subject, generation, incarnation), cluster);
+            Observation::Reported {
+                observer, subject, generation, incarnation, change: MemberChange::Down, ..
+            } => {
+                self.down_events += u64::from(!self.nodes[subject].ever && !self.nodes[observer].may_be_cut_off(at));
+                self.verdict(at, observer, (subject, generation, incarnation), cluster);
             }
             _ => {}
         }
     }
 
-    fn verdict(&mut self, at: Instant, verdict: Verdict, cluster: &Cluster) {
+    fn verdict(&mut self, at: Instant, observer: usize, verdict: Verdict, cluster: &Cluster) {
         let (subject, generation, _) = verdict;
         if !cluster.is_running(subject) {
             self.right.insert(verdict);
@@ -105,7 +119,8 @@ impl Accuracy {
             self.faulted.insert(verdict);
         }
         if !touch.excuses(at) {
-            self.killed.insert(verdict);
+            let verdicts = if self.nodes[observer].may_be_cut_off(at) { &mut self.own_view } else { &mut self.killed };
+            verdicts.insert(verdict);
         }
     }
 
@@ -120,6 +135,7 @@ impl Accuracy {
         if self.slow {
             let mut by_node = vec![0; self.nodes.len()];
             self.faulted.iter().for_each(|(node, ..)| by_node[*node] += 1);
+            results.integer("accuracy.own_view", Some(self.own_view.difference(&self.killed).count() as u64));
             results.integer("accuracy.faulted_killed", Some(self.faulted.len() as u64));
             results.integer("accuracy.faulted_killed_max", by_node.into_iter().max());
         }
@@ -130,6 +146,7 @@ impl Accuracy {
 impl Touch {
     fn begin(&mut self, fault: Fault) {
         self.ever = true;
+        self.link_faults += usize::from(matches!(fault, Fault::Link));
         if fault.slows() {
             self.slowed = true;
             self.faults += 1;
@@ -141,6 +158,14 @@ impl Touch {
             self.faults -= 1;
             self.end = Some(at);
         }
+        if matches!(fault, Fault::Link) {
+            self.link_faults -= 1;
+            self.link_end = Some(at);
+        }
+    }
+
+    fn may_be_cut_off(&self, at: Instant) -> bool {
+        self.link_faults > 0 || self.link_end.is_some_and(|end| secs(end, at) <= EXCUSED_S)
     }
 
     fn excuses(&self, at: Instant) -> bool {
@@ -271,6 +296,21 @@ mod tests {
         assert_eq!(metrics["accuracy.down_events_healthy"], Some(Integer(1)));
         assert_eq!(metrics["accuracy.live_killed"], Some(Integer(1)));
         assert_eq!(metrics["accuracy.faulted_killed"], Some(Integer(0)));
+    }
+
+    #[test]
+    fn the_verdict_of_a_cut_off_node_is_its_own_view_until_another_node_holds_it() {
+        for spreads in [false, true] {
+            let mut script = script();
+            script.plan.slow = true;
+            script.fault(20.0, 0, Fault::Link).at(50.0, reported(0, 2, Down));
+            if spreads {
+                script.at(51.0, reported(1, 2, Down));
+            }
+            let metrics = script.finish();
+            assert_eq!(metrics["accuracy.own_view"], Some(Integer(u64::from(!spreads))));
+            assert_eq!(metrics["accuracy.live_killed"], Some(Integer(u64::from(spreads))));
+        }
     }
 
     #[test]

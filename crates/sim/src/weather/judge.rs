@@ -134,6 +134,7 @@ impl Judge<'_> {
         }
         if physics.loss < HEAVY_LOSS && !self.any(|action| matches!(action, Action::Loss(_))) {
             self.at_most(bounds, "accuracy.live_killed", 0.0);
+            self.at_most(bounds, "accuracy.own_view", 0.0);
         }
         if self.shares(|action| match action {
             Action::Crash(who) => Some(&who.pick),

@@ -176,7 +176,7 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn ask_member(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, wanted: Option<Choice>) {
         let token = cx.rng.u32() as u16;
         let member = cx.table.row(row).member;
-        let timeout = patience(cx.table, row).max(cx.table.lateness(row, cx.now));
+        let timeout = patience(cx.table, row).max(cx.table.ack_delay(row, cx.now));
         let tries = Tries::new(cx.now, token, timeout);
         self.overlay.questions.push(Question { row, member, wanted, tries });
         self.send_question(cx, row, token, wanted);

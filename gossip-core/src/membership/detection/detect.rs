@@ -20,8 +20,8 @@
 use core::time::Duration;
 
 use super::checks::{Claimed, Stage};
-use super::lenience::Lateness;
 use super::quorum::Evidence;
+use super::timing::{self, ack_timeout};
 use crate::lane::Lane;
 use crate::membership::table::Table;
 use crate::membership::table::row::MemberIndex;
@@ -34,24 +34,8 @@ use crate::wire::{Writer, tag};
 
 /// Number of direct pings before other members are asked to ping the silent one.
 const DIRECT_PINGS: u32 = 2;
-/// How late a promised ping may arrive, in addition to the jitter of its path.
-const PROMISE_GRACE: Duration = Duration::from_millis(20);
-
-/// Returns how long to wait for a member's ack: the retransmission timeout of its path, but at least a quarter of
-/// `probe_timeout`. The minimum keeps a scheduling delay on a fast path from counting as loss.
-pub(super) fn ack_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-    let timeout = cx.table.paths.turns.fit_timeout(cx.table.response_timeout(index), cx.table.round_trip(index));
-    let lateness = cx.table.lateness(index, cx.now);
-    timeout.max(lateness).max(cx.config.membership.probe_timeout / 4)
-}
 
 impl<P: Peer> Membership<P> {
-    /// Returns the time between two pings that are sent in a burst, without waiting for the first ack. A slow
-    /// loop sends the whole burst in one turn.
-    pub(super) fn ping_spacing(cx: &Cx<'_, P>) -> Duration {
-        (cx.config.membership.probe_timeout / 4).saturating_sub(cx.table.paths.turns.pace())
-    }
-
     /// Pings a live member, and opens a check for it unless one is open. `promise` is the time until this node will
     /// ping that member again.
     pub(in crate::membership) fn probe(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, promise: Option<Duration>) {
@@ -65,15 +49,6 @@ impl<P: Peer> Membership<P> {
             self.set_check_timer(cx, index, timeout);
         }
         self.queue_ping(cx, index, promise);
-    }
-
-    /// Prepares a ping to a random member. Those are too rare to measure each member's lag, so any member's lag counts.
-    /// The member's observers have its promise, and expect no such lag. Spare observers may confirm later for it.
-    pub(in crate::membership) fn expect_lateness(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
-        let is_longer = self.lateness.timeout(cx.now) > cx.table.lateness(index, cx.now);
-        if is_longer && !self.promises.contains(index) && self.checks.get(cx.table, index).is_none() {
-            cx.table.notes_mut(index).trouble_mut().lateness = self.lateness;
-        }
     }
 
     /// Queues the next ping of the member's open check. Does nothing without a check.
@@ -94,8 +69,6 @@ impl<P: Peer> Membership<P> {
         }
 
         // On the wire a promise is in hundredths of a second, and 0 is none. `DEAF` says that this node hears nobody.
-        // A slow loop may send the promised ping a turn late.
-        let promise = promise.map(|time| time + cx.table.paths.turns.pace());
         let to_hundredths = |time: Duration| u16::try_from(time.as_millis().div_ceil(10)).unwrap_or(0) % Ping::DEAF;
         let promise_field = if self.is_deaf(cx) { Ping::DEAF } else { promise.map_or(0, to_hundredths) };
         let to = Target::member(cx.table, index);
@@ -134,7 +107,7 @@ impl<P: Peer> Membership<P> {
     fn on_ping_timeout(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let Some(check) = self.checks.get(cx.table, index) else { return };
         // The ping may not have left yet. More pings and helpers would lengthen the queue that has caused the timeout.
-        if self.is_backlogged && check.age(cx.now) < cx.config.membership.suspicion.patience {
+        if timing::is_output_delayed(cx) && check.age(cx.now) < cx.config.membership.suspicion.patience {
             return self.set_check_timer(cx, index, ack_timeout(cx, index));
         }
 
@@ -157,16 +130,12 @@ impl<P: Peer> Membership<P> {
     fn verify_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
         let Some(check) = self.checks.get(cx.table, index) else { return };
         // A claim is verified without helpers. So it needs more direct pings, and still more on a lossy network.
-        let max_pings = DIRECT_PINGS + cx.table.loss.significant_streak() / 4;
+        let max_pings = DIRECT_PINGS + timing::conclusive_pings(cx) / 4;
         // The pings go in a burst. Only the last one gets a full timeout.
         let timeout = match max_pings.saturating_sub(check.pings_sent) {
             0 => return self.accept_claim(cx, index, claimed),
-            1 => {
-                let timeout = cx.table.timeout_for_accused(index);
-                let timeout = cx.table.paths.turns.fit_timeout(timeout, cx.table.round_trip(index));
-                timeout.max(cx.config.membership.probe_timeout / 4)
-            }
-            _ => Self::ping_spacing(cx),
+            1 => timing::verification_timeout(cx, index),
+            _ => timing::ping_spacing(cx),
         };
         self.queue_ping(cx, index, None);
         self.set_check_timer(cx, index, timeout);
@@ -174,10 +143,9 @@ impl<P: Peer> Membership<P> {
 
     /// Whether the member missed a ping of an open check, or others report it down. Gossip sent to it may then be
     /// wasted.
-    pub(crate) fn may_be_down(&self, now: Instant, table: &Table<P>, index: MemberIndex) -> bool {
+    pub(crate) fn may_be_down(&self, table: &Table<P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(table, index) else { return false };
-        // A slow loop may send several pings in one turn. None of them is missed before the next turn.
-        check.claim.is_some() || check.pings_sent > 1 && check.age(now) >= table.paths.turns.pace() / 2
+        check.claim.is_some() || check.pings_sent > 1
     }
 
     /// Writes the claim that a member is down or has left into a packet for that member, so that the member can refute
@@ -191,7 +159,9 @@ impl<P: Peer> Membership<P> {
         packet: &mut Writer<'_>,
     ) {
         let check = self.checks.get(table, index);
-        if check.is_some_and(|check| check.claim.is_some() && check.pings_sent == 1) && !self.wariness.is_wary(now) {
+        if check.is_some_and(|check| check.claim.is_some() && check.pings_sent == 1)
+            && !self.false_verdicts.are_frequent(now)
+        {
             _ = packet.section(tag::UPDATES, |w| self.write_news(table, index, w));
         }
     }
@@ -224,11 +194,8 @@ impl<P: Peer> Membership<P> {
         let member = row.member;
         cx.table.notes_mut(index).hear(cx.now);
         if ping.promise > 0 {
-            // The promised time counts from the arrival of this ping, so only jitter can make the next one late.
-            let jitter = cx.table.response_timeout(index).saturating_sub(cx.table.round_trip(index));
-            let grace = jitter.max(cx.config.membership.probe_timeout / 4) + PROMISE_GRACE;
             let expected = cx.now + Duration::from_millis(u64::from(ping.promise) * 10);
-            self.promises.insert(index, member, expected, grace);
+            self.promises.insert(index, member, expected, timing::promise_grace(cx, index));
         }
     }
 
@@ -247,9 +214,7 @@ impl<P: Peer> Membership<P> {
                 check.silent_since = promise.expected;
             }
 
-            // On a slow path with little loss, the missing ping is reason enough to start indirect probing at once.
-            let is_slow_path = ack_timeout(cx, index) >= cx.config.membership.probe_timeout;
-            if is_slow_path && cx.table.loss.is_low() {
+            if timing::skips_direct_pings(cx, index) {
                 self.ask_helpers(cx, index);
             }
         }
@@ -284,11 +249,7 @@ impl<P: Peer> Membership<P> {
         }
 
         // An ack over a stream may include the time to connect, so only datagrams measure the round trip.
-        let trouble = cx.table.notes_mut(index).trouble_mut_if();
-        let is_still_late = trouble.is_some_and(|trouble| trouble.lateness.renew(cx.now, rtt));
-        if is_still_late {
-            self.lateness = Lateness::new(cx.now, rtt);
-        } else if from.lane == Lane::Datagram {
+        if !timing::renew_peer_delay(cx, index, rtt) && from.lane == Lane::Datagram {
             self.on_rtt_sample(cx, index, rtt);
             if is_fresh {
                 self.coordinates.mark_rtt_measured(index);
@@ -309,12 +270,7 @@ impl<P: Peer> Membership<P> {
             // Nobody answered in time, so all paths may be this slow.
             self.on_rtt_sample(cx, index, rtt);
         } else {
-            let is_late = rtt > cx.config.membership.probe_timeout.max(cx.table.response_timeout(index));
-            let lateness = if is_late { Lateness::new(cx.now, rtt) } else { Lateness::default() };
-            cx.table.notes_mut(index).trouble_mut().lateness = lateness;
-            if is_late {
-                self.lateness = lateness;
-            }
+            timing::measure_peer_delay(cx, index, rtt);
         }
         true
     }

@@ -8,9 +8,9 @@
 use core::time::Duration;
 
 use super::checks::Stage;
-use super::detect::ack_timeout;
 use super::indirect::{IndirectStep, Requester};
 use super::quorum::Evidence;
+use super::timing::{self, ack_timeout};
 use crate::config::Safeguard;
 use crate::explain::explain;
 use crate::lane::Lane;
@@ -37,7 +37,7 @@ const RELAY_SEARCH_ACK_TIMEOUTS: u32 = 4;
 /// Whether this node's loop is so slow that a round would take several times the patience. Other responses then show
 /// that this node is not cut off, and the helpers work beside the observers.
 fn is_loop_slow<P: Peer>(cx: &Cx<'_, P>) -> bool {
-    cx.table.paths.turns.pace() > cx.config.membership.probe_interval
+    timing::turn_interval(cx) > cx.config.membership.probe_interval
 }
 
 impl<P: Peer> Membership<P> {
@@ -51,6 +51,8 @@ impl<P: Peer> Membership<P> {
         }
         check.helpers.rounds = check.helpers.rounds.saturating_add(1);
         check.helpers.pending = helpers.len() as u8;
+        let is_repeated = (2..=ROUNDS_BEFORE_ABSTENTION).contains(&check.helpers.rounds);
+        let is_unheard = is_repeated && usize::from(check.helpers.replies) < MIN_REPLIES && !check.is_roll_call;
         let age = check.age(cx.now);
         let request = PingRequest { number: check.helpers.request_number, target: check.member.id };
 
@@ -66,11 +68,14 @@ impl<P: Peer> Membership<P> {
         self.queue_ping(cx, index, None);
         self.ping_by_stream(cx, index);
         cx.table.signals.raise(Signal::Silent(index));
+        if is_unheard {
+            cx.table.signals.raise(Signal::Unheard);
+        }
         for helper in helpers {
             // A helper that is far from this node may be just as far from the silent member. No round waits for a
             // helper that reads late, or that is slower than a suspect may be.
             let timeout = ack_timeout(cx, helper);
-            if cx.table.lateness(helper, cx.now).is_zero() && timeout <= config.suspicion.patience {
+            if !timing::is_peer_delayed(cx, helper) && timeout <= config.suspicion.patience {
                 longest_timeout = longest_timeout.max(timeout);
             }
             let to = Target::member(cx.table, helper);
@@ -90,7 +95,7 @@ impl<P: Peer> Membership<P> {
 
     /// Whether a member has responded in the last turns of a slow loop.
     fn has_recent_response(&self, cx: &Cx<'_, P>) -> bool {
-        let lately = cx.now.saturating_sub(cx.table.paths.turns.pace() * 2);
+        let lately = cx.now.saturating_sub(timing::turn_interval(cx) * 2);
         self.responders.since(lately).next().is_some()
     }
 
@@ -154,7 +159,7 @@ impl<P: Peer> Membership<P> {
 
         if is_connected && !awaits_relay {
             self.suspect(cx, index);
-        } else if awaits_relay || rounds < ROUNDS_BEFORE_ABSTENTION && cx.table.paths.turns.pace().is_zero() {
+        } else if awaits_relay || rounds < ROUNDS_BEFORE_ABSTENTION && timing::turn_interval(cx).is_zero() {
             self.ask_helpers(cx, index);
         } else {
             self.abstain(cx, index);
@@ -226,12 +231,12 @@ impl<P: Peer> Membership<P> {
         }
         let Some(index) = cx.table.find(request.target) else { return };
 
-        let retry_at = cx.now + Self::ping_spacing(cx);
+        let retry_at = cx.now + timing::ping_spacing(cx);
         let number = cx.rng.u32();
         let row = cx.table.row(index);
         let requester = Requester { addr: from.addr.clone(), request_number: request.number };
         // A node that cannot send its own probes would help too late, and delay its acks further.
-        if !self.is_backlogged && self.indirect.begin(index, row.member, requester, number, retry_at) {
+        if !timing::is_output_delayed(cx) && self.indirect.begin(index, row.member, requester, number, retry_at) {
             self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Ping { number, promise: 0 });
         } else {
             cx.stats.dropped_intents += 1;

@@ -3,6 +3,7 @@
 
 use core::time::Duration;
 
+use super::timing;
 use crate::event::Event;
 use crate::membership::Membership;
 use crate::membership::updates::apply::ROSTER_MEMORY;
@@ -147,7 +148,7 @@ impl<P: Peer> Membership<P> {
 
     /// Whether this node has heard nobody for so long that it may be cut off itself.
     pub(in crate::membership) fn is_deaf(&self, cx: &Cx<'_, P>) -> bool {
-        cx.now.since(self.last_heard_at) > (cx.config.membership.suspicion.patience + cx.table.paths.turns.pace()) * 2
+        cx.now.since(self.last_heard_at) > timing::hearing_interval(cx) * 2
     }
 }
 

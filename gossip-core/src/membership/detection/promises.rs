@@ -42,10 +42,6 @@ impl Promises {
         self.next_deadline = self.open.iter().map(|open| open.deadline).min();
     }
 
-    pub(super) fn contains(&self, index: MemberIndex) -> bool {
-        self.open.iter().any(|open| open.index == index)
-    }
-
     pub(in crate::membership) fn poll_timeout(&self) -> Option<Instant> {
         self.next_deadline
     }

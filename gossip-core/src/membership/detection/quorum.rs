@@ -15,8 +15,8 @@ use gossip_collections::SmallVec;
 
 use super::allowance::Allowance;
 use super::checks::{Check, Claimed, Stage};
-use super::detect::ack_timeout;
 use super::observers::{self, MAX_RANKED};
+use super::timing::{self, ack_timeout};
 use crate::config::Safeguard;
 use crate::event::MemberChange;
 use crate::explain::explain;
@@ -29,12 +29,8 @@ use crate::wire::membership::Suspicion;
 
 /// Number of pings that a suspect gets at four per probe interval. After that it gets one per interval.
 const MAX_FAST_PINGS: u8 = 24;
-/// Maximum number of those pings that a slow loop sends in one turn.
-const MAX_PINGS_PER_TURN: u32 = 3;
-/// A node that decides alone waits this many times the configured patience for each member that could have confirmed.
-/// The more members are silent together, the more likely the fault is this node's own.
-const PATIENCES_PER_WITNESS: u32 = 2;
-/// Number of such members from which the wait grows no more.
+/// A node that decides alone waits longer for each member that could have confirmed, up to this many. The more members are
+/// silent together, the more likely the fault is this node's own.
 const MAX_WITNESSES: usize = 5;
 /// The same number if another member accuses the suspect, too.
 const MAX_WITNESSES_IF_SECONDED: u32 = 2;
@@ -49,19 +45,6 @@ pub(in crate::membership) enum Evidence {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Returns how long the member may be silent before it is declared down. The configured time grows with the
-    /// member's recent false suspicions, with queueing delay, with packet loss, and with the round trip.
-    pub(in crate::membership) fn patience(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-        let config = &cx.config.membership;
-        let patience = cx.table.notes(index).lenience().patience(cx.now, &config.suspicion);
-        cx.table.loss.stretch(patience.max(cx.uplink.least_patience(cx.now))) + self.excess_ack_timeout(cx, index)
-    }
-
-    /// How much longer than `probe_timeout` an answer of the member may take.
-    fn excess_ack_timeout(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-        ack_timeout(cx, index).saturating_sub(cx.config.membership.probe_timeout)
-    }
-
     /// Suspects a member that does not answer although others do.
     pub(in crate::membership) fn suspect(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
@@ -103,7 +86,7 @@ impl<P: Peer> Membership<P> {
         let ranked = observers::ranked(cx.table, index, MAX_RANKED);
         let me = cx.me.id;
         let config = &cx.config.membership;
-        let patience = self.patience(cx, index);
+        let patience = timing::suspicion_timeout(cx, index);
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         check.case().ranked = ranked;
         check.case().accuse(cx.now, cx.table, me, patience);
@@ -115,16 +98,14 @@ impl<P: Peer> Membership<P> {
             return;
         }
 
-        for _ in 0..cx.table.paths.turns.periods_per_turn(config.probe_interval / 4, MAX_PINGS_PER_TURN) {
-            self.queue_ping(cx, index, None);
-        }
+        self.queue_ping(cx, index, None);
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         let to_tenths = |time: Duration| u8::try_from(time.as_millis() / 100).unwrap_or(u8::MAX);
         let silent = cx.now.since(check.silent_since);
         let suspicion = Suspicion { suspect: check.member, age: to_tenths(silent), patience: to_tenths(patience) };
 
         let case = check.case();
-        let is_fast_phase = case.pings < MAX_FAST_PINGS && cx.table.paths.turns.pace().is_zero();
+        let is_fast_phase = case.pings < MAX_FAST_PINGS;
         // Notify the observers with the first ping, so that they ping, too. Repeat that about once per probe interval
         // while too few have confirmed, and shortly before the decision.
         let has_enough_accusers = case.accusers.len() >= case.needed(&config.suspicion, cx.table);
@@ -151,7 +132,7 @@ impl<P: Peer> Membership<P> {
     /// Declares the member down if it has been silent for long enough towards enough observers. Returns whether it did.
     fn try_declare_down(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) -> bool {
         let config = &cx.config.membership.suspicion;
-        let patience = self.patience(cx, index);
+        let patience = timing::suspicion_timeout(cx, index);
         let Some(Check { stage: Stage::Suspected, silent_since, pings_sent, case: Some(case), .. }) =
             self.checks.get(cx.table, index)
         else {
@@ -159,12 +140,12 @@ impl<P: Peer> Membership<P> {
         };
 
         // An observer that still gets no answer repeats its suspicion within this time.
-        let excess_ack_timeout = self.excess_ack_timeout(cx, index);
+        let excess_ack_timeout = timing::excess_ack_timeout(cx, index);
         let validity = cx.config.membership.probe_interval * 5 / 2 + excess_ack_timeout;
         let silent = cx.now.since(*silent_since);
         let confirmed = case.confirmed(cx.now, cx.table, validity, silent);
         let enough = !cx.config.keeps(Safeguard::Confirmations) || confirmed.len() >= case.needed(config, cx.table);
-        let enough = enough && silent >= patience && *pings_sent >= cx.table.loss.significant_streak();
+        let enough = enough && silent >= patience && *pings_sent >= timing::conclusive_pings(cx);
         let first_accuser = case.accusers.first().map(|accuser| accuser.by);
         if !enough {
             return false;
@@ -177,18 +158,18 @@ impl<P: Peer> Membership<P> {
     pub(super) fn try_declare_down_alone(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(cx.table, index) else { return false };
         let witnesses = cx.table.live().len().saturating_sub(2).min(MAX_WITNESSES) as u32;
-        let per_witness = cx.config.membership.suspicion.patience * PATIENCES_PER_WITNESS;
-        let time_for_helpers = self.excess_ack_timeout(cx, index) * witnesses.min(2);
+        let per_witness = timing::witness_timeout(cx);
+        let time_for_helpers = timing::excess_ack_timeout(cx, index) * witnesses.min(2);
         // A second accuser makes a fault of this node less likely. The other observers may be deaf, or lack the row.
         let is_seconded = check.case.as_ref().is_some_and(|case| case.accusers.len() > 1);
         let witnesses = if is_seconded { witnesses.min(MAX_WITNESSES_IF_SECONDED) } else { witnesses };
-        let mut wait = self.patience(cx, index) + per_witness * witnesses + time_for_helpers;
+        let mut wait = timing::suspicion_timeout(cx, index) + per_witness * witnesses + time_for_helpers;
         // If another silent member has just returned, a cut may be healing.
         if cx.now.since(self.minority.returned_at()) < cx.config.membership.suspicion.patience {
             wait += per_witness;
         }
         // Packet loss cannot explain that nobody at all is heard.
-        let may_be_loss = check.pings_sent < cx.table.loss.significant_streak() && !self.is_deaf(cx);
+        let may_be_loss = check.pings_sent < timing::conclusive_pings(cx) && !self.is_deaf(cx);
         if check.age(cx.now) < wait || may_be_loss {
             return false;
         }
@@ -209,7 +190,7 @@ impl<P: Peer> Membership<P> {
             self.expedite_check(cx, index);
             // The claim is passed on at once, unless many proved false or this node may be cut off. Receivers drop it
             // if the member answers.
-            if !self.wariness.is_wary(cx.now) && !self.is_in_minority(cx.table) {
+            if !self.false_verdicts.are_frequent(cx.now) && !self.is_in_minority(cx.table) {
                 self.spread(cx, index);
             }
         }
@@ -217,7 +198,7 @@ impl<P: Peer> Membership<P> {
 
     /// Speeds up the check of a member that others report down: its remaining pings follow soon.
     fn expedite_check(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
-        let soon = cx.now + Self::ping_spacing(cx);
+        let soon = cx.now + timing::ping_spacing(cx);
         if let Some(check) = self.checks.get_mut(cx.table, index) {
             check.stage = Stage::Direct;
             check.deadline = check.deadline.min(soon);
@@ -243,7 +224,7 @@ impl<P: Peer> Membership<P> {
         if check.claim.is_some() {
             self.updates.remove(index);
             cx.stats.claims_dismissed += 1;
-            self.wariness.dismissed(cx.now);
+            self.false_verdicts.record(cx.now);
             cx.table.notes_mut(index).trouble_mut().dismissed = fresh.then_some(cx.now);
         }
         if check.is_roll_call {
@@ -275,8 +256,10 @@ impl<P: Peer> Membership<P> {
         if cx.table.row(index).status != Status::Suspect {
             return;
         }
-        if check.stage == Stage::Suspected && cx.now.since(check.silent_since) * 2 >= self.patience(cx, index) {
-            cx.table.notes_mut(index).trouble_mut().lenience.refuted(cx.now);
+        if check.stage == Stage::Suspected
+            && cx.now.since(check.silent_since) * 2 >= timing::suspicion_timeout(cx, index)
+        {
+            cx.table.notes_mut(index).trouble_mut().refutations.record(cx.now);
         }
         if check.age(cx.now) >= cx.config.membership.suspicion.patience {
             self.minority.note_return(cx.now);
@@ -330,7 +313,7 @@ impl<P: Peer> Membership<P> {
         }
 
         // This process was stalled just now, so the report may be old. It causes a ping, but is no confirmation.
-        if cx.table.paths.turns.has_just_stalled(cx.now) {
+        if timing::is_input_stale(cx) {
             return;
         }
         // A confirmation counts only if it comes from the accuser's own address.
@@ -342,14 +325,14 @@ impl<P: Peer> Membership<P> {
             return;
         }
 
-        let patience = self.patience(cx, index);
-        let lenience = cx.table.notes(index).lenience();
+        let patience = timing::suspicion_timeout(cx, index);
+        let refutations = cx.table.notes(index).refutations();
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         // Reports of others account for at most half of the time that the suspect may be silent.
         let age = Duration::from_millis(u64::from(suspicion.age) * 100).min(patience / 2);
         let silent_since = cx.now.saturating_sub(age);
         // If the suspect has proved alive since the reported time, the report covers an earlier silence.
-        if !lenience.was_refuted_after(silent_since) {
+        if !refutations.was_refuted_after(silent_since) {
             check.silent_since = check.silent_since.min(silent_since);
         }
         let accuser_patience = Duration::from_millis(u64::from(suspicion.patience) * 100);
@@ -376,14 +359,13 @@ impl<P: Peer> Membership<P> {
     }
 }
 
-/// Whether a member is known to answer late, and has just pinged this node. Its lag may have been measured as its path.
+/// Whether a member is known to answer late, and has just pinged this node.
 fn is_only_late<P: Peer>(cx: &Cx<'_, P>, member: Identity) -> bool {
     let Some(index) = cx.table.find(member.id) else { return false };
     let patience = cx.config.membership.suspicion.patience;
-    let is_late = !cx.table.lateness(index, cx.now).is_zero() || cx.table.response_timeout(index) > patience;
     // If all answer late, this node may be the one that lags. The last ping is then a round trip old.
     let lately = cx.now.saturating_sub(patience.saturating_sub(cx.table.typical_round_trip()));
     cx.table.live_row(index).is_some_and(|row| row.member == member)
-        && is_late
+        && timing::is_peer_delayed(cx, index)
         && cx.table.notes(index).was_heard_after(lately)
 }

@@ -94,12 +94,10 @@ impl Schedule {
         }
 
         // The next period is counted from the planned start of this one, so that a late timer does not delay the
-        // promised pings. If the timer was late by a whole period, it is counted from now. A slow loop sends the pings
-        // of a few periods in each turn.
+        // promised pings. If the timer was late by a whole period, it is counted from now.
         let interval = config.probe_interval;
         let planned = self.next_ping_at + interval;
-        let slack = table.paths.turns.pace().min(interval * RANDOM_PING_EVERY);
-        self.next_ping_at = if planned + slack > now { planned } else { now + interval };
+        self.next_ping_at = if planned > now { planned } else { now + interval };
         self.period_count = self.period_count.wrapping_add(1);
 
         let periods_since_random = self.period_count % RANDOM_PING_EVERY;

@@ -20,7 +20,7 @@ use crate::time::Instant;
 impl<P: Peer> Table<P> {
     /// Takes in the round trip of an answer from this member. Returns whether it ends a lag of this node.
     pub(super) fn record_rtt(&mut self, now: Instant, index: MemberIndex, rtt: Duration) -> bool {
-        let answer = self.paths.lag.answered(now, rtt);
+        let answer = self.paths.own_delay.lag.answered(now, rtt);
         if let Answer::Recovered(longest) = answer {
             self.forget_lag(longest);
         }
@@ -80,8 +80,8 @@ impl<P: Peer> Table<P> {
     }
 
     /// How long to wait for a member that reads its packets late. Zero for any other.
-    pub(crate) fn lateness(&self, index: MemberIndex, now: Instant) -> Duration {
-        self.notes(index).trouble().map_or(Duration::ZERO, |trouble| trouble.lateness.timeout(now))
+    pub(crate) fn ack_delay(&self, index: MemberIndex, now: Instant) -> Duration {
+        self.notes(index).trouble().map_or(Duration::ZERO, |trouble| trouble.ack_delay.timeout(now))
     }
 
     /// Like [`Self::response_timeout`], for a member that others report down. If it was hardly measured, the paths to

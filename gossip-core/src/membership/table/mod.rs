@@ -17,7 +17,7 @@ use self::buckets::{Bucket, LOG_BUCKETS};
 use self::notes::Notes;
 use self::row::{ME, MemberIndex, NONE, Row};
 use crate::identity::{Identity, NodeId};
-use crate::membership::detection::loss::Loss;
+use crate::membership::detection::timing::loss::Loss;
 use crate::membership::{Claim, Record, Status};
 use crate::path::{Paths, Stream};
 use crate::peer::Peer;
@@ -203,6 +203,7 @@ impl<P: Peer> Table<P> {
         self.rows[index.0 as usize] = None;
         self.notes[index.0 as usize] = Notes::new();
         self.free.push(index.0);
+        self.revise(index);
     }
 
     /// Marks a member as left, for tests of the protocols that only read the table.
@@ -225,12 +226,13 @@ impl<P: Peer> Table<P> {
         &mut self.notes[index.0 as usize]
     }
 
-    /// Advances the revision after a change outside of the rows, such as a new profile.
+    /// Advances the revision after a change that concerns no row.
     pub(super) fn touch(&mut self) {
         self.revise(MemberIndex(NONE));
     }
 
-    fn revise(&mut self, index: MemberIndex) {
+    /// Advances the revision after a change of a row or its profile.
+    pub(super) fn revise(&mut self, index: MemberIndex) {
         self.revised[(self.revision % REVISIONS) as usize] = index.0;
         self.revision += 1;
     }
@@ -372,8 +374,13 @@ impl<P: Peer> Table<P> {
 
     /// Returns the rows that changed after a revision and still exist, some of them twice. `None` if too many changed.
     pub(crate) fn changed_since(&self, revision: u64) -> Option<impl Iterator<Item = MemberIndex> + use<'_, P>> {
-        let changed = (revision..self.revision).map(|at| MemberIndex(self.revised[(at % REVISIONS) as usize]));
-        (self.revision - revision <= REVISIONS).then(|| changed.filter(|index| self.get(*index).is_some()))
+        Some(self.revised_since(revision)?.filter(|index| self.get(*index).is_some()))
+    }
+
+    /// As [`Self::changed_since`], with the rows that were removed.
+    pub(super) fn revised_since(&self, revision: u64) -> Option<impl Iterator<Item = MemberIndex> + use<'_, P>> {
+        let revised = (revision..self.revision).map(|at| self.revised[(at % REVISIONS) as usize]);
+        (self.revision.checked_sub(revision)? <= REVISIONS).then(|| revised.filter(|at| *at != NONE).map(MemberIndex))
     }
 
     pub(crate) fn fingerprint(&self) -> u32 {

@@ -8,8 +8,8 @@ use super::selection::WEIGHT;
 use crate::event::BatchPlace;
 use crate::membership::detection::allowance::Allowance;
 use crate::membership::detection::checks;
-use crate::membership::detection::lenience::{Lateness, Lenience};
 use crate::membership::detection::minority::state::Recheck;
+use crate::membership::detection::timing::peer_delay::{AckDelay, Refutations};
 use crate::membership::paths::coordinates::PackedCoordinate;
 use crate::path::{RoundTrip, Stream};
 use crate::time::Instant;
@@ -58,8 +58,8 @@ const _: () = assert!(size_of::<Notes>() <= 48);
 /// Notes that only the few members with some trouble need.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Trouble {
-    pub(in crate::membership) lenience: Lenience,
-    pub(in crate::membership) lateness: Lateness,
+    pub(in crate::membership) refutations: Refutations,
+    pub(in crate::membership) ack_delay: AckDelay,
     /// Limits how many down verdicts by this member are followed up, and how many claims that it left.
     pub(in crate::membership) claims: Allowance,
     /// Limits how many suspicions reported by this member are followed up.
@@ -158,8 +158,8 @@ impl Notes {
         self.trouble.as_deref_mut()
     }
 
-    pub(in crate::membership) fn lenience(&self) -> Lenience {
-        self.trouble().map_or_else(Lenience::default, |trouble| trouble.lenience)
+    pub(in crate::membership) fn refutations(&self) -> Refutations {
+        self.trouble().map_or_else(Refutations::default, |trouble| trouble.refutations)
     }
 
     pub(in crate::membership) fn verdict(&self) -> Option<&Verdict> {

@@ -110,7 +110,7 @@ impl<P: Peer> Membership<P> {
         let moved = row.addr != record.addr || cx.table.notes(index).profile_version() != record.profile;
         if same_life && before.is_live() && status.is_live() && !moved {
             // A higher incarnation that changes nothing else refutes a verdict that others believed.
-            cx.table.notes_mut(index).trouble_mut().lenience.refuted(cx.now);
+            cx.table.notes_mut(index).trouble_mut().refutations.record(cx.now);
         }
         // A newer record settles a claim that is still being checked.
         let answered = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
@@ -121,7 +121,7 @@ impl<P: Peer> Membership<P> {
         self.note_verdict(cx, index, record.claim);
         if revived {
             if before == Status::Down {
-                cx.table.notes_mut(index).trouble_mut().lenience.refuted(cx.now);
+                cx.table.notes_mut(index).trouble_mut().refutations.record(cx.now);
             }
             self.note_return(cx, index, before);
         }
@@ -152,7 +152,7 @@ impl<P: Peer> Membership<P> {
         // If other members missed it too, the fault may be the member's own.
         let was_confirmed = cx.table.notes(index).verdict().is_some_and(|verdict| verdict.confirmed != [cx.me.id]);
         if was_confirmed {
-            cx.table.notes_mut(index).trouble_mut().lenience.refuted(cx.now);
+            cx.table.notes_mut(index).trouble_mut().refutations.record(cx.now);
         }
         let record = Record { claim: Claim::Alive, ..cx.table.record(index) };
         cx.table.update(index, &record, Status::Alive);
@@ -264,10 +264,10 @@ impl<P: Peer> Membership<P> {
     /// Reports a change of a member to the application.
     pub(in crate::membership) fn tell(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, change: MemberChange) {
         let trouble = cx.table.notes_mut(index).trouble_mut_if();
-        let flapping = trouble.as_ref().is_some_and(|trouble| trouble.lenience.is_flapping(cx.now));
-        let hides_suspicions = trouble.as_ref().is_some_and(|it| it.lenience.is_reported_as_flapping(cx.now));
+        let flapping = trouble.as_ref().is_some_and(|trouble| trouble.refutations.is_flapping(cx.now));
+        let hides_suspicions = trouble.as_ref().is_some_and(|it| it.refutations.is_reported_as_flapping(cx.now));
         let change = match change {
-            MemberChange::Up if flapping && trouble.is_some_and(|trouble| trouble.lenience.take_news()) => {
+            MemberChange::Up if flapping && trouble.is_some_and(|trouble| trouble.refutations.take_news()) => {
                 MemberChange::Flapping
             }
             // A flapping member that is suspected once more is not reported.
@@ -336,7 +336,7 @@ impl<P: Peer> Membership<P> {
         cx.stats.refutations += 1;
         cx.table.signals.raise(crate::relay::Signal::Refuted);
         // Then this node's record spreads like that of any member that had seemed to fail.
-        cx.table.notes_mut(ME).trouble_mut().lenience.refuted(cx.now);
+        cx.table.notes_mut(ME).trouble_mut().refutations.record(cx.now);
         let mut answer = cx.table.record(ME);
         if incarnation < MAX_INCARNATION {
             answer.incarnation = incarnation + 1;

@@ -71,7 +71,7 @@ impl Lazy {
 }
 
 fn told_enough<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> u8 {
-    if cx.table.notes(index).lenience().was_refuted(cx.now) { REVIVALS } else { NOTICES }
+    if cx.table.notes(index).refutations().was_refuted(cx.now) { REVIVALS } else { NOTICES }
 }
 
 fn notice<P>(row: &Row<P>) -> Notice {

@@ -19,8 +19,8 @@ use crate::random::Rng;
 use crate::relay::{Advert, Signal};
 use crate::wire::{self, Item as _, List, Writer, tag};
 
-/// Maximum number of profiles requested in one packet.
-const MAX_ASKED: usize = 4;
+/// Maximum number of profiles requested in one packet. Members up to 0.1.4 answer for the first four.
+const MAX_ASKED: usize = 20;
 /// Each this many missing profiles add a request to a round of gossip, up to [`MAX_REQUESTS`].
 const MISSING_PER_REQUEST: usize = 64;
 const MAX_REQUESTS: usize = 16;
@@ -248,7 +248,7 @@ impl<P: Peer> Membership<P> {
                 cx.stats.ignored_sections += 1;
                 notes.refuse_profile();
                 self.profiles.unwanted(index);
-                cx.table.touch();
+                cx.table.revise(index);
             }
             return;
         }
@@ -264,7 +264,7 @@ impl<P: Peer> Membership<P> {
         });
         #[cfg(feature = "broadcast")]
         cx.table.note_zone(index);
-        cx.table.touch();
+        cx.table.revise(index);
         self.profiles.came(from);
         if Advert::split(profile.hints).1.is_some() {
             cx.table.signals.raise(Signal::Advert);

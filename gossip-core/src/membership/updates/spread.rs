@@ -60,7 +60,7 @@ impl<P: Peer> Membership<P> {
         let full = (live.ilog2() + 3).min(u32::from(MAX_TRANSMISSIONS) - 1) as u8;
         let claimed = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
         // The correction of a false verdict has to reach all members, too.
-        let corrects = cx.table.notes(index).lenience().was_refuted(cx.now) && self.updates.len() <= FEW;
+        let corrects = cx.table.notes(index).refutations().was_refuted(cx.now) && self.updates.len() <= FEW;
         let urgent = claimed || corrects || !cx.table.row(index).status.is_live();
         if urgent { full } else { EAGER }
     }

@@ -199,7 +199,7 @@ impl<P: Peer> Node<P> {
     /// Whether both probes and relayed packets wait for the transport. Further ones would leave too late, and delay the
     /// acks of this node.
     pub(super) fn is_transport_full(&self) -> bool {
-        self.membership.is_backlogged() && !self.relay.urgent.is_empty()
+        self.shared.table.paths.own_delay.is_backlogged && !self.relay.urgent.is_empty()
     }
 
     /// Takes a queued packet. Long datagrams for others wait for the uplink, and take turns with this node's own

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use gossip_collections::sort;
 
-use super::{DATAGRAM_ROUNDS, DOUBT_PAUSE, DOUBT_ROUNDS, Kept, Nat, WITNESS_ROUNDS};
+use super::{CHECK_PAUSE, DATAGRAM_ROUNDS, DOUBT_PAUSE, DOUBT_ROUNDS, Kept, Nat, WITNESS_ROUNDS};
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Membership, Status};
 use crate::peer::Peer;
@@ -36,6 +36,19 @@ impl<P: Peer> Relay<P> {
             let open = self.nat.look.filter(|_| self.nat.is_hidden);
             (self.nat.look, self.nat.witness) = (open.or(Some((0, cx.now))), Some(row));
             self.wake(cx.now);
+        }
+    }
+
+    /// Tests the paths to random members, whose echoes tell where they see this node. The silent members cannot tell
+    /// that if they are behind NAT, too.
+    pub(in crate::relay) fn ask_for_own_address(&mut self, cx: &mut Cx<'_, P>) {
+        if self.nat.is_hidden || self.lossy_rounds(cx) > 0 || cx.now < self.budget.asked_for_address + CHECK_PAUSE {
+            return;
+        }
+        self.budget.asked_for_address = cx.now;
+        let table = &*cx.table;
+        for row in table.sample(cx.rng, CANDIDATES, |row| table.row(row).status == Status::Alive) {
+            self.test_addresses(cx, row, 0, false);
         }
     }
 

@@ -8,7 +8,7 @@
 pub(in crate::membership) mod state;
 
 use self::state::Recheck;
-use super::detect::ack_timeout;
+use super::timing::{self, ack_timeout};
 use crate::identity::Identity;
 use crate::membership::table::Table;
 use crate::membership::table::row::MemberIndex;
@@ -60,7 +60,7 @@ impl<P: Peer> Membership<P> {
     /// Whether a member's record may be passed on. Only a tentative verdict that is not fresh may not.
     pub(in crate::membership) fn may_pass_on(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
         self.tentative_since(cx.table, index).is_none_or(|at| {
-            let fresh_for = (cx.config.membership.suspicion.patience + cx.table.paths.turns.pace()) * FRESH_PATIENCES;
+            let fresh_for = timing::hearing_interval(cx) * FRESH_PATIENCES;
             at > self.minority.returned_at && cx.now.since(at) < fresh_for
         })
     }
@@ -86,7 +86,7 @@ impl<P: Peer> Membership<P> {
     /// Sends the next ping of a recheck, or confirms the verdict after the last one. Returns whether it confirmed.
     fn recheck(&mut self, cx: &mut Cx<'_, P>, peer: &Source<'_, P>, index: MemberIndex) -> bool {
         let timeout = ack_timeout(cx, index).max(cx.config.membership.probe_timeout);
-        let max_pings = cx.table.loss.significant_streak();
+        let max_pings = timing::conclusive_pings(cx);
         let recheck = &mut cx.table.notes_mut(index).trouble_mut().recheck;
         if cx.now.since(recheck.pinged_at) < timeout || !peer.is_known() || !self.is_running() {
             return false;

@@ -5,6 +5,7 @@ pub(in crate::membership) mod state;
 
 use self::state::RollCall;
 use super::checks::{MAX_CHECKS, Stage};
+use super::timing;
 use crate::membership::Membership;
 use crate::membership::table::row::{ME, MemberIndex};
 use crate::peer::Peer;
@@ -49,7 +50,7 @@ impl<P: Peer> Membership<P> {
         let step = cx.config.membership.probe_interval / STEPS_PER_INTERVAL;
         self.roll_call.next_step_at = Some(cx.now + step);
 
-        let mut probes_left = PROBES_PER_STEP * cx.table.paths.turns.periods_per_turn(step, STEPS_PER_INTERVAL);
+        let mut probes_left = PROBES_PER_STEP * timing::periods_per_turn(cx, step, STEPS_PER_INTERVAL);
         // Half of the checks stay free for the schedule and for claims.
         while probes_left > 0 && self.checks.iter().len() < MAX_CHECKS / 2 {
             let call = &mut self.roll_call;

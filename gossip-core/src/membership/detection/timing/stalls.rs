@@ -15,7 +15,7 @@ impl<P: Peer> Membership<P> {
     /// the checks that are due send one more ping, and decide nothing for a grace period.
     pub(crate) fn begin_turn(&mut self, cx: &mut Cx<'_, P>, due: Instant) {
         let grace = cx.config.membership.probe_timeout;
-        if !cx.table.paths.turns.record(cx.now, due, grace) {
+        if !cx.table.paths.own_delay.turns.record(cx.now, due, grace) {
             return;
         }
         explain!(INFO, late_by = ?cx.now.since(due), "verdicts postponed: `handle_timeout` was called late");
