@@ -5,8 +5,10 @@ use std::collections::VecDeque;
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 
-use crate::hints::{MAX_ADDRESSES, without_peer};
+use crate::hints::without_peer;
 
+/// Maximum number of addresses of one peer.
+const MAX_ADDRESSES: usize = 8;
 /// Maximum length of an address, in bytes. Other behaviours pass on what any peer claims.
 const MAX_LEN: usize = 1024;
 

@@ -27,6 +27,7 @@ use crate::handler::{Dialler, Handler, Received, Settings, ToBehaviour};
 use crate::hints;
 use crate::limits::{self, BudgetExceeded};
 use crate::links::{DialFault, Ending, Links};
+use crate::listeners::NewListeners;
 use crate::packets::{fill, receive};
 use crate::peer::Libp2pPeer;
 use crate::protocol::Protocols;
@@ -57,6 +58,7 @@ pub struct Behaviour {
     links: Links,
     weights: Weights,
     listen: ListenAddresses,
+    new_listeners: NewListeners,
     external: ExternalAddresses,
     contacts: Contacts,
     learnt: AddressBook,
@@ -81,9 +83,8 @@ impl Behaviour {
     pub fn new(me: PeerId, config: Config) -> Result<Self, Error> {
         let addr = Libp2pPeer::try_from(me).map_err(Error::Peer)?;
         let clock = gossip_handle::clock();
-        let identity = Identity::new(addr.node_id(), config.generation);
-        let mut node =
-            Node::new(identity, addr, config.node.clone(), config.seed, clock.now()).map_err(Error::Config)?;
+        let (identity, seed) = config.starts.next(Identity::new(addr.node_id(), config.generation), config.seed);
+        let mut node = Node::new(identity, addr, config.node.clone(), seed, clock.now()).map_err(Error::Config)?;
         node.set_extra(&config.extra).map_err(Error::Config)?;
         gossip_handle::set_system_date(&mut node, clock.now());
         if let Some(name) = &config.name {
@@ -128,6 +129,7 @@ impl Behaviour {
             links: Links::new(config, &membership, Arc::clone(&counters)),
             counters,
             listen: ListenAddresses::default(),
+            new_listeners: NewListeners::default(),
             external: ExternalAddresses::default(),
             contacts,
             learnt: AddressBook::new(MAX_LEARNT),
@@ -372,6 +374,7 @@ impl NetworkBehaviour for Behaviour {
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
+        self.new_listeners.on_swarm_event(&event);
         if self.listen.on_swarm_event(&event) | self.external.on_swarm_event(&event) {
             let hints = hints::encode(self.me, self.external.iter(), self.listen.iter());
             // The node refuses this only while leaving.
@@ -414,7 +417,10 @@ impl NetworkBehaviour for Behaviour {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Action> {
         let mut turned = false;
         loop {
-            if let Some(action) = self.actions.pop_front().or_else(|| self.links.poll_action(Instant::now())) {
+            let now = Instant::now();
+            let held_until = self.new_listeners.hold_until(now);
+            let for_links = || if held_until.is_none() { self.links.poll_action(now) } else { None };
+            if let Some(action) = self.actions.pop_front().or_else(for_links) {
                 return Poll::Ready(action);
             }
             if let Some(event) = self.contacts.events.pop_front() {
@@ -424,7 +430,9 @@ impl NetworkBehaviour for Behaviour {
                 self.note(&event);
                 return Poll::Ready(ToSwarm::GenerateEvent(Event::Node(event)));
             }
-            if let Some(deadline) = self.links.poll_timeout().filter(|deadline| *deadline < self.timer_at) {
+            if let Some(deadline) =
+                held_until.or(self.links.poll_timeout()).filter(|deadline| *deadline < self.timer_at)
+            {
                 self.wake_by(deadline);
             }
             self.wanted |= self.driver.as_mut().is_some_and(|driver| driver.poll_wake(cx).is_ready());

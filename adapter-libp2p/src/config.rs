@@ -5,6 +5,7 @@ use std::{error, fmt};
 
 use gossip_core::config::TransportConfig;
 use gossip_core::{CommandError, ConfigError, ExtraConfig, InvalidPeer, SnapshotError};
+use gossip_handle::Starts;
 use libp2p_swarm::StreamProtocol;
 
 /// The name of the protocol. The lanes append `/datagram` and `/stream`.
@@ -21,7 +22,8 @@ pub struct Config {
     /// Name of the member, which others see in [`LiveMember::name`](crate::LiveMember::name): 1 to 64 bytes of letters,
     /// digits, `.`, `_` and `-`. The id follows from the PeerId, and not from the name. Default none.
     pub name: Option<String>,
-    /// Generation of the member, which must be higher at each start. Default: the Unix time in milliseconds.
+    /// Generation of the member, which must be higher at each start. Default: the Unix time in milliseconds. A further
+    /// start from a clone of this configuration raises it by itself.
     pub generation: u64,
     /// Seed of the node's random numbers. It must be unpredictable, and different for every node. Default: random.
     pub seed: [u8; 32],
@@ -55,6 +57,7 @@ pub struct Config {
     /// Maximum number of frames queued for one peer, at least 1. At the limit, the oldest are dropped and counted in
     /// `TransportStats::frames_unqueued`. Default 32.
     pub max_queued_frames: usize,
+    pub(crate) starts: Starts,
 }
 
 impl Config {
@@ -68,11 +71,12 @@ impl Config {
         let mut seed = [0; 32];
         getrandom::fill(&mut seed).expect("the operating system's random number generator works");
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let generation = u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX);
         Self {
             node,
             extra: ExtraConfig::default(),
             name: None,
-            generation: u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX),
+            generation,
             seed,
             snapshot: None,
             journal: Vec::new(),
@@ -83,6 +87,7 @@ impl Config {
             max_connections: None,
             max_queued_datagrams: 128,
             max_queued_frames: 32,
+            starts: Starts::new(seed, Some(generation)),
         }
     }
 }

@@ -21,6 +21,8 @@ use crate::peer::Libp2pPeer;
 const MAX_JOINS: usize = 64;
 /// Maximum number of remembered addresses of contacts.
 const MAX_ADDRESSES: usize = 256;
+/// Number of dials in a row that must reach this node before a DNS name counts as its own. Each may reach another member.
+const OWN_NAME_DIALS: u8 = 16;
 
 /// The peer at an address, or none if that is this node.
 pub(crate) type Found = Result<Option<Libp2pPeer>, String>;
@@ -36,6 +38,13 @@ pub(crate) enum Asker {
 struct Lookup {
     address: Multiaddr,
     askers: Vec<Asker>,
+    dials: u8,
+}
+
+impl Lookup {
+    fn new(address: Multiaddr, asker: Asker) -> Self {
+        Self { address, askers: vec![asker], dials: 0 }
+    }
 }
 
 pub(crate) struct Contacts {
@@ -98,24 +107,36 @@ impl Contacts {
         let is_member = |peer| self.handle.inspect(|node, _| node.members().at(&peer).is_some());
         let is_present =
             |peer: &PeerId| (*peer).try_into().is_ok_and(|peer| links.is_connected(peer) || is_member(peer));
-        match named_peer(&address).or_else(|| self.addresses.peer_at(&address).filter(is_present)) {
-            Some(peer) => self.finish(links, Lookup { address, askers: vec![Asker::Core(text)] }, &self.identify(peer)),
+        match named_peer(&address)
+            .or_else(|| self.addresses.peer_at(&address).filter(is_present).filter(|_| !is_dns_name(&address)))
+        {
+            Some(peer) => self.finish(links, Lookup::new(address, Asker::Core(text)), &self.identify(peer)),
             None => self.look_up(links, address, Asker::Core(text)),
         }
     }
 
     /// Dials an address to learn its peer.
     pub(crate) fn look_up(&mut self, links: &mut Links, address: Multiaddr, asker: Asker) {
-        if let Some(peer) = named_peer(&address).filter(|_| address.iter().count() == 1) {
-            self.finish(links, Lookup { address, askers: vec![asker] }, &self.identify(peer));
+        // `gossip-mesh` repeats its look-ups, and a connected member needs no second connection.
+        let is_present = |peer| links.is_connected(peer) && self.handle.is_live_at(&peer);
+        let is_repeated = matches!(asker, Asker::Caller(_)) && !is_dns_name(&address);
+        let present =
+            self.addresses.peer_at(&address).filter(|peer| is_repeated && (*peer).try_into().is_ok_and(is_present));
+        if let Some(peer) = named_peer(&address).filter(|_| address.iter().count() == 1).or(present) {
+            self.finish(links, Lookup::new(address, asker), &self.identify(peer));
         } else if let Some(running) = self.lookups.values_mut().find(|lookup| lookup.address == address) {
             running.askers.push(asker);
         } else {
-            // The address may be this node's own, which its listening port cannot dial.
-            let opts = DialOpts::unknown_peer_id().address(address.clone()).allocate_new_port().build();
-            self.lookups.insert(opts.connection_id(), Lookup { address, askers: vec![asker] });
-            links.dial(opts);
+            self.dial(links, Lookup::new(address, asker));
         }
+    }
+
+    fn dial(&mut self, links: &mut Links, mut lookup: Lookup) {
+        // The address may be this node's own, which its listening port cannot dial.
+        let opts = DialOpts::unknown_peer_id().address(lookup.address.clone()).allocate_new_port().build();
+        lookup.dials += 1;
+        self.lookups.insert(opts.connection_id(), lookup);
+        links.dial(opts);
     }
 
     /// Looks the contacts of a peer up again, because another key has answered in its place.
@@ -137,7 +158,10 @@ impl Contacts {
 
     pub(crate) fn handle_dial_failure(&mut self, links: &mut Links, failure: DialFailure<'_>) {
         let Some(lookup) = self.lookups.remove(&failure.connection_id) else { return };
+        let is_alone = self.handle.inspect(|node, _| node.members().live() == 1);
+        let may_reach_another = is_alone && is_dns_name(&lookup.address) && lookup.dials < OWN_NAME_DIALS;
         let found = match (failure.error, failure.peer_id) {
+            (DialError::LocalPeerId { .. }, _) if may_reach_another => return self.dial(links, lookup),
             // The swarm removes its own listen addresses from a dial.
             (DialError::LocalPeerId { .. } | DialError::NoAddresses, _) => Ok(None),
             (DialError::Denied { cause }, Some(peer)) if limits::lacks_room(cause) => self.identify(peer),
@@ -152,7 +176,11 @@ impl Contacts {
     }
 
     fn finish(&mut self, links: &mut Links, lookup: Lookup, found: &Found) {
-        let Lookup { address, askers } = lookup;
+        let Lookup { address, askers, .. } = lookup;
+        // A name whose last member is alive stands for several peers, or has moved. The core decides which.
+        let is_member = |peer| self.handle.is_live_at(&peer);
+        let has_other_member = is_dns_name(&address)
+            && self.addresses.peer_at(&address).is_some_and(|last| last.try_into().is_ok_and(is_member));
         let mut new_key = None;
         if let Ok(Some(peer)) = *found
             && self.addresses.add(peer.into(), &address)
@@ -160,7 +188,7 @@ impl Contacts {
             links.retry(Instant::now(), peer);
             if named_peer(&address).is_none() {
                 self.addresses.remove_others(peer.into(), &address);
-                new_key = Some(peer);
+                new_key = Some(peer).filter(|_| !has_other_member);
             }
         }
 
@@ -195,4 +223,11 @@ impl Contacts {
 /// The PeerId at the end of an address.
 fn named_peer(address: &Multiaddr) -> Option<PeerId> {
     if let Some(Protocol::P2p(peer)) = address.iter().last() { Some(peer) } else { None }
+}
+
+fn is_dns_name(address: &Multiaddr) -> bool {
+    matches!(
+        address.iter().next(),
+        Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_) | Protocol::Dnsaddr(_))
+    )
 }

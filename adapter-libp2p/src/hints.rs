@@ -10,10 +10,10 @@ use unsigned_varint::{decode as read, encode as write};
 
 /// Maximum length of a member's hints, in bytes.
 const MAX_LEN: usize = 256;
-/// Maximum number of addresses dialled for one member.
-pub(crate) const MAX_ADDRESSES: usize = 8;
+/// The rank of the first address of a private network. A host has it on each of its bridges, such as those of Docker.
+const BRIDGE: u8 = 3;
 /// The rank of addresses that only processes on the same machine can reach.
-const LOOPBACK: u8 = 3;
+const LOOPBACK: u8 = 4;
 
 /// Encodes the hints of node `me`, from its external addresses and its listen addresses.
 pub(crate) fn encode<'a>(
@@ -45,8 +45,7 @@ pub(crate) fn encode<'a>(
 /// Returns the valid addresses in a member's hints, which are untrusted input.
 pub(crate) fn decode(mut hints: &[u8]) -> Vec<Multiaddr> {
     let mut addresses = Vec::new();
-    while addresses.len() < MAX_ADDRESSES
-        && let Ok((len, rest)) = read::usize(hints)
+    while let Ok((len, rest)) = read::usize(hints)
         && let Some((addr, rest)) = rest.split_at_checked(len)
     {
         // Skip an address with unknown protocols. Later ones may be valid.
@@ -72,6 +71,8 @@ fn rank(addr: &Multiaddr) -> Option<u8> {
         Protocol::Ip6(ip) if ip.is_unspecified() || ip.is_unicast_link_local() => None,
         Protocol::Ip4(ip) if ip.is_loopback() => Some(LOOPBACK),
         Protocol::Ip6(ip) if ip.is_loopback() => Some(LOOPBACK),
+        Protocol::Ip4(ip) if ip.is_private() && ip.octets()[3] == 1 => Some(BRIDGE),
+        Protocol::Ip6(ip) if ip.is_unique_local() && ip.segments()[7] == 1 => Some(BRIDGE),
         Protocol::Ip4(ip) if ip.is_private() || ip.is_link_local() => Some(2),
         Protocol::Ip6(ip) if ip.is_unique_local() => Some(2),
         Protocol::Memory(_) | Protocol::Unix(_) => Some(LOOPBACK),
@@ -113,7 +114,14 @@ mod tests {
     fn what_finds_no_room_is_left_out() {
         let many: Vec<String> = (0..99).map(|port| format!("/ip4/192.0.2.7/tcp/{}", 1000 + port)).collect();
         let many: Vec<&str> = many.iter().map(String::as_str).collect();
-        assert_eq!(told(&many, &many), addrs(&many[..MAX_ADDRESSES]));
+        assert_eq!(told(&many, &many), addrs(&many[..28]));
+    }
+
+    #[test]
+    fn no_number_of_bridges_hides_the_address_in_the_lan() {
+        let bridges: Vec<String> = (0..40).map(|net| format!("/ip4/172.17.{net}.1/tcp/1")).collect();
+        let listen: Vec<&str> = bridges.iter().map(String::as_str).chain(["/ip4/192.168.1.20/tcp/1"]).collect();
+        assert_eq!(told(&[], &listen)[..1], addrs(&listen[40..]));
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod handler;
 mod hints;
 mod limits;
 mod links;
+mod listeners;
 mod outbox;
 mod packets;
 mod peer;
@@ -29,7 +30,7 @@ pub use gossip_core::lifecycle::{ContactFault, ContactTrouble};
 pub use gossip_core::watch::{KeyEntry, KeyUpdate, LiveMember, MemberUpdate};
 pub use gossip_core::{Bytes, ExtraConfig, MemberChange, NodeId, Status};
 pub use gossip_handle::{
-    Attached, Awaited, Events, Handle, Inbox, JoinFailure, KeyWatch, Lagged, MemberInfo, MemberWatch, Metrics,
-    PortError, SendFailure, Sending, Topic, TransportStats,
+    Attached, Awaited, CloseReason, Events, Handle, Inbox, JoinFailure, KeyWatch, Lagged, MemberInfo, MemberWatch,
+    Metrics, PortError, SendFailure, Sending, Topic, TransportStats,
 };
 pub use peer::Libp2pPeer;

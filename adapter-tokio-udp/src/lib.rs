@@ -5,6 +5,8 @@
 //! joins, publishes, writes keys, and reads [`Events`] and each [`Topic`].
 
 mod runtime;
+#[cfg(feature = "testing")]
+pub mod testing;
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};

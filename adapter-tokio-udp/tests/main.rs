@@ -2,4 +2,6 @@
 
 mod conformance;
 mod connections;
+mod in_memory;
 mod loopback;
+mod own_address;

@@ -143,6 +143,7 @@ fn names_and_tags_that_cannot_be_are_refused() {
     agent(&["--tag", "role"]).refused(2, &["role", "KEY=VALUE"]);
     agent(&["--tag", &format!("k={}", "v".repeat(600))]).refused(2, &["512", "hint"]);
     agent(&["--bind", "nowhere"]).refused(2, &["--bind nowhere"]);
+    agent(&["--bind", "late99"]).refused(1, &["--bind late99", "has an address yet"]);
 }
 
 #[test]

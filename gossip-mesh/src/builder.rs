@@ -83,6 +83,7 @@ impl<T: Transport> Builder<T> {
             config: Config::lan(),
             data_dir: None,
             binds_like_contact: false,
+            interface: None,
         };
         let wishes = Wishes {
             name: name.into(),
@@ -130,10 +131,17 @@ impl<T: Transport> Builder<T> {
     }
 
     /// Sets the address at which others reach this member. A member that is bound to `0.0.0.0` or `[::]` needs this or
-    /// a contact, whose route then gives the address.
+    /// a contact, whose route then gives the address. In that case it follows a change of the machine's address.
     #[allow(clippy::needless_pass_by_value, reason = "takes texts and addresses")]
     pub fn advertise(mut self, addr: impl ToString) -> Self {
         self.wishes.plan.advertise = Some(addr.to_string());
+        self
+    }
+
+    /// Follows the address of an interface. `choose` gets its name and the present address, and returns the one to use.
+    #[doc(hidden)]
+    pub fn follow_interface(mut self, name: &str, choose: fn(&str, std::net::IpAddr) -> std::net::IpAddr) -> Self {
+        self.wishes.plan.interface = Some((name.into(), choose));
         self
     }
 

@@ -10,8 +10,9 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
 use super::TICK;
-use super::runtime::Pause;
-use crate::transport::DEFAULT_PORT;
+use super::pause::Pause;
+
+const PORT: u16 = 7946;
 
 #[derive(Debug)]
 pub(super) struct Links {
@@ -66,7 +67,7 @@ impl Links {
         self.names().position(|other| other == name)
     }
 
-    fn place(&self, name: &str) -> usize {
+    pub(super) fn place(&self, name: &str) -> usize {
         self.find(name).unwrap_or_else(|| panic!("no member has the name {name}"))
     }
 
@@ -134,5 +135,5 @@ impl Links {
 }
 
 pub(super) fn address(place: usize) -> SocketAddr {
-    (Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + place as u32), DEFAULT_PORT).into()
+    (Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + place as u32), PORT).into()
 }

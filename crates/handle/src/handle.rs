@@ -24,6 +24,14 @@ const OUTCOMES: usize = 64;
 ///
 /// Calls lock the node for microseconds. Only async methods wait. The node runs as long as its adapter. After that, it
 /// [is closed](Handle::is_closed): it can still be read, but refuses writes as if it were leaving.
+///
+/// | to | begin with | for special cases |
+/// |---|---|---|
+/// | find the cluster | [`set_contacts`](Self::set_contacts), [`ready`](Self::ready) | [`join`](Self::join) reports on one address |
+/// | list members | [`live_members`](Self::live_members), [`watch_members`](Self::watch_members) | [`members`](Self::members) includes those that are gone |
+/// | read a topic | [`topic`](Self::topic) | [`subscribe`](Self::subscribe) filters the whole node |
+/// | read direct messages | [`try_inbox`](Self::try_inbox) | |
+/// | notice the end | [`closed`](Self::closed) | [`is_closed`](Self::is_closed) does not wait |
 #[derive(Debug)]
 pub struct Handle<P: Peer> {
     shared: Arc<Shared<P>>,
@@ -54,7 +62,7 @@ impl<P: Peer> Handle<P> {
     }
 
     /// Joins the cluster through `contact`. Returns the number of live members that the contact knows, including itself
-    /// and this node.
+    /// and this node. Most programs use [`Handle::set_contacts`] instead.
     ///
     /// Several contacts can be asked at once by concurrent calls. If this future is dropped, or fails with
     /// [`JoinFailure::NoAnswer`], the node continues to try in the background. It also asks the contact again after
@@ -436,7 +444,7 @@ impl fmt::Display for JoinFailure {
             Self::Command(error) => write!(f, "cannot join: {error}"),
             Self::NoAnswer => f.write_str(
                 "the contact does not answer: check the address, that a node of the same cluster label runs there, and the \
-                 firewall; joining is tried again in the background",
+                 firewall; joining is tried again in the background; `contact_troubles` names a contact that is invalid",
             ),
             Self::Closed => f.write_str("the node has left or was stopped"),
         }

@@ -30,9 +30,17 @@ impl<P: Peer> Handle<P> {
     /// As [`Handle::set`].
     pub fn set_for_run(&self, key: &[u8], value: &[u8]) -> Result<Version, KvError> {
         let options = WriteOptions { expires: Some(WriteOptions::THIS_RUN), ..WriteOptions::default() };
+        self.set_with(Scope::Own(self.id()), key, value, &options)
+    }
+
+    /// Like [`Handle::set`], with a lifetime or other [`WriteOptions`].
+    ///
+    /// # Errors
+    /// As [`Handle::set`].
+    pub fn set_with(&self, scope: Scope, key: &[u8], value: &[u8], options: &WriteOptions) -> Result<Version, KvError> {
         self.run(|state, now| {
             state.writable(KvError::Leaving)?;
-            state.node.node_mut().kv_mut(now).set_with(Scope::Own(self.id()), key, value, &options)
+            state.node.node_mut().kv_mut(now).set_with(scope, key, value, options)
         })
     }
 

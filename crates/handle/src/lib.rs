@@ -27,6 +27,7 @@
 mod attached;
 mod awaited;
 mod calls;
+mod closing;
 mod driver;
 mod events;
 mod filter;
@@ -45,6 +46,7 @@ mod recorder;
 mod saving;
 mod sending;
 mod shared;
+mod starts;
 mod startup;
 mod suspend;
 mod topics;
@@ -59,6 +61,7 @@ use std::sync::atomic::AtomicU64;
 
 pub use attached::Attached;
 pub use awaited::Awaited;
+pub use closing::CloseReason;
 pub use driver::{Driver, Turn, clock};
 pub use events::Events;
 #[doc(hidden)]
@@ -73,6 +76,8 @@ pub use ports::PortError;
 pub use recorder::KeyRecorder;
 pub use saving::{restore_node, set_system_date};
 pub use sending::{SendFailure, Sending};
+#[doc(hidden)]
+pub use starts::Starts;
 pub use suspend::suspended;
 pub use topics::{Lagged, Topic};
 pub use transport::{Counter, TransportCounters, TransportStats};

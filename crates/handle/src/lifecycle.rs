@@ -69,7 +69,8 @@ impl<P: Peer> Handle<P> {
     /// Waits until this node has the members, their metadata and the keys that its cluster had when they met. Set the
     /// contacts or join first: a node without any is a cluster of one. Cancel safe.
     ///
-    /// The wait has no time limit, and lasts while no other member answers. A later partition does not end readiness.
+    /// The wait has no time limit, and lasts while no other member answers or all contacts are invalid. Await
+    /// [`Handle::joined`] first to learn of that. A later partition does not end readiness.
     ///
     /// ```
     /// use gossip_core::kv::Scope;

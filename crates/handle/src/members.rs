@@ -40,7 +40,7 @@ impl<P: Peer> Handle<P> {
     }
 
     /// Returns a copy of the member table, this node first. It includes members that are down or have left, until they
-    /// are forgotten. [`Handle::live_members`] leaves those out.
+    /// are forgotten. Most programs use [`Handle::live_members`], which leaves those out.
     pub fn members(&self) -> Vec<MemberInfo<P>> {
         let copy = |member: Member<'_, P>| MemberInfo {
             id: member.id,

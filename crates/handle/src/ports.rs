@@ -12,7 +12,7 @@ use crate::shared::State;
 
 impl<P: Peer> Handle<P> {
     /// Opens the inbox of a port for `capacity` messages. If there is none, or it is full, senders learn that the inbox
-    /// is full. On a closed node, the inbox ends at once. [`gossip_core::reserved::port`] lists the ports to avoid.
+    /// is full. On a closed node, the inbox ends at once. Ports 5 to 7 are free: [`gossip_core::reserved::port`] lists the others.
     ///
     /// # Errors
     /// If the port is in use or does not exist.
@@ -20,7 +20,7 @@ impl<P: Peer> Handle<P> {
         self.run(|state, _| state.check_port(port).map(|()| state.inboxes.open(port, capacity)))
     }
 
-    /// [`Handle::try_inbox`] without the reason for a failure.
+    /// Prefer [`Handle::try_inbox`], which also gives the reason for a failure.
     pub fn inbox(&self, port: u8, capacity: usize) -> Option<Inbox> {
         self.try_inbox(port, capacity).ok()
     }
@@ -52,7 +52,7 @@ impl<P: Peer> Handle<P> {
         Ok(Attached::new(self.clone(), layer?))
     }
 
-    /// [`Handle::try_attach`] without the reason for a failure.
+    /// Prefer [`Handle::try_attach`], which also gives the reason for a failure.
     pub fn attach<L: Layer<P> + Send + 'static>(&self, layer: L) -> Option<Attached<P, L>> {
         self.try_attach(layer).ok()
     }

@@ -66,6 +66,8 @@ pub(crate) struct State<P: Peer> {
     pub(crate) left: bool,
     /// The driver is gone. Nothing is sent or received any more.
     pub(crate) closed: bool,
+    /// The address of a node that has taken this node's id.
+    pub(crate) replaced_by: Option<P>,
     wall_clock_due: Instant,
     /// The time of suspend that the node was told of.
     suspended: Duration,
@@ -90,6 +92,7 @@ impl<P: Peer> Shared<P> {
             layers: Layers::default(),
             left: false,
             closed: false,
+            replaced_by: None,
             wall_clock_due: Instant::ZERO,
             suspended: crate::suspended(),
         };
@@ -247,6 +250,10 @@ impl<P: Peer> State<P> {
                         self.hub.publish(now, Event::Broadcast(message), woken);
                     }
                     continue;
+                }
+                Event::Namesake { id, ref winner, .. } if id == self.node.node().identity().id => {
+                    let has_won = self.node.node().members().get(id).is_some_and(|me| *me.addr == winner.addr);
+                    self.replaced_by = (!has_won).then(|| winner.addr.clone());
                 }
                 Event::Kv(ref change) => {
                     self.recorders.iter().for_each(|recorder| recorder.handle_change(change, woken));

@@ -2,6 +2,25 @@
 //! Link-local IPv6 addresses have an interface when sending, and none anywhere else, as on the wire.
 
 use std::net::{SocketAddr, SocketAddrV6};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The address of a node's sockets. It changes when the node follows the address of its machine.
+#[derive(Clone)]
+pub(crate) struct LocalAddr(Arc<Mutex<SocketAddr>>);
+
+impl LocalAddr {
+    pub(crate) fn new(addr: SocketAddr) -> Self {
+        Self(Arc::new(Mutex::new(addr)))
+    }
+
+    pub(crate) fn get(&self) -> SocketAddr {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set(&self, addr: SocketAddr) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = addr;
+    }
+}
 
 /// Converts `addr` to the node's form: IPv4 is never mapped, and IPv6 has neither flow label nor interface.
 pub(crate) fn canonical(addr: SocketAddr) -> SocketAddr {

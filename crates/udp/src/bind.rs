@@ -1,25 +1,21 @@
 //! Starts a node from its options.
 
 use std::fmt;
-use std::net::{SocketAddr, TcpListener, UdpSocket};
-use std::time::Instant;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 
 use gossip_core::{Clock, Instant as Moment, Node};
 use gossip_handle::{Driver, Handle};
 
 use crate::address::{Scope, canonical};
-use crate::create::create_node;
+use crate::create::{create_node, preparation};
 use crate::error::BindError;
 use crate::free_port::{self, First};
+use crate::launch::{Launcher, Opener};
 use crate::node::UdpNode;
 use crate::options::Options;
-use crate::resolver::Resolver;
-use crate::running::Running;
+use crate::routing::default_source;
 use crate::runtime::Runtime;
-use crate::shards::Sockets;
 use crate::socket::{Socket, adopt_listener, listen};
-use crate::stream::{self, Streams};
-use crate::task;
 
 /// Opens a socket at `addr` (port 0: any free port) and starts a node on it. The node waits until it joins another one
 /// or is joined. With a stream lane, the same port is opened for TCP. Adapters call this from their own `bind`.
@@ -56,17 +52,8 @@ pub fn from_sockets<R: Runtime>(
 }
 
 fn start(bound: Bound, options: Options) -> Result<UdpNode, BindError> {
-    let skips_history = options.skip_history;
-    let is_named = options.name.is_some();
-    let node = create_node(options, bound.advertised, bound.now())?;
-    let prepare = |handle: &Handle<SocketAddr>| {
-        if skips_history {
-            handle.skip_history();
-        }
-        if is_named {
-            handle.ignore_agents();
-        }
-    };
+    let prepare = preparation(&options);
+    let node = create_node(options, bound.advertised, bound.now(), None)?;
     Ok(bound.start(node, prepare).0)
 }
 
@@ -97,37 +84,31 @@ impl Bound {
     ) -> Result<Self, BindError> {
         let bind = canonical(addr);
         options.config.validate().map_err(BindError::Config)?;
-        check_advertise(bind, options.advertise)?;
+        let is_guessed = options.follow.is_some() && options.advertise.is_none() && bind.ip().is_unspecified();
+        let guess = is_guessed.then(|| SocketAddr::new(default_source(bind).unwrap_or(Ipv4Addr::LOCALHOST.into()), 0));
+        let advertise = options.advertise.or(guess);
+        check_advertise(bind, advertise)?;
 
         let scope = Scope::of([addr].into_iter().chain(options.advertise), options.scope_id);
-        let max_frame = options.config.transport.stream;
         let (socket, listener) = get_sockets(bind, scope)?;
         let refused = |source| BindError::Socket { bind, source };
-        let local_addr = socket.local_addr().map_err(refused)?;
-        let sockets = Sockets::new(socket, options.shards, |addr| {
-            Socket::open(addr, scope, options.socket_buffer, true, |socket| runtime.datagrams(socket))
-        });
-        let sockets = sockets.map_err(refused)?;
-        let advertised = advertised(local_addr, options.advertise);
+        let bound = socket.local_addr().map_err(refused)?;
+        let advertised = advertised(bound, advertise);
 
-        let leave_timeout = options.config.membership.leave_timeout;
-        let datagram_mtu = options.config.transport.datagram_mtu;
-        let (runtime, stream_options) = (runtime.clone(), options.stream.clone());
-        let launch: Launch = Box::new(move |driver, handle| {
-            let (streams, lane) = listener
-                .zip(max_frame)
-                .map(|(listener, max_frame)| {
-                    let setup = stream::Setup { options: stream_options, max_frame, bound: bind, advertised, scope };
-                    Streams::start(&runtime, setup, listener, handle.clone(), driver.transport())
-                })
-                .unzip();
-            let resolver = Resolver { handle: handle.clone(), bound: local_addr, advertised };
-            let task =
-                Running::start(&runtime, task::run(runtime.clone(), driver, sockets, streams, datagram_mtu, resolver));
-            let timer = Box::new(runtime.timer(Instant::now()));
-            tracing::debug!(%local_addr, %advertised, "node started");
-            UdpNode::new(handle, scope.apply(local_addr), leave_timeout, timer, task, lane)
-        });
+        let opener = Opener { runtime: runtime.clone(), scope, buffer: options.socket_buffer, shards: options.shards };
+        let launcher = Launcher {
+            sockets: opener.add_shards(socket).map_err(refused)?,
+            opener,
+            listener: listener.zip(options.config.transport.stream),
+            bound,
+            advertised,
+            is_guessed,
+            follow: options.follow.clone(),
+            stream: options.stream.clone(),
+            datagram_mtu: options.config.transport.datagram_mtu,
+            leave_timeout: options.config.membership.leave_timeout,
+        };
+        let launch: Launch = Box::new(move |driver, handle| launcher.launch(driver, handle));
         Ok(Self { advertised, clock: gossip_handle::clock(), launch })
     }
 

@@ -3,14 +3,25 @@
 use std::net::SocketAddr;
 
 use gossip_core::{Instant, Node};
+use gossip_handle::Handle;
 
 use crate::error::BindError;
 use crate::options::Options;
 
-pub(crate) fn create_node(options: Options, addr: SocketAddr, now: Instant) -> Result<Node<SocketAddr>, BindError> {
-    let mut node = Node::new(options.identity, addr, options.config, options.seed, now).map_err(BindError::Config)?;
+/// `unix_ms` replaces the date of the system.
+pub(crate) fn create_node(
+    options: Options,
+    addr: SocketAddr,
+    now: Instant,
+    unix_ms: Option<u64>,
+) -> Result<Node<SocketAddr>, BindError> {
+    let (identity, seed) = options.starts.next(options.identity, options.seed);
+    let mut node = Node::new(identity, addr, options.config, seed, now).map_err(BindError::Config)?;
     node.set_extra(&options.extra).map_err(BindError::Config)?;
-    gossip_handle::set_system_date(&mut node, now);
+    match unix_ms {
+        Some(unix_ms) => node.handle_wall_clock(now, unix_ms),
+        None => gossip_handle::set_system_date(&mut node, now),
+    }
     node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
     #[cfg(feature = "sealed")]
     if let Some(keyring) = options.keyring {
@@ -36,4 +47,18 @@ pub(crate) fn create_node(options: Options, addr: SocketAddr, now: Instant) -> R
         node.set_name(now, &name).map_err(|_| BindError::Name { name })?;
     }
     Ok(node)
+}
+
+/// Returns the step that applies the options of the handle.
+pub(crate) fn preparation(options: &Options) -> impl FnOnce(&Handle<SocketAddr>) + use<> {
+    let skips_history = options.skip_history;
+    let is_named = options.name.is_some();
+    move |handle| {
+        if skips_history {
+            handle.skip_history();
+        }
+        if is_named {
+            handle.ignore_agents();
+        }
+    }
 }

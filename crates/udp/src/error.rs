@@ -71,7 +71,10 @@ impl fmt::Display for BindError {
                  fit into `membership.max_metadata`"
             ),
             Self::AdvertiseNeeded { bind } => {
-                write!(f, "{bind} binds all addresses: set `advertise` to the one at which others reach this node")
+                write!(
+                    f,
+                    "{bind} binds all addresses: set `advertise` to the one at which others reach this node, or call `follow_route`"
+                )
             }
             Self::AdvertiseInvalid { advertise } => {
                 write!(f, "cannot advertise {advertise}: nothing can be sent there; use an address of this machine")

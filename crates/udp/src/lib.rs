@@ -17,7 +17,8 @@
 //! # Addresses
 //! A node bound to an IPv4 address speaks IPv4, one bound to an IPv6 address speaks IPv6, and one bound to `[::]`
 //! speaks both. IPv4-mapped addresses stay inside this crate: the node sees and advertises plain IPv4. A node bound to
-//! all addresses needs [`Options::advertise`], the address at which others reach it. On a machine with several
+//! all addresses needs [`Options::follow_route`], or [`Options::advertise`]: the address at which others reach it.
+//! On a machine with several
 //! addresses, packets should leave from that one, since members believe an address only if packets come from it. The
 //! interface for link-local IPv6 comes from the bound or advertised address, or [`Options::scope_id`].
 //!
@@ -47,11 +48,15 @@ pub mod contact;
 mod create;
 mod error;
 mod free_port;
+#[doc(hidden)]
+pub mod in_memory;
 mod inbox;
+mod launch;
 mod limit;
 mod node;
 mod options;
 mod outbox;
+mod own_address;
 #[cfg_attr(all(target_os = "linux", not(gossip_portable)), path = "platform_linux.rs")]
 #[cfg_attr(any(not(target_os = "linux"), gossip_portable), path = "platform_other.rs")]
 mod platform;
@@ -80,15 +85,15 @@ pub mod exports {
     #[cfg(feature = "sealed")]
     pub use gossip_core::Keyring;
     pub use gossip_core::broadcast::{Class, Message, SendOptions};
-    pub use gossip_core::kv::Scope;
+    pub use gossip_core::kv::{Scope, WriteOptions};
     pub use gossip_core::lifecycle::{ContactFault, ContactTrouble};
     pub use gossip_core::watch::{KeyEntry, KeyUpdate, LiveMember, MemberUpdate};
     pub use gossip_core::{Bytes, Config, Event, ExtraConfig, Identity, MemberChange, NodeId, Status};
     #[cfg(feature = "identities")]
     pub use gossip_core::{KeyPair, Roster};
     pub use gossip_handle::{
-        Attached, Awaited, Events, Handle, Inbox, JoinFailure, KeyWatch, Lagged, MemberInfo, MemberWatch, Metrics,
-        PortError, SendFailure, Sending, Topic, TransportStats,
+        Attached, Awaited, CloseReason, Events, Handle, Inbox, JoinFailure, KeyWatch, Lagged, MemberInfo, MemberWatch,
+        Metrics, PortError, SendFailure, Sending, Topic, TransportStats,
     };
 
     pub use crate::bind::Bound;

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use gossip_handle::Handle;
 
+use crate::address::LocalAddr;
 use crate::limit;
 use crate::running::Running;
 use crate::runtime::Timer;
@@ -16,7 +17,7 @@ const LEAVE_GRACE: Duration = Duration::from_secs(1);
 /// A running node with its socket, from an adapter's `bind`. Dropping it stops it at once, like [`UdpNode::abort`].
 pub struct UdpNode {
     handle: Handle<SocketAddr>,
-    local_addr: SocketAddr,
+    local_addr: LocalAddr,
     leave_timeout: Duration,
     /// Limits the time of a leave.
     timer: Box<dyn Timer>,
@@ -28,7 +29,7 @@ pub struct UdpNode {
 impl UdpNode {
     pub(crate) fn new(
         handle: Handle<SocketAddr>,
-        local_addr: SocketAddr,
+        local_addr: LocalAddr,
         leave_timeout: Duration,
         timer: Box<dyn Timer>,
         task: Running,
@@ -44,7 +45,7 @@ impl UdpNode {
 
     /// The address to which the socket is bound. Others may need another one: see `Options::advertise`.
     pub fn local_addr(&self) -> SocketAddr {
-        self.local_addr
+        self.local_addr.get()
     }
 
     /// Leaves the cluster, so that others do not take the end for a failure, and closes the socket. Takes at most
@@ -57,7 +58,7 @@ impl UdpNode {
         };
         self.timer.reset(Instant::now() + self.leave_timeout + LEAVE_GRACE);
         if limit::until(&mut *self.timer, left).await.is_none() {
-            tracing::warn!(local_addr = %self.local_addr, "leaving took too long: the node was stopped");
+            tracing::warn!(local_addr = %self.local_addr(), "leaving took too long: the node was stopped");
             self.task.abort();
             self.task.ended().await;
         }
@@ -83,7 +84,7 @@ impl UdpNode {
 impl fmt::Debug for UdpNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("UdpNode")
-            .field("local_addr", &self.local_addr)
+            .field("local_addr", &self.local_addr())
             .field("handle", &self.handle)
             .finish_non_exhaustive()
     }

@@ -1,12 +1,16 @@
 //! Options for starting a node.
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use gossip_core::config::TransportConfig;
 use gossip_core::{Config, ExtraConfig, Identity, NodeId};
+use gossip_handle::Starts;
 
+use crate::own_address::Follow;
 use crate::stream::StreamOptions;
 
 /// Options for starting a node. Create them with [`Options::named`] or [`Options::new`], and change fields as needed.
@@ -14,7 +18,7 @@ use crate::stream::StreamOptions;
 #[non_exhaustive]
 pub struct Options {
     /// The node's identity. Its generation must be higher at each start. Otherwise other members take the node's new
-    /// messages for repetitions, and drop them.
+    /// messages for repetitions, and drop them. A further start from a clone of these options raises it by itself.
     pub identity: Identity,
     /// The name under which agents show the node: up to 64 bytes of letters, digits, `.`, `_` and `-`. It takes a part of the
     /// metadata. A node with a name also [ignores the questions of agents](crate::Handle::ignore_agents).
@@ -29,7 +33,8 @@ pub struct Options {
     /// Seed of the node's random numbers. It must be unpredictable, and different for every node.
     pub seed: [u8; 32],
     /// The address at which others reach the node, if it is not the bound address. Port 0 means the bound port.
-    /// Required if the node is bound to `0.0.0.0` or `[::]`, or is behind port forwarding.
+    /// Required if the node is bound to `0.0.0.0` or `[::]`, unless it [follows its route](Self::follow_route). Also needed
+    /// behind port forwarding.
     pub advertise: Option<SocketAddr>,
     /// A snapshot that `Node::snapshot` wrote in an earlier run.
     pub snapshot: Option<Vec<u8>>,
@@ -54,6 +59,8 @@ pub struct Options {
     pub keyring: Option<gossip_core::Keyring>,
     #[cfg(feature = "identities")]
     pub(crate) signing: Option<(gossip_core::KeyPair, gossip_core::Roster)>,
+    pub(crate) starts: Starts,
+    pub(crate) follow: Option<Follow>,
 }
 
 impl Options {
@@ -67,7 +74,9 @@ impl Options {
     pub fn named(name: &str, config: Config) -> Self {
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let identity = Identity::new(NodeId::from_name(name), since_1970.as_millis().try_into().unwrap_or(u64::MAX));
-        Self { name: Some(name.into()), skip_history: true, ..Self::new(identity, config) }
+        let options = Self::new(identity, config);
+        let starts = Starts::new(options.seed, Some(identity.generation));
+        Self { name: Some(name.into()), skip_history: true, starts, ..options }
     }
 
     /// Options with a seed from the operating system, a stream lane, no snapshot, and the bound address advertised.
@@ -99,7 +108,22 @@ impl Options {
             keyring: None,
             #[cfg(feature = "identities")]
             signing: None,
+            starts: Starts::new(seed, None),
+            follow: None,
         }
+    }
+
+    /// Lets the node follow a change of the machine's address, as by DHCP. While the machine lacks the first address, the
+    /// node takes the source address of its route to the other members. A node that is bound to `0.0.0.0` or `[::]` then
+    /// needs no [`advertise`](Self::advertise). One that is bound to a single address opens its sockets anew.
+    pub fn follow_route(&mut self) {
+        self.follow = Some(Follow::Route);
+    }
+
+    /// As [`Options::follow_route`], with a rule of the application. Every few seconds `choose` gets the present address,
+    /// and returns the one to use. It runs in the node's task, and must not block.
+    pub fn follow_with(&mut self, choose: impl Fn(IpAddr) -> IpAddr + RefUnwindSafe + Send + Sync + 'static) {
+        self.follow = Some(Follow::With(Arc::new(choose)));
     }
 
     /// Makes the node sign its statements, and believe only members that `roster` accepts. The node's id becomes that of

@@ -6,12 +6,15 @@ use std::thread;
 use gossip_handle::Handle;
 
 use crate::contact::{Contact, ContactError, Host, is_own};
+use crate::own_address::advertised;
+use crate::routing::route_to;
 
 #[derive(Clone)]
 pub(crate) struct Resolver {
     pub(crate) handle: Handle<SocketAddr>,
     pub(crate) bound: SocketAddr,
-    pub(crate) advertised: SocketAddr,
+    /// The advertised address at the start, if it was a guess. The route to the first contact replaces it.
+    pub(crate) guess: Option<SocketAddr>,
 }
 
 impl Resolver {
@@ -35,12 +38,22 @@ impl Resolver {
             Ok(found) => found,
             Err(error) => return self.fail(&contact.text, &error),
         };
+        let advertised = self.handle.inspect(|node, _| advertised(node)).unwrap_or(self.bound);
         // In the other family the contact would see this node at another address, as if it were behind NAT.
-        let is_of_own_family = |addr: &SocketAddr| addr.is_ipv4() == self.advertised.is_ipv4();
+        let is_of_own_family = |addr: &SocketAddr| addr.is_ipv4() == advertised.is_ipv4();
         if found.iter().any(is_of_own_family) {
             found.retain(is_of_own_family);
         }
-        found.retain(|addr| !is_own(*addr, self.bound, self.advertised));
+        found.retain(|addr| !is_own(*addr, self.bound, advertised));
+        if self.guess == Some(advertised)
+            && let Some(source) = found.iter().find_map(|addr| route_to(*addr).ok())
+        {
+            self.handle.with(|node, now| {
+                if node.members().live() == 1 && source != advertised.ip() {
+                    node.set_address(now, SocketAddr::new(source, advertised.port()));
+                }
+            });
+        }
         self.handle.handle_resolved(&contact.text, Ok(found));
     }
 

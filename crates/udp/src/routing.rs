@@ -5,6 +5,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 /// Any port but 0 can be connected to.
 const DISCARD_PORT: u16 = 9;
+/// Addresses for documentation (RFC 5737, RFC 3849), used to find the default routes. Nothing is ever sent there.
+const NOWHERE: [SocketAddr; 2] = [
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9),
+    SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), 9),
+];
 
 /// Returns the local address that the system chooses for packets to `peer`.
 ///
@@ -15,6 +20,12 @@ pub fn route_to(peer: SocketAddr) -> io::Result<IpAddr> {
     let socket = UdpSocket::bind((any, 0))?;
     socket.connect(peer)?;
     Ok(socket.local_addr()?.ip())
+}
+
+/// Returns the local address of a default route that a socket at `bind` can use.
+pub fn default_source(bind: SocketAddr) -> Option<IpAddr> {
+    let fits = |addr: &SocketAddr| addr.is_ipv4() == bind.is_ipv4() || bind.ip() == Ipv6Addr::UNSPECIFIED;
+    NOWHERE.into_iter().filter(fits).find_map(|addr| route_to(addr).ok())
 }
 
 /// Returns whether this machine has the IP address of `addr` now.

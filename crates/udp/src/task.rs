@@ -12,6 +12,7 @@ use gossip_handle::{Driver, TransportCounters};
 
 use crate::inbox::Inbox;
 use crate::outbox::Outbox;
+use crate::own_address::OwnAddress;
 use crate::platform::is_about_unnamed_peer;
 use crate::resolver::Resolver;
 use crate::runtime::{Datagrams, Runtime, Timer};
@@ -32,29 +33,37 @@ const IDLE: Duration = Duration::from_secs(3600);
 pub(crate) async fn run<R: Runtime>(
     runtime: R,
     driver: Driver<SocketAddr>,
-    sockets: Sockets<R::Datagrams>,
+    mut sockets: Sockets<R::Datagrams>,
     streams: Option<Streams>,
     datagram_mtu: usize,
     resolver: Resolver,
+    mut own_address: Option<OwnAddress<Sockets<R::Datagrams>>>,
 ) {
     let mut worker = Worker::new(driver, streams, datagram_mtu);
     let mut timer = runtime.timer(Instant::now());
-    let mut report = pin!(sockets.reported());
     loop {
-        worker.turn(&sockets);
-        if worker.driver.has_left() {
-            return;
-        }
-        worker.lookups.drain(..).for_each(|contact| resolver.start(&contact));
-        if worker.busy {
-            // The socket or the node has more to do. Let other tasks run first.
-            runtime.yield_now().await;
-            continue;
-        }
-        timer.reset(worker.wake_at());
-        if worker.wait(&sockets, &mut timer, report.as_mut()).await {
-            report.set(sockets.reported());
-        }
+        sockets = {
+            let mut report = pin!(sockets.reported());
+            loop {
+                worker.turn(&sockets);
+                if worker.driver.has_left() {
+                    return;
+                }
+                worker.lookups.drain(..).for_each(|contact| resolver.start(&contact));
+                if let Some(moved) = own_address.as_mut().and_then(|it| it.check(Instant::now())) {
+                    break moved;
+                }
+                if worker.busy {
+                    // The socket or the node has more to do. Let other tasks run first.
+                    runtime.yield_now().await;
+                    continue;
+                }
+                timer.reset(worker.wake_at());
+                if worker.wait(&sockets, &mut timer, report.as_mut()).await {
+                    report.set(sockets.reported());
+                }
+            }
+        };
     }
 }
 

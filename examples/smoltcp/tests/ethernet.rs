@@ -120,3 +120,17 @@ fn sensors_stay_together_while_a_neighbour_is_switched_off() {
     assert_eq!(segment.run(10), [6; 6]);
     assert!(segment.boards.iter().all(|board| board.sensor.node().stats().refutations == 0));
 }
+
+#[test]
+fn more_sensors_than_a_default_neighbour_cache_holds_raise_no_suspicion() {
+    let mut segment = Segment::default();
+    for number in 1..=20 {
+        segment.switch_on(number, 1);
+        segment.run(2);
+    }
+    let counts = [30, 30].map(|seconds| {
+        segment.run(seconds);
+        segment.boards.iter().map(|board| board.sensor.node().stats().suspicions).sum::<u64>()
+    });
+    assert_eq!(counts[0], counts[1]);
+}

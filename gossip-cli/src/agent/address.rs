@@ -1,6 +1,7 @@
 //! The values of `--bind` and `--advertise`: an IP address, an interface or a host name, each with an optional port.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+use std::path::Path;
 
 use gossip_mesh::transport::Contact;
 
@@ -23,17 +24,52 @@ pub(super) fn resolve(text: &str, flag: &str, default_port: u16) -> Result<Socke
     let numeric = || parse_address(text, flag, default_port).map_err(|failure| failure.hint(HINT));
     let Some((name, port)) = name_and_port(text, default_port) else { return numeric() };
 
-    let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-    let named = interfaces.iter().filter(|interface| interface.name == name);
-    let mut found: Vec<IpAddr> = named.map(if_addrs::Interface::ip).collect();
+    let mut found = addresses_of(name);
     if found.is_empty() && is_host_name(name) {
         let unresolved =
-            |error| Failure::input(format!("{flag} {text}: the name cannot be resolved: {error}")).hint(HINT);
+            |error| Failure::failed(format!("{flag} {text}: the name cannot be resolved: {error}")).hint(HINT);
         found.extend((name, port).to_socket_addrs().map_err(unresolved)?.map(|address| address.ip()));
     }
-    let Some(ip) = found.into_iter().min_by_key(|ip| (ip.is_loopback(), ip.is_ipv6())) else { return numeric() };
+    if found.is_empty() && may_be_interface(name) {
+        return Err(Failure::failed(format!("{flag} {text}: no interface of this name has an address yet"))
+            .hint("start the agent again once `ip address` shows one"));
+    }
+    let Some(ip) = found.into_iter().min_by_key(|ip| (ip.is_loopback(), is_link_local(*ip), ip.is_ipv6())) else {
+        return numeric();
+    };
     tracing::info!("{flag} {name} is {ip}");
     Ok(SocketAddr::new(ip, port))
+}
+
+/// Returns the interface that a text names.
+pub(super) fn interface(text: &str) -> Option<&str> {
+    name_and_port(text, 0).map(|(name, _)| name).filter(|name| !addresses_of(name).is_empty())
+}
+
+/// Returns the present address for as long as the interface has it, or has no other one of its family.
+pub(super) fn follow(interface: &str, present: IpAddr) -> IpAddr {
+    let usable =
+        addresses_of(interface).into_iter().filter(|ip| ip.is_ipv4() == present.is_ipv4() && !is_link_local(*ip));
+    usable.min_by_key(|ip| *ip != present).unwrap_or(present)
+}
+
+fn addresses_of(interface: &str) -> Vec<IpAddr> {
+    let all = if_addrs::get_if_addrs().unwrap_or_default();
+    all.iter().filter(|it| it.name == interface).map(if_addrs::Interface::ip).collect()
+}
+
+fn is_link_local(ip: IpAddr) -> bool {
+    match ip {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    }
+}
+
+/// Tells an interface that comes late from a mistyped word. A service of systemd gets the benefit of the doubt, because
+/// its unit never starts it again after wrong input.
+fn may_be_interface(name: &str) -> bool {
+    let is_numbered = name.starts_with(char::is_alphabetic) && name.contains(char::is_numeric);
+    is_numbered || Path::new("/sys/class/net").join(name).exists() || std::env::var_os("NOTIFY_SOCKET").is_some()
 }
 
 /// Splits `NAME[:PORT]`. An IP address is no name.

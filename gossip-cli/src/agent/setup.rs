@@ -15,8 +15,8 @@ use crate::{identity, profile};
 /// Checks addresses and key files, before anything is opened.
 pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, Failure> {
     let file = &settings.file;
-    let bind = chosen((args.bind.as_deref(), "--bind"), (&file.agent.bind, "agent.bind"));
-    let bind = bind.map(|(text, flag)| address::resolve(text, flag, DEFAULT_PORT)).transpose()?;
+    let bind_text = chosen((args.bind.as_deref(), "--bind"), (&file.agent.bind, "agent.bind"));
+    let bind = bind_text.map(|(text, flag)| address::resolve(text, flag, DEFAULT_PORT)).transpose()?;
     let mut builder = Mesh::builder(args.name.clone().unwrap_or_else(generated_name))
         .cluster(&file.node.cluster)
         .join(&file.agent.join)
@@ -44,6 +44,11 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
         let flag = if args.bind.is_some() { "--bind" } else { "agent.bind" };
         return Err(Failure::input(format!("{flag} {bind}: other members cannot reach an unspecified address"))
             .hint("add --advertise IP[:PORT], or --join CONTACT to use the local address of the route to it"));
+    }
+    let is_bound_to_all = bind.map_or(settings.invite.is_some(), |bind| bind.ip().is_unspecified());
+    let followed = if is_bound_to_all { advertise } else { bind_text };
+    if let Some(interface) = followed.and_then(|(text, _)| address::interface(text)) {
+        builder = builder.follow_interface(interface, address::follow);
     }
     if let Some(keyring) = read_keyring(args, settings)? {
         builder = builder.keyring(keyring);

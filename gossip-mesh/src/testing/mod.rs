@@ -45,22 +45,19 @@
 //! - Three members need about a second for a virtual minute in a debug build. `opt-level = 1` under
 //!   `[profile.dev.package."*"]` makes that faster.
 
-mod links;
 mod runtime;
 mod transport;
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_lite::future::or;
+use gossip_adapter_tokio_udp::testing::Network as Links;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::builder::Builder;
 use crate::error::{BoxError, Result};
-use crate::lock;
 use crate::mesh::Mesh;
-use links::Links;
 pub(crate) use runtime::refuse_to_wait;
 pub use transport::Simulated;
 
@@ -72,8 +69,7 @@ const TICK: Duration = Duration::from_millis(1);
 /// A simulated network. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Network {
-    links: Arc<Mutex<Links>>,
-    origin: Instant,
+    links: Links,
     /// Describes the first panic of a handler.
     panic: watch::Sender<Option<String>>,
 }
@@ -111,13 +107,13 @@ impl Network {
 
     /// Creates a network in the caller's runtime, such as that of `#[tokio::test(start_paused = true)]`.
     pub fn new(seed: u64) -> Self {
-        Self { links: Arc::new(Mutex::new(Links::new(seed))), origin: Instant::now(), panic: watch::Sender::new(None) }
+        Self { links: Links::new(seed), panic: watch::Sender::new(None) }
     }
 
     /// Begins the settings of a member. Its contacts are the members that were started before. A name that is started
     /// again gets its former address.
     pub fn member(&self, name: &str) -> Builder<Simulated> {
-        let others: Vec<String> = lock(&self.links).names().filter(|other| *other != name).map(String::from).collect();
+        let others = self.links.names().into_iter().filter(|other| other != name);
         Builder::new(name, Simulated::new(self.clone(), name)).join(others)
     }
 
@@ -142,7 +138,7 @@ impl Network {
     /// # Panics
     /// If no member has one of the names.
     pub fn partition(&self, names: &[&str]) {
-        lock(&self.links).partition(names);
+        self.links.partition(names);
     }
 
     /// Drops all packets from one member to another. The way back stays open.
@@ -150,27 +146,27 @@ impl Network {
     /// # Panics
     /// If no member has one of the names.
     pub fn cut(&self, from: &str, to: &str) {
-        lock(&self.links).cut(from, to);
+        self.links.cut(from, to);
     }
 
     /// Ends all partitions and cuts.
     pub fn heal(&self) {
-        lock(&self.links).heal();
+        self.links.heal();
     }
 
     /// Sets the time that a packet takes. Default 1 ms.
     pub fn set_latency(&self, time: Duration) {
-        lock(&self.links).latency = time;
+        self.links.set_latency(time);
     }
 
     /// Delays each packet by a further random time up to this one, so that datagrams overtake each other. Default 0.
     pub fn set_jitter(&self, time: Duration) {
-        lock(&self.links).jitter = time;
+        self.links.set_jitter(time);
     }
 
     /// Sets the share of datagrams that are lost, from 0 to 1. Default 0.
     pub fn set_loss(&self, share: f64) {
-        lock(&self.links).loss = share;
+        self.links.set_loss(share);
     }
 
     /// Halts a member and its handlers for a time from now, as a frozen process is halted. Its packets wait, and its clock
@@ -179,12 +175,12 @@ impl Network {
     /// # Panics
     /// If the member is not of this network.
     pub fn pause(&self, member: &Mesh, time: Duration) {
-        lock(&self.links).host(member.name()).pause.begin(time.min(LIMIT));
+        self.links.pause(member.name(), time);
     }
 
     /// Stops a member without a word to the others. Its data directory gets the last writes, and is free afterwards.
     pub async fn crash(&self, member: &Mesh) {
-        lock(&self.links).stop(member.name());
+        self.links.stop(member.name());
         _ = member.stopped().await;
     }
 
@@ -202,6 +198,6 @@ impl Network {
 
     /// The virtual time since the network was created.
     pub fn elapsed(&self) -> Duration {
-        self.origin.elapsed()
+        self.links.elapsed()
     }
 }

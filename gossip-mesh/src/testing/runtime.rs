@@ -3,18 +3,12 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use gossip_adapter_tokio_udp::testing::Pause;
 
 use super::Network;
-use crate::lock;
 use crate::transport::{Runtime, Tokio, Work};
-
-/// The Unix time at the start, in milliseconds.
-const UNIX_START: u64 = 1_800_000_000_000;
 
 thread_local! {
     /// Whether this thread runs a blocking handler of a simulated member.
@@ -44,50 +38,9 @@ pub(super) struct Virtual {
     pub(super) pause: Pause,
 }
 
-/// Holds the tasks of one member back.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Pause(Arc<Mutex<Option<Paused>>>);
-
-#[derive(Debug)]
-struct Paused {
-    until: Instant,
-    /// The tasks that were woken meanwhile.
-    held: Vec<Waker>,
-}
-
-impl Pause {
-    /// Begins a pause, or makes the current one longer.
-    pub(super) fn begin(&self, time: Duration) {
-        let until = Instant::now() + time;
-        let mut state = lock(&self.0);
-        let paused = state.get_or_insert(Paused { until, held: Vec::new() });
-        paused.until = paused.until.max(until);
-
-        let pause = self.clone();
-        let over = sleep(time);
-        tokio::spawn(async move {
-            over.await;
-            if lock(&pause.0).as_ref().is_some_and(|paused| paused.until <= until) {
-                pause.end();
-            }
-        });
-    }
-
-    pub(super) fn end(&self) {
-        let paused = lock(&self.0).take();
-        paused.into_iter().flat_map(|paused| paused.held).for_each(Waker::wake);
-    }
-
-    fn holds(&self, cx: &Context<'_>) -> bool {
-        lock(&self.0).as_mut().map(|paused| paused.held.push(cx.waker().clone())).is_some()
-    }
-}
-
 impl Runtime for Virtual {
-    fn spawn(&self, mut work: Work) {
-        let pause = self.pause.clone();
-        self.tokio
-            .spawn(Box::pin(poll_fn(move |cx| if pause.holds(cx) { Poll::Pending } else { work.as_mut().poll(cx) })));
+    fn spawn(&self, work: Work) {
+        self.tokio.spawn(self.pause.apply_to(work));
     }
 
     fn spawn_blocking(&self, call: Box<dyn FnOnce() + Send>) {
@@ -122,7 +75,7 @@ impl Runtime for Virtual {
     }
 
     fn unix_ms(&self) -> u64 {
-        UNIX_START + self.network.elapsed().as_millis() as u64
+        self.network.links.clock().1
     }
 
     fn host(&self) -> Option<String> {

@@ -57,6 +57,8 @@ pub trait Link<P>: Send + Sync + 'static {
     fn leave(&self) -> Work;
 }
 
+pub(crate) type ChooseAddress = fn(&str, std::net::IpAddr) -> std::net::IpAddr;
+
 /// The settings of a [`Builder`](crate::Builder) that concern the transport.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -73,4 +75,6 @@ pub struct Plan {
     pub data_dir: Option<PathBuf>,
     /// The member has an invite and was given no address, so it listens as its first contact does.
     pub(crate) binds_like_contact: bool,
+    /// The interface whose address the member follows, and the call that chooses its address in place of the present one.
+    pub(crate) interface: Option<(String, ChooseAddress)>,
 }

@@ -1,7 +1,7 @@
 //! Connections opened by this node.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -51,7 +51,8 @@ async fn connect<R: Runtime>(lane: &Lane<R>, peer: SocketAddr) -> io::Result<(R:
     socket.set_nonblocking(true)?;
     socket.set_tcp_nodelay(true)?;
     limit_retransmission(&socket);
-    if let Some(ip) = lane.bound_ip.filter(|ip: &IpAddr| ip.is_ipv4() == to.is_ipv4()) {
+    let ip = lane.bound.get().ip();
+    if !ip.is_unspecified() && ip.is_ipv4() == to.is_ipv4() {
         socket.bind(&lane.scope.apply(SocketAddr::new(ip, 0)).into())?;
     }
     let twin = TcpStream::from(socket.try_clone()?);

@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -15,7 +15,7 @@ use gossip_handle::frame::Preamble;
 
 use super::links::{Links, Reservation};
 use super::{End, Received, accept, dial};
-use crate::address::{Scope, canonical};
+use crate::address::{LocalAddr, Scope, canonical};
 use crate::running::Running;
 use crate::runtime::{Listener as _, Runtime, Timer as _};
 
@@ -31,7 +31,7 @@ pub(super) struct Lane<R> {
     pub(super) preamble: Preamble,
     pub(super) max_frame: usize,
     /// Local address for outgoing connections, if the node is bound to a single one.
-    pub(super) bound_ip: Option<IpAddr>,
+    pub(super) bound: LocalAddr,
     pub(super) scope: Scope,
 }
 
@@ -52,15 +52,25 @@ impl<R> Lane<R> {
     }
 }
 
-/// Runs until the node's task is gone or this one is aborted. Both end all connections.
-pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, listener: R::Listener, dials: Receiver<Reservation>) {
+/// Runs until the node's task is gone or this one is aborted. Both end all connections. Each of `successors` replaces
+/// the listener.
+pub(super) async fn run<R: Runtime>(
+    lane: Arc<Lane<R>>,
+    mut listener: R::Listener,
+    successors: Receiver<R::Listener>,
+    dials: Receiver<Reservation>,
+) {
     let (mut dials, mut connections) = (pin!(dials), Vec::new());
+    let mut successors = pin!(successors);
     let mut pause = lane.runtime.timer(Instant::now());
     let mut paused = false;
     loop {
         let next = poll_fn(|cx| {
             if let Poll::Ready(reservation) = dials.as_mut().poll_next(cx) {
                 return Poll::Ready(reservation.map(Next::Dial));
+            }
+            while let Poll::Ready(Some(successor)) = successors.as_mut().poll_next(cx) {
+                listener = successor;
             }
             if paused {
                 return pause.poll_due(cx).map(|()| Some(Next::Again));

@@ -34,7 +34,7 @@ use self::lane::Lane;
 use self::link::Link;
 use self::links::{LimitReached, Links, Reservation};
 pub use self::options::StreamOptions;
-use crate::address::Scope;
+use crate::address::{LocalAddr, Scope};
 use crate::running::Running;
 use crate::runtime::Runtime;
 
@@ -79,7 +79,7 @@ pub(crate) struct Setup {
     pub(crate) options: StreamOptions,
     pub(crate) max_frame: usize,
     /// Address of the socket. Others reach the node at `advertised`.
-    pub(crate) bound: SocketAddr,
+    pub(crate) bound: LocalAddr,
     pub(crate) advertised: SocketAddr,
     pub(crate) scope: Scope,
 }
@@ -99,6 +99,7 @@ impl Streams {
         runtime: &R,
         setup: Setup,
         listener: R::Listener,
+        successors: Receiver<R::Listener>,
         handle: Handle<SocketAddr>,
         counters: Arc<TransportCounters>,
     ) -> (Self, Running) {
@@ -112,10 +113,10 @@ impl Streams {
             inbound,
             preamble: Preamble { port: setup.advertised.port() },
             max_frame: setup.max_frame,
-            bound_ip: Some(setup.bound.ip()).filter(|ip| !ip.is_unspecified()),
+            bound: setup.bound,
             scope: setup.scope,
         };
-        let task = Running::start(runtime, lane::run(Arc::new(lane), listener, requests));
+        let task = Running::start(runtime, lane::run(Arc::new(lane), listener, successors, requests));
         (Self { links, dials, received: Box::pin(received), waiting: Vec::new(), max_frame: setup.max_frame }, task)
     }
 

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use gossip_udp::routing::route_to;
+use gossip_udp::routing::default_source;
 
 use super::address::parse_address;
 use super::contact::Contact;
@@ -12,11 +12,6 @@ use crate::transport::Runtime;
 
 /// Maximum time that the start waits for a name server.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
-/// Addresses for documentation (RFC 5737, RFC 3849), used to find the default routes. Nothing is ever sent there.
-const NOWHERE: [SocketAddr; 2] = [
-    SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9),
-    SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), 9),
-];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Advertised {
@@ -85,14 +80,8 @@ fn choose_by_route(bind: SocketAddr, given: Option<&str>, route: Option<Route>) 
     if !bind.ip().is_unspecified() {
         return Ok(Advertised { addr: None, is_guessed: false });
     }
-    let ip = route.map_or_else(|| default_source(bind), |route| route.source);
+    let ip = route.map(|route| route.source).or_else(|| default_source(bind)).unwrap_or(Ipv4Addr::LOCALHOST.into());
     Ok(Advertised { addr: Some(SocketAddr::new(ip, 0)), is_guessed: route.is_none() })
-}
-
-/// The local address of a default route, or else the loopback address.
-fn default_source(bind: SocketAddr) -> IpAddr {
-    let mut usable = NOWHERE.into_iter().filter(|addr| bind.is_ipv6() || addr.is_ipv4());
-    usable.find_map(|addr| route_to(addr).ok()).unwrap_or(Ipv4Addr::LOCALHOST.into())
 }
 
 /// The route to the first contact that has one.

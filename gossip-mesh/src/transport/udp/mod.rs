@@ -91,6 +91,11 @@ fn launch(mut start: Start) -> Work<Result<Mesh>> {
         // The sockets need no identity. `Options::new` turns the stream lane on.
         let mut options = Options::new(Identity::new(NodeId::from_bytes([0; 16]), 1), plan.config.clone());
         (options.config.transport, options.advertise) = (plan.config.transport.clone(), advertised.addr);
+        if let Some((name, choose)) = plan.interface.clone() {
+            options.follow_with(move |present| choose(&name, present));
+        } else if given.is_none() && bind.ip().is_unspecified() {
+            options.follow_route();
+        }
         let open = adapter()?.1;
         let open = |addr| open(addr, &options, &runtime);
         let bound = open(bind)
@@ -165,7 +170,8 @@ impl Sockets {
 
 impl Link<SocketAddr> for Running {
     fn local_addr(&self) -> SocketAddr {
-        self.sockets.bound
+        let running = self.node.try_lock().ok().and_then(|node| node.as_ref().map(UdpNode::local_addr));
+        running.unwrap_or(self.sockets.bound)
     }
 
     fn resolve(&self, contact: &str) -> Work<Result<Vec<SocketAddr>>> {

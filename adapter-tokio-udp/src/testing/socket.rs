@@ -1,0 +1,106 @@
+//! Moves the packets and timers of one node on the network in memory.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_lite::future::or;
+use gossip_core::Lane;
+use gossip_handle::{Driver, Handle};
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep_until};
+
+use super::links::{Packet, address};
+use super::{LIMIT, NODE_START, Network, TICK, lock};
+
+/// The place of one node in the network.
+#[derive(Debug)]
+pub struct Socket {
+    pub(super) network: Network,
+    pub(super) place: usize,
+    pub(super) inbox: mpsc::UnboundedReceiver<Packet>,
+    /// Packets that were sent here, in the order of their arrival.
+    pub(super) on_the_way: VecDeque<Packet>,
+    pub(super) buffer: Vec<u8>,
+    /// The seed for the node.
+    pub seed: [u8; 32],
+    /// Ends [`Socket::run`].
+    pub stop: Arc<Notify>,
+}
+
+impl Socket {
+    /// The address of the node.
+    pub fn addr(&self) -> SocketAddr {
+        address(self.place)
+    }
+
+    /// Drives a node until it has left, or is stopped.
+    pub async fn run(mut self, driver: Driver<SocketAddr>, handle: Handle<SocketAddr>) {
+        let sizes = handle.inspect(|node, _| node.config().transport.clone());
+        // A keyring takes its overhead off the sizes of the configuration.
+        self.buffer = vec![0; 2 * sizes.datagram_mtu.max(sizes.stream.unwrap_or(0))];
+        let stop = Arc::clone(&self.stop);
+        or(stop.notified(), self.drive(driver, &handle)).await;
+    }
+
+    async fn drive(mut self, mut driver: Driver<SocketAddr>, handle: &Handle<SocketAddr>) {
+        let mut lookups = Vec::new();
+        loop {
+            let deadline = self.turn(&mut driver, &mut lookups).max(Instant::now() + TICK);
+            if driver.has_left() {
+                return;
+            }
+            for contact in lookups.drain(..) {
+                handle.handle_resolved(&contact, self.network.resolve(&contact).map(|addr| vec![addr]));
+            }
+            or(driver.woken(), self.wait(deadline)).await;
+        }
+    }
+
+    /// Handles what has arrived, and sends. Returns the node's next deadline.
+    fn turn(&mut self, driver: &mut Driver<SocketAddr>, lookups: &mut Vec<String>) -> Instant {
+        while let Ok(packet) = self.inbox.try_recv() {
+            self.expect(packet);
+        }
+        let now = Instant::now();
+        let arrived = self.on_the_way.partition_point(|packet| packet.arrival <= now);
+
+        driver.turn(|turn| {
+            for mut packet in self.on_the_way.drain(..arrived) {
+                // The node counts the packets that it drops.
+                _ = match packet.lane {
+                    Lane::Datagram => turn.handle_packet(&packet.from, &mut packet.bytes),
+                    Lane::Stream => turn.handle_frame(&packet.from, &mut packet.bytes),
+                };
+            }
+            turn.handle_timeout();
+            lookups.extend(std::iter::from_fn(|| turn.poll_lookup()));
+
+            let mut links = lock(&self.network.links);
+            while let Some(transmit) = turn.next_transmit(&mut self.buffer) {
+                links.send(self.place, transmit.to, Lane::Datagram, &self.buffer[..transmit.len]);
+            }
+            while let Some(transmit) = turn.next_frame(&mut self.buffer) {
+                links.send(self.place, transmit.to, Lane::Stream, &self.buffer[..transmit.len]);
+            }
+            turn.next_timeout().map_or(now + LIMIT, |at| self.network.origin + at.since(NODE_START))
+        })
+    }
+
+    fn expect(&mut self, packet: Packet) {
+        let place = self.on_the_way.partition_point(|other| other.arrival <= packet.arrival);
+        self.on_the_way.insert(place, packet);
+    }
+
+    /// Waits for the deadline, for the next arrival, or for a packet that is sent here.
+    async fn wait(&mut self, deadline: Instant) {
+        let next = self.on_the_way.front().map_or(deadline, |packet| packet.arrival.min(deadline));
+        let sent = async {
+            match self.inbox.recv().await {
+                Some(packet) => self.expect(packet),
+                None => std::future::pending().await,
+            }
+        };
+        or(sent, sleep_until(next)).await;
+    }
+}

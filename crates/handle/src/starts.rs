@@ -1,0 +1,86 @@
+//! Makes each start from cloned options a new run. Other members would drop the messages of a repeated generation.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use gossip_core::Identity;
+
+use crate::shared::system_date;
+
+/// Number of ids whose last start is remembered.
+const MAX_IDS: usize = 1024;
+
+/// The starts from one set of options and all its clones.
+#[derive(Clone)]
+pub struct Starts {
+    /// The seed and the generation that the options began with, unless the application chose them.
+    drawn_seed: [u8; 32],
+    date: Option<u64>,
+    history: Arc<Mutex<History>>,
+}
+
+#[derive(Default)]
+struct History {
+    count: u64,
+    /// The identity in the options of the last start of each id, and the generation that it got. The oldest comes first.
+    last: Vec<(Identity, u64)>,
+}
+
+impl Starts {
+    /// `date` is the generation, if that was read from the system's clock.
+    pub fn new(drawn_seed: [u8; 32], date: Option<u64>) -> Self {
+        Self { drawn_seed, date, history: Arc::default() }
+    }
+
+    /// Whether a generation is the one that was read from the system's clock.
+    pub fn is_date(&self, generation: u64) -> bool {
+        self.date == Some(generation)
+    }
+
+    /// Returns the identity and the seed for a start. The first start keeps both.
+    pub fn next(&self, given: Identity, mut seed: [u8; 32]) -> (Identity, [u8; 32]) {
+        let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        if seed == self.drawn_seed {
+            seed.iter_mut().zip(history.count.to_le_bytes()).for_each(|(byte, count)| *byte ^= count);
+        }
+        history.count += 1;
+
+        let generation = match history.last.iter().find(|(earlier, _)| *earlier == given) {
+            None => given.generation,
+            Some((_, used)) => {
+                let today = system_date().filter(|_| self.is_date(given.generation));
+                used.saturating_add(1).max(today.unwrap_or(0))
+            }
+        };
+        history.last.retain(|(earlier, _)| earlier.id != given.id);
+        if history.last.len() == MAX_IDS {
+            history.last.remove(0);
+        }
+        history.last.push((given, generation));
+        (Identity::new(given.id, generation), seed)
+    }
+}
+
+/// Omits the seed.
+impl std::fmt::Debug for Starts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Starts").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_core::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn only_a_repeated_identity_and_the_drawn_seed_change() {
+        let starts = Starts::new([0; 32], None);
+        let started =
+            [("a", 5, 0), ("b", 5, 0), ("a", 5, 0), ("a", 5, 9), ("a", 3, 9)].map(|(name, generation, seed)| {
+                let (identity, seed) = starts.next(Identity::new(NodeId::from_name(name), generation), [seed; 32]);
+                (identity.generation, seed[0])
+            });
+        assert_eq!(started, [(5, 0), (5, 1), (6, 2), (7, 9), (3, 9)]);
+    }
+}
