@@ -241,13 +241,13 @@ impl Judge<'_> {
         churn.sum::<usize>() as f64 / nodes as f64 + restarts
     }
 
-    /// If all nodes publish during a cut, the share of their deliveries that must wait for its end.
+    /// If all nodes publish during a cut, the mean number of senders from which a node is cut off.
     fn cut_off_from_senders(&self) -> f64 {
         let shares = self.spec.events.iter().map(|event| match &event.action {
             Action::Partition(Partition { groups: Groups::Fractions(sides), .. }) => 2.0 * sides.iter().sum::<f64>(),
             _ => 0.0,
         });
-        if super::senders::do_all_publish(self.spec) { shares.sum() } else { 0.0 }
+        if super::senders::do_all_publish(self.spec) { shares.sum::<f64>() * self.spec.nodes as f64 } else { 0.0 }
     }
 
     /// Sum of the shares of all nodes that events pick.
