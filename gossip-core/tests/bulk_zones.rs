@@ -70,7 +70,9 @@ fn the_next_member_takes_over_before_a_dead_gateway_is_declared_down() {
 fn a_slow_gateway_does_not_set_the_pace_of_its_zone() {
     let mut cluster = zones();
     let gateway = begin(&mut cluster);
-    for _ in 0..12 {
+    // The next member takes over in turn 9. Parts that were requested from the gateway before take up to 7 more turns.
+    // The gateway passes on 10 kB in a turn, so it would need 30.
+    for _ in 0..18 {
         cluster.paused.insert(gateway);
         cluster.run_for(Duration::from_millis(300));
         cluster.paused.clear();
