@@ -127,6 +127,16 @@ async fn run() -> Result {
     }
     cluster.finish("a message of each", |it| it.counts.messages.load(Relaxed) == members * (members - 1)).await?;
 
+    let began = Instant::now();
+    cluster.add_member().await?;
+    let joiner = cluster.nodes[members].handle();
+    joiner.ready().await?;
+    println!(
+        "| one more is ready, and lists {} | {:.2} | |",
+        joiner.live_members().len(),
+        began.elapsed().as_secs_f64()
+    );
+
     let false_verdicts = cluster.counts.verdicts.load(Relaxed);
     for node in cluster.nodes.split_off(members - members / 10) {
         node.abort().await;

@@ -84,8 +84,8 @@ impl<R: Runtime> Launcher<R> {
                 moved_addr.set(scope.apply(addr));
                 Ok(sockets)
             }),
-            chosen: guess.map(|guess| guess.ip()),
-            home: None,
+            present: if bound.ip().is_unspecified() { advertised.ip() } else { bound.ip() },
+            lost: None,
             checked_at: Instant::now(),
         });
 

@@ -113,8 +113,8 @@ impl Options {
         }
     }
 
-    /// Lets the node follow a change of the machine's address, as by DHCP. While the machine lacks the first address, the
-    /// node takes the source address of its route to the other members. A node that is bound to `0.0.0.0` or `[::]` then
+    /// Lets the node follow a change of the machine's address, as by DHCP. The node takes
+    /// the source address of its route to the other members. A node that is bound to `0.0.0.0` or `[::]` then
     /// needs no [`advertise`](Self::advertise). One that is bound to a single address opens its sockets anew.
     pub fn follow_route(&mut self) {
         self.follow = Some(Follow::Route);

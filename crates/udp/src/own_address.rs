@@ -5,7 +5,7 @@ use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use gossip_core::{Node, Status};
+use gossip_core::{Member, Node, Status};
 use gossip_handle::Handle;
 
 use crate::routing::{default_source, is_local, route_to};
@@ -29,10 +29,10 @@ pub(crate) struct OwnAddress<S> {
     pub(crate) handle: Handle<SocketAddr>,
     pub(crate) bound: SocketAddr,
     pub(crate) reopen: Reopen<S>,
-    /// The last address that was chosen here. Any other one is the application's choice.
-    pub(crate) chosen: Option<IpAddr>,
-    /// The application's choice. The node returns to it, as when a VPN is up again.
-    pub(crate) home: Option<IpAddr>,
+    /// The followed address. Behind NAT the node may advertise its outer one instead.
+    pub(crate) present: IpAddr,
+    /// The first address that the machine has lost. The node returns to it, as when a VPN is up again.
+    pub(crate) lost: Option<IpAddr>,
     pub(crate) checked_at: Instant,
 }
 
@@ -49,9 +49,13 @@ impl<S> OwnAddress<S> {
         self.checked_at = now;
         let advertised = self.handle.inspect(|node, _| advertised(node))?;
         let is_bound_to_all = self.bound.ip().is_unspecified();
-        let old = if is_bound_to_all { advertised.ip() } else { self.bound.ip() };
+        if is_bound_to_all && advertised.ip() != self.present && is_local(advertised).unwrap_or(false) {
+            // The route to a contact has corrected a guess.
+            self.present = advertised.ip();
+        }
+        let old = self.present;
         let new = match &self.follow {
-            Follow::Route => self.choose_by_route(old),
+            Follow::Route => self.choose_by_route(),
             Follow::With(choose) => choose(old),
         };
         if new == old || new.is_unspecified() || new.is_multicast() {
@@ -66,38 +70,50 @@ impl<S> OwnAddress<S> {
             self.bound = addr;
         }
         tracing::info!("the address of this member has changed from {old} to {new}");
-        self.chosen = Some(new);
+        self.present = new;
         if advertised.ip() == old {
             self.handle.with(|node, now| node.set_address(now, SocketAddr::new(new, advertised.port())));
         }
         sockets
     }
 
-    fn choose_by_route(&mut self, present: IpAddr) -> IpAddr {
-        if self.chosen != Some(present) {
-            self.home = Some(present);
+    /// A node that still has its address moves only for members that respond. Otherwise any route is better than none.
+    fn choose_by_route(&mut self) -> IpAddr {
+        if let Some(returned) = self.lost.take_if(|lost| is_local((*lost, 0).into()).unwrap_or(false)) {
+            return returned;
         }
-        // A system that does not tell has not lost the address.
-        if let Some(home) = self.home.filter(|home| is_local((*home, 0).into()).unwrap_or(*home == present)) {
-            return home;
+        let present = self.present;
+        let is_lost = matches!(is_local((present, 0).into()), Ok(false));
+        if is_lost {
+            self.lost.get_or_insert(present);
         }
 
         let peers: Vec<SocketAddr> = self.handle.inspect(|node, _| {
-            let others = node.members().iter().skip(1).filter(|member| member.status != Status::Left);
-            others
-                .map(|member| *member.addr)
-                .filter(|addr| addr.is_ipv4() == present.is_ipv4())
-                .take(MAX_ROUTES)
-                .collect()
+            let others = node.members().iter().skip(1);
+            let addresses =
+                others.filter_map(|member| responding_at(node, &member).or(is_lost.then_some(*member.addr)));
+            addresses.filter(|addr| addr.ip() != present).take(MAX_ROUTES).collect()
         });
-        let routes = peers.into_iter().filter_map(|peer| route_to(peer).ok());
-        choose_source(present, routes).or_else(|| default_source(self.bound)).unwrap_or(present)
+        let by_route = choose_source(present, peers.into_iter().filter_map(|peer| route_to(peer).ok()));
+        by_route.or_else(|| is_lost.then(|| default_source(self.bound)).flatten()).unwrap_or(present)
     }
 }
 
-/// Keeps the present address if any route has it as its source.
+/// The address at which a member responds to this node, unless it needs a relay.
+fn responding_at(node: &Node<SocketAddr>, member: &Member<'_, SocketAddr>) -> Option<SocketAddr> {
+    node.members().hearing(member.id)?.round_trip.filter(|_| member.status == Status::Alive)?;
+    match node.route(member.id) {
+        None => Some(*member.addr),
+        Some(route) => route.via.is_none().then(|| route.addr.unwrap_or(*member.addr)),
+    }
+}
+
+/// Keeps the present address if any route has it as its source. Only a node on loopback changes its family.
 fn choose_source(present: IpAddr, sources: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
-    sources.filter(|source| !source.is_loopback()).min_by_key(|source| *source != present)
+    let fits = |source: &IpAddr| source.is_ipv4() == present.is_ipv4() || present.is_loopback();
+    let mut usable = sources.filter(|source| !source.is_loopback() && fits(source));
+    let first = usable.next()?;
+    Some(if first == present || usable.any(|source| source == present) { present } else { first })
 }
 
 #[cfg(test)]

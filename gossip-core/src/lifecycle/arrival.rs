@@ -25,7 +25,8 @@ const ESTABLISHED_MS: u64 = 60_000;
 const MAX_JOINING_SOURCES: usize = 16;
 /// Time for which contacts and former members that have not answered are awaited, in units of `membership.join_retry`.
 const SILENCE_WAITS: u32 = 3;
-/// Time without progress after which missing members and metadata are not awaited any more, in the same unit.
+/// Time without progress after which missing members and metadata are not awaited any more, in the same unit. A slow
+/// network adds twice the time that the progress so far has taken, up to `membership.join_timeout`.
 const MEMBER_LIST_WAITS: u32 = 8;
 
 #[derive(Debug)]
@@ -170,7 +171,9 @@ impl Arrival {
         let lacks_members = complete < rows.max(self.expected_members);
         let may_find_older =
             contacts.has_missing() && members.iter().all(|member| lead(node, member.id) < ESTABLISHED_MS);
-        let waits = lacks_members && now.since(copying.completed_at) < config.join_retry * MEMBER_LIST_WAITS
+        let stall_timeout = config.join_retry * MEMBER_LIST_WAITS
+            + (copying.completed_at.since(copying.began) * 2).min(config.join_timeout);
+        let waits = lacks_members && now.since(copying.completed_at) < stall_timeout
             || may_find_older && waited < config.join_retry * SILENCE_WAITS;
 
         if has_keys && !waits {
