@@ -49,20 +49,29 @@ pub(super) struct Arrival {
 enum Step {
     Meeting,
     Copying(Copying),
+    /// The keys are here, but the members of a large cluster are still coming.
+    Listing(Listing),
     Done,
 }
 
 #[derive(Debug)]
 struct Copying {
     began: Instant,
-    /// The highest number of members with their metadata so far, and when it was reached.
-    complete_members: usize,
-    completed_at: Instant,
+    listing: Listing,
     source: Option<Source>,
     /// Sources that have not answered.
     silent: BTreeSet<NodeId>,
     /// Sources that are joining themselves. Their keys are copied.
     joining: BTreeSet<NodeId>,
+}
+
+/// The progress of the list of members.
+#[derive(Clone, Copy, Debug)]
+struct Listing {
+    began: Instant,
+    /// The highest number of members with their metadata so far, and when it was reached.
+    complete: usize,
+    grown_at: Instant,
 }
 
 /// The member with which the keys are compared.
@@ -122,8 +131,7 @@ impl Arrival {
             Step::Meeting => {
                 self.step = Step::Copying(Copying {
                     began: now,
-                    complete_members: 0,
-                    completed_at: now,
+                    listing: Listing { began: now, complete: 0, grown_at: now },
                     source: None,
                     silent: BTreeSet::new(),
                     joining: BTreeSet::new(),
@@ -132,8 +140,9 @@ impl Arrival {
             }
             Step::Copying(_) if self.check_at <= Some(now) => self.copy(node, contacts, now),
             Step::Copying(_) => {}
+            Step::Listing(listing) => self.await_members(listing, node, now),
         }
-        node.set_joining(!self.is_done());
+        node.set_joining(matches!(self.step, Step::Meeting | Step::Copying(_)));
     }
 
     /// A member without another contact is a cluster of one, unless its former members turn up at once.
@@ -160,28 +169,41 @@ impl Arrival {
         let config = &node.config().membership;
         let members = node.members();
         let waited = now.since(copying.began);
-        let rows = members.since_start().len();
-        let incomplete = members.iter().filter(|member| member.status.is_live() && members.awaits_metadata(member.id));
-        let complete = rows - incomplete.count();
-        if complete > copying.complete_members {
-            copying.complete_members = complete;
-            copying.completed_at = now;
-        }
-
-        let lacks_members = complete < rows.max(self.expected_members);
+        let lacks_members = copying.listing.is_pending(node, self.expected_members, now);
         let may_find_older =
             contacts.has_missing() && members.iter().all(|member| lead(node, member.id) < ESTABLISHED_MS);
-        let stall_timeout = config.join_retry * MEMBER_LIST_WAITS
-            + (copying.completed_at.since(copying.began) * 2).min(config.join_timeout);
-        let waits = lacks_members && now.since(copying.completed_at) < stall_timeout
+        let waits = lacks_members && waited < config.join_retry * MEMBER_LIST_WAITS
             || may_find_older && waited < config.join_retry * SILENCE_WAITS;
 
         if has_keys && !waits {
-            self.step = Step::Done;
-            self.check_at = None;
+            let listing = copying.listing;
+            self.await_members(listing, node, now);
         } else {
             self.check_at = Some(now + pause_after(node, waited));
         }
+    }
+
+    fn await_members<P: Peer>(&mut self, mut listing: Listing, node: &Node<P>, now: Instant) {
+        let is_pending = listing.is_pending(node, self.expected_members, now);
+        self.step = if is_pending { Step::Listing(listing) } else { Step::Done };
+        self.check_at = is_pending.then(|| now + node.config().membership.probe_timeout);
+    }
+}
+
+impl Listing {
+    /// Whether members or metadata are missing, and still coming. Growth beyond the `expected` members, if that number is
+    /// known, is no progress. A cluster that grows would otherwise keep its joiners waiting.
+    fn is_pending<P: Peer>(&mut self, node: &Node<P>, expected: usize, now: Instant) -> bool {
+        let rows = node.members().since_start().len();
+        let complete = rows.saturating_sub(node.membership().missing_profiles());
+        if complete > self.complete && (self.complete < expected || expected == 0) {
+            self.complete = complete;
+            self.grown_at = now;
+        }
+
+        let config = &node.config().membership;
+        let for_slow_network = (self.grown_at.since(self.began) * 2).min(config.join_timeout);
+        complete < rows.max(expected) && now < self.grown_at + config.join_retry * MEMBER_LIST_WAITS + for_slow_network
     }
 }
 

@@ -167,6 +167,12 @@ impl<P: Peer> Table<P> {
 }
 
 impl<P: Peer> Membership<P> {
+    /// Number of live members whose newest profile has not arrived.
+    #[cfg(feature = "kv")]
+    pub(crate) fn missing_profiles(&self) -> usize {
+        self.profiles.wanted.len()
+    }
+
     pub(in crate::membership) fn write_profiles(
         &self,
         table: &Table<P>,
