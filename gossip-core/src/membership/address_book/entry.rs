@@ -3,7 +3,7 @@
 use crate::membership::table::row::Status;
 use crate::time::Instant;
 
-/// The reason to keep an address. Of two sources, the later one in this list counts.
+/// The reason to keep an address. A later source in this list outranks an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AddressSource {
     /// A restored snapshot lists it.
