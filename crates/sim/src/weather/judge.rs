@@ -1,4 +1,17 @@
 //! Bounds for the run of any scenario, derived from the latencies, losses and links of its network.
+//!
+//! A member on a thin link gets a load of half to twice that link. At most 1.6 times the payload may be sent into the
+//! link. The link may be busy for twice the payload's time, plus 5 s. Both bounds are five times wider for pushed
+//! messages and writes.
+//!
+//! A run can miss a bound without losing data. These are the likely causes:
+//!
+//! - Payloads above 14 600 bytes are announced and requested, and their congestion window has to grow.
+//! - On links below 1 Mbit/s, late acks cause repeats, and messages wait behind writes.
+//! - Restarted members fetch the messages that the others keep.
+//! - Urgent messages go to three neighbours, and each acknowledges them.
+//! - Repair costs more with bursts of loss, or on long paths with the preset `local`.
+//! - A long burst of nearly total loss may get one of two members, or one without UDP, declared down.
 
 use std::time::Duration;
 

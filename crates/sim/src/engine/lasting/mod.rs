@@ -1,6 +1,21 @@
 //! Runs whose faults stay. The healthy part must tell the truth, get its work done, and become quiet.
 //!
 //! This module plays the applications of the nodes, and measures. The bounds are in `weather::lasting`.
+//!
+//! The times for detection grow with `membership.probe_interval`. Their margin is five turns of the slowest driver, ten
+//! round trips, and 4 % for each percent of loss. If lagging members outnumber the healthy ones, the margin adds six
+//! lags, because all observers of a member may lag. Lagging members and slow drivers are the likely causes of a missed
+//! bound.
+//!
+//! The checks have these exemptions:
+//!
+//! - An outage excuses verdicts by and about its member, until 15 s afterwards.
+//! - A restart excuses its member's calls and messages for as long.
+//! - The time for detection begins when an outage ends, also at a member that the outage left alone.
+//! - An outage that outlasts `broadcast.history` excuses the broadcasts that are too old by then.
+//! - Unread events excuse that member's messages.
+//! - Low limits excuse the keys that do not fit.
+//! - A crash loop excuses `quiet.*`, because each start is a join.
 
 pub(crate) mod findings;
 mod meter;
