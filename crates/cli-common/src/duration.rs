@@ -1,19 +1,30 @@
-//! Durations on the command line, written as in configuration files: `500ms`, `1h30m`, `7d`.
+//! Durations in options and in the configuration file: `500ms`, `1.5s`, `5min`, `1h 30m`.
 
 use std::time::Duration;
 
-use gossip_core::config::parse_micros;
+use crate::decimal;
 
-const FORMS: &str = "ms, s, m or h, such as 500ms or 5s; 1h30m and 7d work, too";
+/// The spellings of each unit, and its microseconds.
+const UNITS: [(&[&str], u64); 7] = [
+    (&["us", "µs", "μs", "usec", "usecs", "microsecond", "microseconds"], 1),
+    (&["ms", "msec", "msecs", "millis", "millisecond", "milliseconds"], 1_000),
+    (&["s", "sec", "secs", "second", "seconds"], 1_000_000),
+    (&["m", "min", "mins", "minute", "minutes"], 60_000_000),
+    (&["h", "hr", "hrs", "hour", "hours"], 3_600_000_000),
+    (&["d", "day", "days"], 86_400_000_000),
+    (&["w", "week", "weeks"], 604_800_000_000),
+];
+
+const FORMS: &str = "ms, s, m or h, such as 500ms or 5s; 1.5s, 1h30m and 7d work, too";
 
 /// Parses a duration above 0.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    in_millis(text).filter(|time| !time.is_zero()).ok_or_else(|| format!("write a whole number above 0 and {FORMS}"))
+    in_millis(text).filter(|time| !time.is_zero()).ok_or_else(|| format!("write a number above 0 and {FORMS}"))
 }
 
 /// As [`parse`], but also accepts zero, with or without a unit.
 pub fn parse_or_zero(text: &str) -> Result<Duration, String> {
-    in_millis(text).ok_or_else(|| format!("write 0, or a whole number and {FORMS}"))
+    in_millis(text).ok_or_else(|| format!("write 0, or a number and {FORMS}"))
 }
 
 /// Rounds up, because requests count milliseconds.
@@ -21,18 +32,60 @@ fn in_millis(text: &str) -> Option<Duration> {
     parse_micros(text)?.div_ceil(1000).try_into().ok().map(Duration::from_millis)
 }
 
+/// Adds up numbers with falling units, in microseconds. It extends the library's forms by fractions and spellings.
+pub fn parse_micros(text: &str) -> Option<u128> {
+    let mut rest = text.trim();
+    if let Some(micros) = gossip_core::config::parse_micros(rest) {
+        return Some(micros);
+    }
+
+    let mut micros = 0_u128;
+    let mut last_size = u64::MAX;
+    loop {
+        let (number, tail) = decimal::split(rest);
+        let (unit, tail) = tail.split_at(tail.find(decimal::is_part).unwrap_or(tail.len()));
+        let size = micros_of(unit.trim()).filter(|size| *size < last_size)?;
+        micros = micros.checked_add(decimal::scale(number, size)?)?;
+        if tail.is_empty() {
+            return Some(micros);
+        }
+        rest = tail;
+        last_size = size;
+    }
+}
+
+fn micros_of(unit: &str) -> Option<u64> {
+    // This is a month in systemd, and a minute elsewhere.
+    if unit == "M" {
+        return None;
+    }
+    UNITS.into_iter().find(|(names, _)| names.iter().any(|name| name.eq_ignore_ascii_case(unit))).map(|(_, size)| size)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_is_whole_numbers_with_falling_units() {
+    fn a_duration_is_numbers_with_falling_units() {
         for (text, millis) in [("500ms", 500), ("1m", 60_000), ("1h30m", 5_400_000), ("2d", 172_800_000), ("1us", 1)] {
             assert_eq!(parse(text), Ok(Duration::from_millis(millis)), "{text}");
         }
-        for text in
-            ["", "5", "s", "0s", "-1s", "1.5s", "1h30", "1m1h", "99999999999999999999s", "18446744073709551615h"]
-        {
+        for text in [
+            "",
+            "5",
+            "s",
+            "0s",
+            "-1s",
+            "1,5s",
+            ".s",
+            "1M",
+            "1 5s",
+            "1h30",
+            "1m1h",
+            "99999999999999999999s",
+            "18446744073709551615h",
+        ] {
             assert!(parse(text).is_err(), "{text}");
         }
     }
@@ -40,5 +93,21 @@ mod tests {
     #[test]
     fn each_number_of_milliseconds_is_a_duration() {
         assert_eq!(parse("18446744073709551615ms"), Ok(Duration::from_millis(u64::MAX)));
+    }
+
+    #[test]
+    fn fractions_spaces_and_usual_spellings_are_read() {
+        for (text, millis) in
+            [("1.1s", 1_100), (".5s", 500), ("5min", 300_000), ("1h 30m", 5_400_000), (" 2 Hours ", 7_200_000)]
+        {
+            assert_eq!(parse(text), Ok(Duration::from_millis(millis)), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_forms_of_the_library_mean_the_same() {
+        for text in ["0", "0s", "007us", "1 h", "1d2h3m4s5ms6us", "18446744073709551615d"] {
+            assert_eq!(parse_micros(text), gossip_core::config::parse_micros(text), "{text}");
+        }
     }
 }

@@ -4,6 +4,7 @@
 
 #[doc(hidden)]
 pub mod catalogue;
+mod decimal;
 #[doc(hidden)]
 pub mod duration;
 #[doc(hidden)]
@@ -18,6 +19,8 @@ pub mod lines;
 pub mod output;
 #[doc(hidden)]
 pub mod redact;
+#[doc(hidden)]
+pub mod size;
 #[doc(hidden)]
 pub mod task;
 #[doc(hidden)]

@@ -383,6 +383,7 @@ pub(crate) struct ImportArgs {
     pub(crate) plain_strings: bool,
     /// Maximum length of the file. The import needs several times as much memory
     #[arg(long, value_name = "BYTES", default_value_t = crate::entries::MAX_FILE)]
+    #[arg(value_parser = gossip_cli_common::size::parse)]
     pub(crate) max_bytes: u64,
 }
 

@@ -5,6 +5,7 @@ mod diff;
 mod spans;
 mod table;
 mod tasks;
+mod units;
 
 use std::fmt::Display;
 use std::path::Path;
@@ -83,6 +84,7 @@ pub(crate) fn parse(text: &str) -> Result<File, Problem> {
         let line = error.span().map(|span| spans::line_at(text, span.start));
         Problem { line, message: error.message().to_string() }
     })?;
+    units::normalise(&mut table, "").map_err(|(key, what)| problem(text, &key, what))?;
     let base = preset(text, table.remove("preset"))?;
     let agent = match table.remove("agent") {
         Some(value) => AgentTable::read(value).map_err(|(key, what)| problem(text, &key, what))?,

@@ -26,7 +26,7 @@ pub struct TuneArgs {
     #[arg(long, value_name = "P", value_parser = share)]
     pub(crate) loss: f64,
     /// Maximum traffic that each member sends, in bytes per second
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "BYTES", value_parser = positive_rate)]
     pub(crate) budget: u64,
     /// Maximum time until 99 % of the members have a message, on average
     #[arg(long, value_name = "T99", value_parser = duration::parse)]
@@ -45,4 +45,11 @@ pub struct TuneArgs {
 fn share(text: &str) -> Result<f64, String> {
     let share = text.parse().ok().filter(|share| (0.0..=0.5).contains(share));
     share.ok_or_else(|| "write a share from 0 to 0.5, such as 0.05 for 5 %".into())
+}
+
+fn positive_rate(text: &str) -> Result<u64, String> {
+    match gossip_cli_common::size::parse_rate(text)? {
+        0 => Err("write a number of bytes above 0".into()),
+        rate => Ok(rate),
+    }
 }
