@@ -52,7 +52,8 @@ impl FromStr for DeclaredCommittee {
     type Err = Infallible;
 
     fn from_str(text: &str) -> Result<Self, Infallible> {
-        let names = || text.split(',').map(|name| name.trim().to_owned()).collect();
-        Ok(text.trim().parse().map_or_else(|_| Self::Names(names()), Self::Size))
+        let items = crate::list::items(text);
+        let names = || items.iter().copied().map(String::from).collect();
+        Ok(items.join(",").parse().map_or_else(|_| Self::Names(names()), Self::Size))
     }
 }

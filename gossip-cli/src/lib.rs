@@ -19,6 +19,7 @@ mod features;
 mod identity;
 mod invite;
 mod keyring;
+mod list;
 mod mesh_error;
 mod open_files;
 mod profile;
@@ -53,8 +54,11 @@ pub fn main() -> ExitCode {
         return code;
     }
     let program = || args::without_empty_variables(Cli::command());
+    let words = list::tidy_arguments(program, std::env::args_os().collect());
     // Only a command that prints help or a usage error pays for the layout.
-    let parsed = program().try_get_matches().or_else(|_| args::help::laid_out(program()).try_get_matches());
+    let parsed = program()
+        .try_get_matches_from(&words)
+        .or_else(|_| args::help::laid_out(program()).try_get_matches_from(&words));
     let cli = match parsed.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(error) => return refuse(&error),

@@ -1,4 +1,5 @@
-//! The values of `--bind` and `--advertise`: an IP address, an interface or a host name, each with an optional port.
+//! The values of `--bind`, `--advertise` and the HTTP options: an IP address, an interface or a host name, each with an
+//! optional port.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::path::Path;

@@ -60,7 +60,7 @@ fn kinds(list: &str, text: &str, flag: &str) -> Result<Vec<EventKind>, Failure> 
             ))
         })
     };
-    list.split(',').map(|name| named(name.trim())).collect()
+    crate::list::items(list).into_iter().map(named).collect()
 }
 
 #[cfg(test)]
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn spaces_around_the_equals_sign_are_as_in_toml() {
-        for text in ["member,key = ./notify a = b", "member, key= ./notify a = b", " member ,key =./notify a = b"] {
+        for text in ["member,key = ./notify a = b", "member, key,= ./notify a = b", " member ,key =./notify a = b"] {
             let rule = Rule::parse(text, "--on-event").unwrap();
             assert_eq!(rule.command.trim_start(), "./notify a = b", "{text}");
             assert!(rule.wants(EventKind::Member) && rule.wants(EventKind::Key) && !rule.wants(EventKind::Left));

@@ -23,7 +23,7 @@ pub(in crate::client) async fn committee(client: &Client, args: CommitteeArgs, j
         let mut request = SetCommittee::default();
         request.size = size.or(size_among(client, &members).await?);
         if request.size.is_none() {
-            request.members = members.iter().flat_map(|list| list.split(',')).map(|name| name.trim().into()).collect();
+            request.members = members.iter().flat_map(|list| crate::list::items(list)).map(String::from).collect();
         }
         request.tags = tag;
         request.byzantine = byzantine;

@@ -20,7 +20,7 @@ use crate::task;
 const VANISHED: Duration = Duration::from_secs(60);
 
 impl Port {
-    /// Parses `IP[:PORT]`, or the empty text for no port. `flag` is the name of the option in errors.
+    /// Resolves an address as for `--bind`, or the empty text for no port. `flag` is the name of the option in errors.
     pub(in crate::agent) fn parse(
         self,
         text: &str,
@@ -30,7 +30,7 @@ impl Port {
         if text.is_empty() {
             return Ok(None);
         }
-        let addr = crate::mesh_error::parse_address(text, flag, if self == Self::Full { 7980 } else { 7981 })?;
+        let addr = crate::agent::address::resolve(text, flag, if self == Self::Full { 7980 } else { 7981 })?;
         if !addr.ip().is_loopback() && !allow_remote {
             return Err(Failure::input(format!("{flag} {text}: not a loopback address")).hint(
                 "clients of this port can read and write everything, run tasks and stop the agent. For metrics, the \
@@ -196,6 +196,8 @@ mod tests {
             assert_eq!(Port::Full.parse(text, "--http", false).unwrap(), "127.0.0.1:7980".parse().ok());
         }
         assert!(Port::Full.parse("[::1]:0", "--http", false).is_ok());
-        assert!(Port::Full.parse("localhost", "--http", false).is_err());
+        for text in ["localhost", "localhost:7980"] {
+            assert_eq!(Port::Full.parse(text, "--http", false).unwrap(), "127.0.0.1:7980".parse().ok());
+        }
     }
 }
