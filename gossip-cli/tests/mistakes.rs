@@ -116,3 +116,36 @@ fn hints_name_the_right_option() {
         ["a committee of 2", "repeat --tag"].iter().all(|text| it.log().contains(text)).then_some(())
     });
 }
+
+#[test]
+fn a_limit_that_the_memory_budget_has_lowered_names_the_budget() {
+    let site = Site::new();
+    site.file("gossip.toml", "preset = 'local'\n[extra]\nmemory = '1MB'\n");
+    let agent = site.start("a", &[]);
+    let b = site.start("b", &["--join", agent.addr()]);
+    b.wait_for_alive(&["a"]);
+    for words in [["publish", "t", "-"], ["set", "k", "-"], ["send", "a", "-"]] {
+        let ended = b.run_with_input(&words, "x".repeat(60_000));
+        assert!(ended.stderr.contains("extra.memory") && !ended.stderr.contains("bulk_bytes"), "{}", ended.stderr);
+    }
+}
+
+#[test]
+fn a_joiner_beyond_the_limit_of_members_is_told_of_that_limit() {
+    let site = Site::new();
+    site.file("gossip.toml", "preset = 'local'\n[membership]\nmax_members = 2\n");
+    let a = site.start("a", &[]);
+    let _b = site.start("b", &["--join", a.addr()]);
+    a.wait_for_alive(&["b"]);
+    let refusal = site.start("c", &[]).run(&["join", a.addr()]).stderr;
+    assert!(refusal.contains("membership.max_members"), "{refusal}");
+}
+
+#[test]
+fn options_take_units_host_names_and_loose_lists() {
+    let site = Site::new();
+    let agent = site.start("a", &["--http=localhost:0"]);
+    agent.run(&["members", "--status=alive, down,"]).ok();
+    agent.run(&["submit", "--can", "x, y", "--text=x", "--delay=1h 1.5min"]).ok();
+    agent.run_with_input(&["import", "--max-bytes=1kB", "-"], " ".repeat(1001)).refused(2, &["1000 bytes"]);
+}

@@ -75,7 +75,7 @@ impl<'a, P: Address> Log<'a, P> {
                 let obstacle = crate::loopback::obstacle(self.bound, std::slice::from_ref(contact));
                 let hint = obstacle.as_deref().unwrap_or(
                     "check that a member with the same --cluster label and --keyring runs there, and that no firewall \
-                     blocks UDP",
+                     blocks UDP; a contact that has reached membership.max_members does not answer either",
                 );
                 tracing::warn!("no answer from the contact {contact}, trying again: {hint}");
             }

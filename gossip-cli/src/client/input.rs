@@ -54,7 +54,11 @@ impl Kind {
             // The file may have more white space than the value that is stored.
             Self::Card => ("a card file", 4 * set("kv", "max_value"), "is four times kv.max_value"),
         };
-        Ok(Limit { max, what, hint: format!("store the data elsewhere, and pass its location; the limit {source}") })
+        let has_budget = config.number("extra", "memory").is_some_and(|bytes| bytes > 0);
+        let may_be_lower = has_budget && matches!(self, Self::Value | Self::Message | Self::DirectMessage | Self::Card);
+        let budget = if may_be_lower { ", and extra.memory may lower it" } else { "" };
+        let hint = format!("store the data elsewhere, and pass its location; the limit {source}{budget}");
+        Ok(Limit { max, what, hint })
     }
 }
 

@@ -84,6 +84,7 @@ impl<P: Address> Mesh<P> {
         let obstacle = crate::loopback::obstacle(self.local_addr(), &addresses);
         let hint = obstacle.as_deref().unwrap_or(
             "check that a member with the same cluster label and keyring runs there, and that no firewall blocks UDP; \
+             a contact that has reached membership.max_members does not answer either; \
              this one keeps trying in the background",
         );
         let mut refusal = Error::invalid(format!("{contact} is this member itself"))

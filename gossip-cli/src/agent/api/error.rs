@@ -102,9 +102,10 @@ pub(super) fn of_long_value(handle: &Handle<SocketAddr>, longest_body: usize) ->
 }
 
 fn too_large(message: String) -> ApiError {
-    ApiError::input(message)
-        .with_status(StatusCode::PAYLOAD_TOO_LARGE)
-        .hint("split it, store its location instead, or raise kv.max_value in the configuration of every member")
+    ApiError::input(message).with_status(StatusCode::PAYLOAD_TOO_LARGE).hint(
+        "split it, store its location instead, or raise kv.max_value in the configuration of every member; if the \
+         limit is below that setting, raise extra.memory",
+    )
 }
 
 /// The error for a key that the store refuses. `key` is the key as the user wrote it.

@@ -45,7 +45,10 @@ impl Held {
             fs::rename(&draft, &path)?;
             Ok(file)
         };
-        write().map_err(|error| Failure::failed(format!("cannot write {}: {error}", path.display())))
+        write().map_err(|error| {
+            Failure::failed(format!("cannot write {}: {error}", path.display()))
+                .hint("set XDG_RUNTIME_DIR to a private, writable directory for all `gossip task` commands")
+        })
     }
 
     pub(super) fn get(&self, task: &str) -> Option<HeldTask> {
@@ -80,4 +83,16 @@ fn read(path: &Path) -> Option<HeldTask> {
     let file = File::open(path).ok()?;
     flock(&file, FlockOperation::NonBlockingLockShared).err()?;
     serde_json::from_reader(BufReader::new(file)).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_that_cannot_be_written_gets_a_hint() {
+        let held = Held { folder: "/dev/null/held".into() };
+        let failure = held.add(&HeldTask { run: Run::default(), max_result: 0 }).unwrap_err();
+        assert!(failure.hint.unwrap().contains("XDG_RUNTIME_DIR"));
+    }
 }

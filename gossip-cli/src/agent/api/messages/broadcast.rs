@@ -67,7 +67,19 @@ fn wait(publish: &Publish) -> Result<Option<(f64, Duration)>, ApiError> {
 pub(crate) fn too_long(state: &State, longest_body: usize) -> Option<ApiError> {
     let bulk = state.handle.inspect(|node, _| node.config().broadcast.bulk_bytes);
     let refused = || state.handle.publish_with(SendOptions::new(), b"", &vec![0; longest_body]).err();
-    (bulk < longest_body).then(refused).flatten().map(of_message)
+    (bulk < longest_body).then(refused).flatten().map(|error| refusal(state, error))
+}
+
+/// The error for a message that cannot be published. Its hint names the memory budget if that has lowered the limit.
+fn refusal(state: &State, error: BroadcastError) -> ApiError {
+    let is_lowered = || {
+        let in_effect = state.handle.inspect(|node, _| node.config().broadcast.bulk_bytes) as u64;
+        state.config().number("broadcast", "bulk_bytes").is_some_and(|configured| in_effect < configured)
+    };
+    if matches!(error, BroadcastError::TooLarge { .. }) && is_lowered() {
+        return of_message(error).hint("an ordered message must fit one datagram; for others, raise extra.memory");
+    }
+    of_message(error)
 }
 
 /// Publishes a message. It waits for members and readers that are behind, but not for a full send queue.
@@ -97,7 +109,7 @@ pub(crate) async fn publish(state: &State, mut publish: Publish) -> Result<Publi
     let topic = topic(&publish.topic)?;
     let (options, wait) = (options(publish.class, publish.expires_ms, publish.ordered)?, wait(&publish)?);
     let options = publish.key.as_ref().map_or(options, |key| options.key(key.as_bytes()));
-    let id = publish_one(state, options, topic, payload.into()).await.map_err(of_message)?;
+    let id = publish_one(state, options, topic, payload.into()).await.map_err(|error| refusal(state, error))?;
     let mut answer = Published { topic: publish.topic, version: message_id(id), coverage: None };
     if let Some((share, within)) = wait {
         let coverage = state.handle.wait_coverage(id, share, within).await;
@@ -151,7 +163,7 @@ pub(crate) async fn publish_many(state: &State, request: PublishMany) -> Result<
             Err(BroadcastError::Busy { retry_after }) if Instant::now() < end => {
                 tokio::time::sleep_until(end.min(Instant::now() + retry_after.min(RETRY_PAUSE))).await;
             }
-            Err(error) if answer.published == 0 => return Err(of_message(error)),
+            Err(error) if answer.published == 0 => return Err(refusal(state, error)),
             Err(error) => return Ok(PublishedMany { stopped: Some(error.to_string()), ..answer }),
         }
     }

@@ -99,7 +99,7 @@ fn undelivered(name: &str, failure: SendFailure) -> ApiError {
     match failure {
         SendFailure::Command(CommandError::TooLarge { .. }) => ApiError::input(message)
             .with_status(StatusCode::PAYLOAD_TOO_LARGE)
-            .hint("a message must fit one datagram, or one frame if both members have a stream lane: split it, or store the data elsewhere and send its location"),
+            .hint("a message must fit one datagram, or one frame if both members have a stream lane: split it, or store the data elsewhere and send its location; direct.max_payload and extra.memory can lower the limit"),
         SendFailure::Command(CommandError::Disabled) => {
             ApiError::failed(message).hint("set direct.enabled in the agent's configuration")
         }
