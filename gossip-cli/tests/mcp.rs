@@ -240,6 +240,24 @@ fn the_instructions_name_only_tools_that_are_offered() {
 }
 
 #[test]
+fn each_tool_says_whether_it_reads_adds_or_may_destroy() {
+    let site = Site::new();
+    let list = Session::new(&site.arg("nobody.sock")).ask("tools/list", &json!({}));
+    let tools = list["tools"].as_array().unwrap();
+    let with = |hint: &str, value: bool| {
+        let found = tools.iter().filter(|tool| tool["annotations"][hint] == value);
+        found.map(|tool| tool["name"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
+    };
+    let reading = with("readOnlyHint", true);
+    let destructive = with("destructiveHint", true);
+    assert_eq!(reading, ["health", "members", "read_decisions", "read_keys", "show_tasks"]);
+    // Handlers and workers may do anything.
+    assert_eq!(destructive, ["ask", "cancel_task", "submit_task", "write_key"]);
+    assert_eq!(reading.len() + destructive.len() + with("destructiveHint", false).len(), tools.len());
+    assert_eq!(with("idempotentHint", true), ["cancel_task", "finish_task", "lock", "report_progress", "vote"]);
+}
+
+#[test]
 fn the_list_of_tools_stays_below_3000_tokens() {
     // The list has 4.4 bytes for each token of `o200k_base`.
     const MAX_BYTES: usize = 3000 * 4;

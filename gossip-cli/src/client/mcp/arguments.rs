@@ -63,15 +63,15 @@ pub(super) fn milliseconds(seconds: Option<u64>) -> Option<u64> {
 pub(super) struct Members {
     /// Only members whose name matches. * stands for any text.
     pub(super) name: Option<String>,
-    /// Only members with all of these tags, each as KEY=VALUE.
+    /// Only members with all these tags, as KEY=VALUE.
     #[serde(default)]
     pub(super) tags: Vec<String>,
-    /// Only members that have this skill.
+    /// Only members with this skill.
     pub(super) skill: Option<String>,
     /// Also members that failed or left.
     #[serde(default)]
     pub(super) all: bool,
-    /// Number of members to skip, if an answer says that there are more.
+    /// Number of members to skip, for the next page.
     #[serde(default)]
     pub(super) offset: usize,
 }
@@ -79,11 +79,11 @@ pub(super) struct Members {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ReadKeys {
-    /// The beginning of the keys to read. An empty text reads all. @NAME/ reads the own keys of the member NAME.
+    /// Prefix of the keys. An empty text reads all. @NAME/ reads the own keys of the member NAME.
     pub(super) prefix: String,
-    /// Maximum number of keys to return. Default 100.
+    /// Maximum number of keys. Default 100.
     pub(super) limit: Option<usize>,
-    /// Number of keys to skip, if an answer says that there are more.
+    /// Number of keys to skip, for the next page.
     #[serde(default)]
     pub(super) offset: usize,
 }
@@ -93,14 +93,14 @@ pub(super) struct ReadKeys {
 pub(super) struct WriteKey {
     /// The key, at most 255 bytes.
     pub(super) key: String,
-    /// The new value. Leave it out to delete the key. An empty text is a value.
+    /// The new value. Omit it to delete the key. An empty text is a value.
     pub(super) value: Option<String>,
-    /// Write only if the key's version is still this one, as `read_keys` returned it.
+    /// Write only if the key still has this version, from `read_keys`.
     pub(super) if_version: Option<String>,
     /// Write only if the key does not exist. It needs a value.
     #[serde(default)]
     pub(super) if_absent: bool,
-    /// Remove the key after this number of seconds.
+    /// Seconds until the key expires.
     pub(super) expires_seconds: Option<u64>,
 }
 
@@ -125,7 +125,7 @@ pub(super) struct SendMessage {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ReceiveMessages {
-    /// Seconds to wait if there is no message yet: 0 to 50. Default 0.
+    /// Seconds to wait for a message: 0 to 50. Default 0.
     #[serde(default)]
     pub(super) wait_seconds: u64,
 }
@@ -133,7 +133,7 @@ pub(super) struct ReceiveMessages {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Wait {
-    /// Your skills, to get tasks for them. They last for the session. Default: those that you named before.
+    /// Your skills, to get tasks for them. They last for the session. Default: those named before.
     #[serde(default)]
     pub(super) skills: Vec<String>,
     /// Seconds to wait: 1 to 50. Default 50.
@@ -148,7 +148,7 @@ pub(super) struct Ask {
     /// Text for the handlers.
     #[serde(default)]
     pub(super) text: String,
-    /// Ask only members with all of these tags, each as KEY=VALUE.
+    /// Ask only members with all these tags, as KEY=VALUE.
     #[serde(default)]
     pub(super) tags: Vec<String>,
     /// Seconds to wait for answers: 1 to 50. Default 5.
@@ -158,14 +158,14 @@ pub(super) struct Ask {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SubmitTask {
-    /// The skill that the task needs, such as `translate`. `members` tells which ones there are.
+    /// The skill needed, such as `translate`. `members` lists them.
     pub(super) skill: String,
     /// The task's input, for the worker.
     pub(super) text: String,
     /// Further skills. The worker needs more than 70 % of all.
     #[serde(default)]
     pub(super) more_skills: Vec<String>,
-    /// Tags that the worker must have, each as KEY=VALUE.
+    /// Tags that the worker must have, as KEY=VALUE.
     #[serde(default)]
     pub(super) tags: Vec<String>,
     /// Tasks with the same key go to the same worker.
@@ -186,12 +186,12 @@ pub(super) struct SubmitTask {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ShowTasks {
-    /// The task's id. Leave it out to list the tasks.
+    /// The task's id. Omit it to list the tasks.
     pub(super) task: Option<String>,
     /// Number of tasks to skip. With a task: `next_offset` of its long input or result.
     #[serde(default)]
     pub(super) offset: usize,
-    /// Seconds to wait for the end of that task: 0 to 50. Default 0.
+    /// Seconds to wait for its end: 0 to 50. Default 0.
     #[serde(default)]
     pub(super) wait_seconds: u64,
 }
@@ -238,7 +238,7 @@ pub(super) struct FinishTask {
     pub(super) task: String,
     /// The result.
     pub(super) result: Option<String>,
-    /// The reason why the task could not be done. It may be tried by another worker.
+    /// Why the task failed. Another worker may try it.
     pub(super) error: Option<String>,
 }
 
@@ -265,7 +265,7 @@ pub(super) struct Propose {
     /// Names of the voters. Without voters and tags: all models, or at a shared agent the committee.
     #[serde(default)]
     pub(super) voters: Vec<String>,
-    /// Members with all of these tags vote too, each as KEY=VALUE.
+    /// Members with all these tags vote too, as KEY=VALUE.
     #[serde(default)]
     pub(super) tags: Vec<String>,
     /// Share of the voters that has to agree, such as 3/4 or 0.75. Default 2/3.
@@ -291,10 +291,10 @@ pub(super) struct Vote {
 pub(super) struct ReadDecisions {
     /// Only this proposal.
     pub(super) id: Option<u64>,
-    /// Seconds to wait for the outcome of that proposal: 0 to 50. Default 0.
+    /// Seconds to wait for its outcome: 0 to 50. Default 0.
     #[serde(default)]
     pub(super) wait_seconds: u64,
-    /// Number of proposals to skip, if an answer says that there are more.
+    /// Number of proposals to skip, for the next page.
     #[serde(default)]
     pub(super) offset: usize,
 }
@@ -307,7 +307,7 @@ pub(super) struct Lock {
     /// Give the lock back.
     #[serde(default)]
     pub(super) release: bool,
-    /// Seconds to wait if another client has it: 0 to 50. Default 0.
+    /// Seconds to wait if it is taken: 0 to 50. Default 0.
     #[serde(default)]
     pub(super) wait_seconds: u64,
 }

@@ -36,12 +36,18 @@ const RELEASE_CHECK: Duration = Duration::from_millis(20);
 
 #[tool_router(router = decide_router, vis = "pub(super)")]
 impl Mesh {
-    #[tool(description = "Puts a text to the vote of some members. `wait` tells them of it, and you of the outcome.")]
+    #[tool(
+        description = "Puts a text to the vote of some members. `wait` tells them of it, and you of the outcome.",
+        annotations(destructive_hint = false)
+    )]
     async fn propose(&self, Parameters(args): Parameters<Propose>) -> CallToolResult {
         answer(self.open_proposal(args).await)
     }
 
-    #[tool(description = "Votes on an open proposal. A later vote replaces this one, until there is an outcome.")]
+    #[tool(
+        description = "Votes on an open proposal. A later vote replaces this one, until there is an outcome.",
+        annotations(destructive_hint = false, idempotent_hint = true)
+    )]
     async fn vote(&self, Parameters(args): Parameters<Vote>) -> CallToolResult {
         answer(self.cast(args).await)
     }
@@ -67,7 +73,8 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Takes a lock that one client in the cluster has at a time, until you release it or your session ends. Call again to check that you still have it."
+        description = "Takes a lock that one client in the cluster has at a time, until you release it or your session ends. Call again to check that you still have it.",
+        annotations(destructive_hint = false, idempotent_hint = true)
     )]
     async fn lock(&self, call: RequestContext<RoleServer>, Parameters(args): Parameters<Lock>) -> CallToolResult {
         answer(self.hold(&call.id, args).await)

@@ -30,7 +30,8 @@ const TYPO_TIMEOUT: Duration = Duration::from_secs(3);
 #[tool_router(router = submit_router, vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Hands a task to a member that has the named skill, and returns its result if it ends in time. If no such member is free, the task waits. It is run again if its worker fails."
+        description = "Hands a task to a member with the skill, and returns its result if it ends in time. If no such member is free, the task waits. It is run again if its worker fails.",
+        annotations(destructive_hint = true)
     )]
     async fn submit_task(
         &self,
@@ -76,7 +77,10 @@ impl Mesh {
         })
     }
 
-    #[tool(description = "Cancels a task that waits or runs.", annotations(destructive_hint = true))]
+    #[tool(
+        description = "Cancels a task that waits or runs.",
+        annotations(destructive_hint = true, idempotent_hint = true)
+    )]
     async fn cancel_task(
         &self,
         call: RequestContext<RoleServer>,
@@ -86,7 +90,8 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Rates the result of a task. Workers with bad results get fewer tasks, also from other members."
+        description = "Rates the result of a task. Workers with bad results get fewer tasks, also from other members.",
+        annotations(destructive_hint = false)
     )]
     async fn rate_task(&self, Parameters(RateTask { task, good }): Parameters<RateTask>) -> CallToolResult {
         let verdict = if good { api::Rating::Good } else { api::Rating::Bad };

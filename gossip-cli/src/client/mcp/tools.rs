@@ -24,7 +24,7 @@ const SPREADING_MS: u64 = 1000;
 #[tool_router(vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Lists the members of the cluster, or finds those with a skill: other agents and services, with their tags, skills and trust from 0 to 1. You are the one marked local.",
+        description = "Lists the members, or those with a skill: other agents and services, with their tags, skills and trust from 0 to 1. You are the one marked local.",
         annotations(read_only_hint = true)
     )]
     async fn members(&self, Parameters(args): Parameters<Members>) -> CallToolResult {
@@ -50,7 +50,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Reads keys and values of the key-value store that all members share. The answer has the version of each key, for a conditional write.",
+        description = "Reads keys and values of the shared key-value store. Each key has its version, for a conditional write.",
         annotations(read_only_hint = true)
     )]
     async fn read_keys(&self, Parameters(args): Parameters<ReadKeys>) -> CallToolResult {
@@ -72,7 +72,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Writes or deletes a key of the key-value store that all members share. Everybody sees the change within a second. Two writes at the same time are both kept until one is chosen, so use if_version or if_absent to notice others, or take a `lock`.",
+        description = "Writes or deletes a key of the shared key-value store. Everybody sees the change within a second. Concurrent writes are all kept until one is chosen, so use if_version or if_absent to notice others, or take a `lock`.",
         annotations(destructive_hint = true)
     )]
     async fn write_key(&self, Parameters(args): Parameters<WriteKey>) -> CallToolResult {
@@ -86,7 +86,8 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Publishes a message to all members. Those that listen to the topic get it once; members that join much later do not."
+        description = "Publishes a message to all members. The topic's listeners get it once; much later joiners do not.",
+        annotations(destructive_hint = false)
     )]
     async fn publish(&self, Parameters(args): Parameters<Publish>) -> CallToolResult {
         let request = api::Publish { topic: args.topic, payload: Some(args.text), ..api::Publish::default() };
@@ -98,13 +99,19 @@ impl Mesh {
         answer(published.await)
     }
 
-    #[tool(description = "Sends a message to one member, and returns when it was delivered there.")]
+    #[tool(
+        description = "Sends a message to one member, and awaits its delivery.",
+        annotations(destructive_hint = false)
+    )]
     async fn send_message(&self, Parameters(args): Parameters<SendMessage>) -> CallToolResult {
         let request = api::SendMessage { to: args.to, data: Some(args.text), data_hex: None };
         answer(self.request(&request).await.map(|it| ("The message is in the member's inbox.".into(), it.json)))
     }
 
-    #[tool(description = "Returns the messages that other members sent to this one or published, since the last call.")]
+    #[tool(
+        description = "Returns the messages that others sent to you or published since the last call.",
+        annotations(destructive_hint = false)
+    )]
     async fn receive_messages(
         &self,
         call: RequestContext<RoleServer>,
@@ -116,7 +123,8 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Runs a named query handler of services, on all members or those with some tags, and collects the answers. Models have no handlers: send them a message or a task."
+        description = "Runs a named query handler of services, on all members or those with some tags, and collects the answers. Models have no handlers: send them a message or a task.",
+        annotations(destructive_hint = true)
     )]
     async fn ask(&self, Parameters(args): Parameters<Ask>) -> CallToolResult {
         answer(self.replies(args).await)

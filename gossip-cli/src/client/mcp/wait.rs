@@ -54,7 +54,8 @@ impl Refused {
 #[tool_router(router = wait_router, vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Waits for whatever comes next, so that you need not poll: a message, another member's task for your skills (end it with finish_task), the result of a task that you submitted, a proposal for your vote, or its outcome."
+        description = "Waits for whatever comes next, so that you need not poll: a message, another member's task for your skills (end it with finish_task), the result of a task that you submitted, a proposal for your vote, or its outcome.",
+        annotations(destructive_hint = false)
     )]
     async fn wait(&self, call: RequestContext<RoleServer>, Parameters(args): Parameters<Wait>) -> CallToolResult {
         answer(self.next_events(&call.id, args).await)

@@ -23,7 +23,8 @@ use crate::task;
 #[tool_router(router = work_router, vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Takes a task that needs one of your skills. Do the work and call finish_task. Until then the task is yours, unless it is cancelled. You get your own task only if nobody else has the skill."
+        description = "Takes a task that needs one of your skills. Do the work and call finish_task. Until then the task is yours, unless it is cancelled. You get your own task only if nobody else has the skill.",
+        annotations(destructive_hint = false)
     )]
     async fn take_task(
         &self,
@@ -40,14 +41,20 @@ impl Mesh {
         answer(taken.await)
     }
 
-    #[tool(description = "Reports how far a task is that you took. The member that waits for it sees the text.")]
+    #[tool(
+        description = "Reports progress on a task that you took, to whoever awaits it.",
+        annotations(destructive_hint = false, idempotent_hint = true)
+    )]
     async fn report_progress(&self, Parameters(args): Parameters<ReportProgress>) -> CallToolResult {
         let note = if args.text.len() > 200 { "Reported the first 200 bytes." } else { "Reported." };
         let request = api::ReportProgress { task: args.task, text: args.text };
         answer(self.request(&request).await.map(|it| (note.into(), it.json)))
     }
 
-    #[tool(description = "Ends a task that you took, with its result, or with an error if you could not do it.")]
+    #[tool(
+        description = "Ends a task that you took, with its result, or with an error if you could not do it.",
+        annotations(destructive_hint = false, idempotent_hint = true)
+    )]
     async fn finish_task(&self, Parameters(args): Parameters<FinishTask>) -> CallToolResult {
         answer(self.finish(args).await)
     }
