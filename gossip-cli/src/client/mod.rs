@@ -42,6 +42,8 @@ pub(crate) use reply::{Reply, Stream};
 pub(crate) use report::span;
 pub(crate) use snapshot::run as snapshot;
 #[cfg(feature = "top")]
+pub(crate) use status::writes_held;
+#[cfg(feature = "top")]
 pub(crate) use stream::described;
 #[cfg(feature = "top")]
 pub(crate) use tasks::{BusySlots, SKILL_HEADER, skill_row};

@@ -37,11 +37,12 @@ fn lines(health: &Health) -> Vec<String> {
     let members = [(alive, "alive"), (suspect, "suspect"), (down, "down"), (left, "left")];
     let members = members.iter().filter(|(count, _)| *count > 0).map(|(count, status)| format!("{count} {status}"));
     let Convergence { holding, known, oldest_ms, .. } = convergence;
+    let held = writes_held(health);
     let oldest = oldest_ms.map(|ms| format!("; the oldest missing one is {} old", seconds(ms))).unwrap_or_default();
     let mut lines = vec![
         format!("{name}: {verdict}"),
         format!("  members      {}", members.collect::<Vec<_>>().join(", ")),
-        format!("  convergence  {holding} of {known} members have all writes{oldest}"),
+        format!("  convergence  {holding} of {known} members have {held}{oldest}"),
     ];
     for Lag { name, status, writes: count, bytes, lag_ms } in &convergence.lagging {
         let (writes, time) = (if *count == 1 { "write" } else { "writes" }, seconds(*lag_ms));
@@ -52,8 +53,7 @@ fn lines(health: &Health) -> Vec<String> {
     }
     let (staleness, sent, received) =
         (seconds(convergence.staleness_ms), traffic.sent_per_second, traffic.received_per_second);
-    let is_apart = health.problems.iter().any(|problem| APART.contains(&problem.kind.as_str()));
-    let scope = if is_apart || suspect + down > 0 { ", compared with the members that it reaches" } else { "" };
+    let scope = if may_miss_members(health) { ", compared with the members that it reaches" } else { "" };
     lines.push(format!("  staleness    this agent reads a state that is at most {staleness} old{scope}"));
     lines.push(format!("  traffic      sent {sent} B/s, received {received} B/s on average since the start"));
     let BytesByProtocol { aggregates, broadcast, direct, map, membership, monitor } = traffic.sent_by_protocol;
@@ -80,6 +80,17 @@ fn lines(health: &Health) -> Vec<String> {
         lines.push(format!("  next: {}", problem.next));
     }
     lines
+}
+
+/// Whether there may be members that this agent does not hear.
+fn may_miss_members(health: &Health) -> bool {
+    let is_apart = health.problems.iter().any(|problem| APART.contains(&problem.kind.as_str()));
+    is_apart || health.members.suspect + health.members.down > 0
+}
+
+/// Names the writes that convergence counts. Members that this agent does not hear may have written more.
+pub(crate) fn writes_held(health: &Health) -> &'static str {
+    if may_miss_members(health) { "the writes known here" } else { "all writes" }
 }
 
 /// Describes the limit with the highest share in use.
@@ -164,5 +175,13 @@ mod tests {
     fn an_agent_that_is_alone_after_a_restart_does_not_call_its_state_fresh() {
         let text = text_of(&json!({ "members": { "alive": 1 }, "problems": [{ "kind": "isolated" }] }));
         assert!(text.contains("old, compared with the members that it reaches"), "{text}");
+    }
+
+    #[test]
+    fn an_agent_that_is_cut_off_does_not_speak_for_the_writes_of_others() {
+        let mut health = json!({ "members": { "alive": 3 }, "convergence": { "holding": 3, "known": 3 } });
+        assert!(text_of(&health).contains("3 of 3 members have all writes"));
+        health["members"] = json!({ "alive": 1, "down": 2 });
+        assert!(text_of(&health).contains("3 of 3 members have the writes known here"));
     }
 }

@@ -92,7 +92,8 @@ function show() {
   the("health").className = lost || found.length ? "bad" : "good";
   const verdict = alive === all ? `All ${count(all, "member")} alive` : `${alive} of ${count(all, "member")} alive`;
   setText("verdict", lost ? "The agent does not answer" : verdict);
-  const writes = `${holding} of ${known} have all writes`;
+  const isApart = state.status.problems.some(({ kind }) => ["joining", "contact", "keyring", "isolated", "no_relay"].includes(kind));
+  const writes = `${holding} of ${known} have ${isApart || alive < all ? "the writes known here" : "all writes"}`;
   const summary = make("li", "", `${writes}, ${count(state.status.keys, "key")}`);
   the("problems").replaceChildren(...found, summary);
   chooseFrom(members.filter(live), origin);

@@ -94,7 +94,8 @@ impl Cluster {
         let alive = self.rows.iter().filter(|row| row.status == Status::Alive).count();
         let all = self.rows.iter().filter(|row| row.status != Status::Left).count();
         let (holding, known) = (self.status.convergence.holding, self.status.convergence.known);
-        format!("{alive} of {all} members alive, {holding} of {known} have all writes, {} keys", self.status.keys)
+        let held = crate::client::writes_held(&self.status);
+        format!("{alive} of {all} members alive, {holding} of {known} have {held}, {} keys", self.status.keys)
     }
 
     /// Describes each problem with the next step.
