@@ -9,6 +9,7 @@ import os
 import signal
 import sys
 
+from ._duration import seconds
 from ._supervisor import Succession, log
 from ._system import need_unix
 from .errors import Error, InvalidInput
@@ -33,7 +34,7 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--skills", action="append", default=[], metavar="A,B", help="offers only these; default: all")
     parser.add_argument("--reload", action="store_true", help="replaces a process when its source files change")
     parser.add_argument("--verbose", action="store_true", help="also logs each job that succeeds")
-    parser.add_argument("--grace", type=float, default=30, metavar="SECONDS", help="for running tasks; default: 30")
+    parser.add_argument("--grace", type=seconds, default=30, metavar="TIME", help="for running tasks; default: 30s")
     parser.add_argument("--socket", default=os.environ.get("GOSSIP_SOCKET"), help="of a running agent [GOSSIP_SOCKET]")
     own = parser.add_argument_group("options of its own agent")
     own.add_argument("--name")
@@ -61,8 +62,13 @@ def _open(arguments: argparse.Namespace) -> Opening:
     return Mesh.connect(arguments.socket)
 
 
+def _items(text: str) -> list[str]:
+    """Splits a list. A text without any item stays whole: an empty list would select all skills."""
+    return [item.strip() for item in text.split(",") if item.strip()] or [text]
+
+
 def _process_arguments(arguments: argparse.Namespace) -> list[str]:
-    options = [f"--skill={skill.strip()}" for skills in arguments.skills for skill in skills.split(",")]
+    options = [f"--skill={skill}" for skills in arguments.skills for skill in _items(skills)]
     options += [f"--{flag}" for flag in ("reload", "verbose") if getattr(arguments, flag)]
     if arguments.slots:
         options.append(f"--slots={arguments.slots}")

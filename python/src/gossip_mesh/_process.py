@@ -4,6 +4,7 @@ import argparse
 import asyncio
 import contextlib
 import functools
+import io
 import logging
 import math
 import os
@@ -113,6 +114,8 @@ def _reset_signals() -> None:
 
 
 def main() -> None:
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True)
     arguments = _arguments()
     lifeline = socket.socket(fileno=arguments.lifeline)
     lifeline.set_inheritable(False)

@@ -6,6 +6,7 @@ import logging
 import os
 import signal
 import socket
+import subprocess
 import sys
 from typing import Any
 
@@ -18,6 +19,15 @@ log = logging.getLogger("gossip_mesh.supervisor")
 _STABLE_SECONDS = 10
 # The limit of replaced processes that finish their jobs beside one successor.
 MAX_RETIRED = 2
+
+
+def _interpreter_options() -> list[str]:
+    """The options of this interpreter, such as -O and -W."""
+    # `multiprocessing` uses the same function. It leaves out -u and some of -X.
+    options: list[str] = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
+    extended = [f"-X{name}" if value is True else f"-X{name}={value}" for name, value in sys._xoptions.items()]
+    unbuffered = ["-u"] if getattr(sys.__stdout__, "write_through", False) else []
+    return [*extended, *unbuffered, *options]
 
 
 class Child:
@@ -39,7 +49,8 @@ class Child:
         with theirs:
             # In a session of its own, the programs that its tasks run do not get the terminal's Ctrl-C.
             process = await asyncio.create_subprocess_exec(
-                *[sys.executable, "-m", "gossip_mesh._process", str(theirs.fileno()), *arguments],
+                *[sys.executable, *_interpreter_options()],
+                *["-m", "gossip_mesh._process", str(theirs.fileno()), *arguments],
                 stdin=asyncio.subprocess.DEVNULL,
                 pass_fds=[theirs.fileno()],
                 env=os.environ | {"GOSSIP_SOCKET": address},
