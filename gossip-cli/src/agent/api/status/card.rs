@@ -41,9 +41,14 @@ pub(crate) fn allow_caching(answer: &mut Response<AnswerBody>, known: Option<&He
 
 /// The members that have a skill, as workers or by their card.
 pub(crate) fn skilled(state: &State, skill: &str) -> HashSet<NodeId> {
+    // Workers advertise a long name in its short form.
+    let advertised = skill.parse::<gossip_tasks::Skill>().ok();
     state.tasks.inspect(|view| {
         let node = view.node;
-        let can = view.tasks().workers().filter(|(_, advert, _)| advert.skills.iter().any(|known| &**known == skill));
+        let can = view
+            .tasks()
+            .workers()
+            .filter(|(_, advert, _)| advert.skills.iter().any(|known| Some(known) == advertised.as_ref()));
         let mut skilled: HashSet<NodeId> = can.map(|(id, _, _)| id).collect();
         let card = |id| node.kv().get(Scope::Own(id), KEY).map(|entry| entry.value.to_vec());
         let says = |id: &NodeId| card(*id).is_some_and(|text| names(&text, skill));
