@@ -24,7 +24,7 @@ use core::time::Duration;
 use gossip_core::{Identity, Instant, NodeId};
 
 use crate::extras::Extras;
-use crate::replica::holders::{Holders, Missing};
+use crate::replica::synced::{Missing, Synced};
 use crate::rules::claims::{Claim, Claims};
 use crate::size::{LARGE, accounted_bytes};
 use crate::trust::Verdict;
@@ -266,7 +266,7 @@ pub struct Record {
     /// The replicas that have not acknowledged their copy, or have refused it. The owner maintains this list.
     pub(crate) missing_copies: Vec<Missing>,
     /// The keepers that have sent or acknowledged the record since its last change, and so need no copy.
-    pub(crate) holders: Holders,
+    pub(crate) synced: Synced,
     /// The claims on a task without retries. `None` if an owner may have started it without a claim.
     pub(crate) claims: Option<Claims>,
     /// This member's latest claim. It is neither saved nor replicated.
@@ -354,7 +354,7 @@ impl Record {
             permit: Permit::Missing,
             is_from_disk: false,
             missing_copies: Vec::new(),
-            holders: Holders::NONE,
+            synced: Synced::NONE,
             claims: None,
             own_claim: None,
             returned_starts: 0,

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
-use crate::replica::holders::Missing;
+use crate::replica::synced::Missing;
 use crate::store::Role;
 use crate::task::{Record, State, TaskId};
 use crate::tasks::Tasks;

@@ -4,8 +4,8 @@
 
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
-use crate::replica::holders::Missing;
 use crate::replica::placement::KEEPERS;
+use crate::replica::synced::Missing;
 use crate::task::{Record, TaskId};
 use crate::tasks::Tasks;
 

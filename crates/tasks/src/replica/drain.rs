@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
 use crate::links::outbox::Sent;
-use crate::replica::holders::Holders;
+use crate::replica::synced::Synced;
 use crate::task::{Permit, Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
@@ -50,7 +50,7 @@ impl Tasks {
             tasks.hand_over_held_tasks();
             for id in tasks.owned_unfinished() {
                 // An owner does not tell its keepers of each start.
-                tasks.store.get_mut_unindexed(id).into_iter().for_each(|record| record.holders = Holders::NONE);
+                tasks.store.get_mut_unindexed(id).into_iter().for_each(|record| record.synced = Synced::NONE);
             }
             tasks.close_queues_if_drained();
             tasks.rebalance(&BTreeSet::new());
@@ -122,8 +122,8 @@ impl Tasks {
             let staying: Vec<_> = log.other_keepers.iter().enumerate().filter(|(_, keeper)| stays(keeper.id)).collect();
             for (number, record) in &log.records {
                 let id = TaskId { origin: *origin, number: *number };
-                let mut holders = staying.iter().filter(|(place, _)| record.holders.contains(*place));
-                if is_bound_by_permit(record) || holders.all(|(_, keeper)| in_flight.contains(&(keeper.id, id))) {
+                let mut synced = staying.iter().filter(|(place, _)| record.synced.contains(*place));
+                if is_bound_by_permit(record) || synced.all(|(_, keeper)| in_flight.contains(&(keeper.id, id))) {
                     owed.insert(id);
                 }
             }

@@ -13,9 +13,9 @@ pub(crate) mod copies;
 mod corrections;
 pub(crate) mod drain;
 mod forgotten;
-pub(crate) mod holders;
 pub(crate) mod placement;
 mod rebalance;
+pub(crate) mod synced;
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -24,7 +24,7 @@ use gossip_core::{Identity, Instant, NodeId};
 
 use self::corrections::Corrections;
 use self::drain::Drain;
-use self::holders::Holders;
+use self::synced::Synced;
 use crate::links::outbox::Sent;
 use crate::owner::Handover;
 use crate::replica::rebalance::REPLICATION_SETTLE_TIME;
@@ -319,7 +319,7 @@ impl Tasks {
         }
 
         self.dequeue(id);
-        merged.holders = Holders::NONE;
+        merged.synced = Synced::NONE;
         self.store.change(id, |record| *record = merged);
         if owns && !awaits_report {
             self.take_over(id, Handover::Late);

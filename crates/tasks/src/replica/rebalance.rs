@@ -7,8 +7,8 @@ use core::time::Duration;
 use gossip_core::{Identity, NodeId};
 
 use crate::replica::copies::MissingReason;
-use crate::replica::holders::Holders;
 use crate::replica::placement::Site;
+use crate::replica::synced::Synced;
 use crate::replica::{STALE_COPY_RETENTION, TAKEOVER_DELAY};
 use crate::store::Role;
 use crate::task::{State, TaskId};
@@ -30,13 +30,13 @@ enum Duty {
 }
 
 impl Duty {
-    fn receivers(self, keepers: &[Identity], holders: Holders) -> impl Iterator<Item = NodeId> {
+    fn receivers(self, keepers: &[Identity], synced: Synced) -> impl Iterator<Item = NodeId> {
         let count = match self {
             Self::Owner => 1,
-            Self::AllUnless(successor) if holders.contains(successor) => 0,
+            Self::AllUnless(successor) if synced.contains(successor) => 0,
             Self::All | Self::AllUnless(_) => keepers.len(),
         };
-        keepers.iter().take(count).enumerate().filter(move |(at, _)| !holders.contains(*at)).map(|(_, it)| it.id)
+        keepers.iter().take(count).enumerate().filter(move |(at, _)| !synced.contains(*at)).map(|(_, it)| it.id)
     }
 }
 
@@ -116,9 +116,9 @@ impl Tasks {
                 && record.since + REPLICATION_SETTLE_TIME <= now
                 && record.missing_copies.is_empty()
             {
-                record.holders = Holders::ALL;
+                record.synced = Synced::ALL;
             }
-            record.holders = record.holders.renumbered(&before, &log.other_keepers);
+            record.synced = record.synced.renumbered(&before, &log.other_keepers);
             record.missing_copies.retain(|missing| log.other_keepers.iter().any(|keeper| keeper.id == missing.keeper));
             for new in log.other_keepers.iter().filter(|keeper| log.role != Role::Replica && !before.contains(keeper)) {
                 record.mark_copy_missing(new.id, now, MissingReason::InFlight);
@@ -136,9 +136,9 @@ impl Tasks {
         for (number, record) in &log.records {
             // An acknowledgement may have been for an earlier state of an unfinished task.
             let is_repeated = !record.has_ended() && (is_new_owner || is_successor_legacy && record.is_unstarted());
-            let holders = if is_repeated { Holders::NONE } else { record.holders };
+            let synced = if is_repeated { Synced::NONE } else { record.synced };
             let id = TaskId { origin, number: *number };
-            duty.receivers(&log.other_keepers, holders).for_each(|keeper| self.outbox.queue_copies(keeper, [id]));
+            duty.receivers(&log.other_keepers, synced).for_each(|keeper| self.outbox.queue_copies(keeper, [id]));
         }
         self.ask_if_successor_stays(origin.id);
     }
@@ -148,7 +148,7 @@ impl Tasks {
         let duty = self.duty(id.origin);
         let Some(log) = self.store.logs.get(&id.origin) else { return };
         let Some(record) = log.records.get(&id.number) else { return };
-        duty.receivers(&log.other_keepers, record.holders).for_each(|keeper| self.outbox.queue_copies(keeper, [id]));
+        duty.receivers(&log.other_keepers, record.synced).for_each(|keeper| self.outbox.queue_copies(keeper, [id]));
     }
 
     fn duty(&self, origin: Identity) -> Duty {

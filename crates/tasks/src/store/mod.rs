@@ -19,7 +19,7 @@ use core::time::Duration;
 use gossip_core::{Identity, Instant, NodeId};
 
 use self::ends::{Ends, KEEP_ENDS, Mark};
-use crate::replica::holders::Holders;
+use crate::replica::synced::Synced;
 use crate::task::{Moment, Outcome, Record, State, TaskId};
 
 /// How long the record of a successful task is retained.
@@ -276,7 +276,7 @@ impl Store {
         self.update_indexes(id, IndexOp::Remove);
         let record = self.get_mut_unindexed(id)?;
         record.is_from_disk = false;
-        record.holders = Holders::NONE;
+        record.synced = Synced::NONE;
         let result = update(record);
         self.update_indexes(id, IndexOp::Add);
         Some(result)
@@ -301,7 +301,7 @@ impl Store {
         let Some(log) = self.logs.get_mut(&id.origin) else { return };
         let place = log.other_keepers.iter().position(|keeper| keeper.id == member);
         if let Some((record, place)) = log.records.get_mut(&id.number).zip(place) {
-            record.holders.set(place, has_copy);
+            record.synced.set(place, has_copy);
         }
     }
 

@@ -4,9 +4,9 @@ use gossip_core::{Identity, Instant, NodeId};
 
 /// A set of places in [`OriginLog::other_keepers`](crate::store::OriginLog::other_keepers), which has four at most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Holders(u8);
+pub(crate) struct Synced(u8);
 
-impl Holders {
+impl Synced {
     pub(crate) const NONE: Self = Self(0);
     pub(crate) const ALL: Self = Self(u8::MAX);
 
@@ -20,11 +20,11 @@ impl Holders {
 
     /// The same members, by their places in a new list of keepers.
     pub(crate) fn renumbered(self, before: &[Identity], after: &[Identity]) -> Self {
-        let mut holders = Self::NONE;
+        let mut synced = Self::NONE;
         for (place, keeper) in after.iter().enumerate() {
-            holders.set(place, before.iter().position(|it| it == keeper).is_some_and(|old| self.contains(old)));
+            synced.set(place, before.iter().position(|it| it == keeper).is_some_and(|old| self.contains(old)));
         }
-        holders
+        synced
     }
 }
 
