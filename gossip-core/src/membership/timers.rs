@@ -69,6 +69,7 @@ impl<P: Peer> Membership<P> {
             self.probe(cx, ping.target, ping.promise);
         }
         self.review_former_members(cx);
+        self.write_off_members(cx);
         self.watch_minority(cx);
         self.suspect_partition(cx);
         self.consider_roll_call(cx);

@@ -119,7 +119,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Whether this node hears fewer than half of the members that it knows, itself included. Members that have left do
-    /// not count. The node may then be cut off, and the members that it shows as down may be running.
+    /// not count, nor do those that were down for two minutes while this node had a majority. In a minority the node may be
+    /// cut off, and the members that it shows as down may be running.
     ///
     /// This ends when the others return, are removed by [`Node::force_leave`], or are forgotten after
     /// `membership.forget_after`. It outlasts a restart from a snapshot. The call takes constant time.
@@ -130,6 +131,12 @@ impl<P: Peer> Node<P> {
     /// Whether this node hears more than half of the members, counted as in [`Node::is_in_minority`].
     pub fn has_majority(&self) -> bool {
         self.membership.has_majority(&self.shared.table)
+    }
+
+    /// The number of those members.
+    #[doc(hidden)]
+    pub fn counted_members(&self) -> usize {
+        self.membership.cluster_size(&self.shared.table)
     }
 
     /// Whether this node hears all of those members.

@@ -20,6 +20,7 @@ impl<P: Peer> Membership<P> {
             }
             let record = Record { member, incarnation: 0, claim: Claim::Alive, addr, profile: 0 };
             cx.table.insert(&record, Status::Alive);
+            self.minority.written_off.remove(member.id);
             self.former.met(member.id, Status::Alive);
         }
     }

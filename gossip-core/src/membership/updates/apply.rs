@@ -76,6 +76,7 @@ impl<P: Peer> Membership<P> {
             return Applied::NoRoom;
         }
         let status = status_of(record.claim);
+        self.note_newcomer(cx, record.member.id);
         let index = cx.table.insert(record, status);
         if status.is_live() {
             self.schedule.add_member(cx.rng, index, cx.table.live().len());
@@ -188,6 +189,9 @@ impl<P: Peer> Membership<P> {
     fn changed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, record: &Record<P>, change: Option<MemberChange>) {
         let status = cx.table.row(index).status;
         self.address_book.follow(cx, index);
+        if status != Status::Down {
+            self.minority.written_off.remove(record.member.id);
+        }
         if !status.is_live() {
             let tombstone = Tombstone { member: record.member, incarnation: record.incarnation, at: cx.now };
             self.tombstones.push_back((cx.now + cx.config.membership.forget_after, tombstone));
@@ -297,6 +301,8 @@ impl<P: Peer> Membership<P> {
         self.updates.remove(index);
         self.lazy.queue.remove(index);
         self.signing.forget(index);
+        self.minority.written_off.remove(cx.table.row(index).member.id);
+        self.minority.newcomers.remove(cx.table.row(index).member.id);
         cx.table.remove(index);
         true
     }

@@ -1,4 +1,5 @@
-//! A node is *in a minority* while it hears fewer than half of the members that it knows, without those that have left.
+//! A node is *in a minority* while it hears fewer than half of the members that it knows, without those that have left
+//! or are [written off](write_off).
 //! It cannot tell whether the others have crashed, or whether it is cut off from them.
 //!
 //! So the verdicts that it holds then are *tentative*. The application sees them like any other. But they are passed on
@@ -6,6 +7,7 @@
 //! *rechecks* the member first. An ack withdraws the verdict, so the cluster never hears of it.
 
 pub(in crate::membership) mod state;
+mod write_off;
 
 use self::state::Recheck;
 use super::timing::{self, ack_timeout};
@@ -35,10 +37,11 @@ impl<P: Peer> Membership<P> {
         table.alive() >= self.cluster_size(table)
     }
 
-    /// Number of known members that have not left.
-    fn cluster_size(&self, table: &Table<P>) -> usize {
+    /// Number of known members that have not left, and are not written off.
+    pub(crate) fn cluster_size(&self, table: &Table<P>) -> usize {
         let missing_since_restart = self.former.missing() + self.address_book.unnamed(table.len());
-        table.live().len() + table.down().len() + missing_since_restart
+        table.live().len()
+            + (table.down().len() + missing_since_restart).saturating_sub(self.minority.written_off.len())
     }
 
     /// Makes all verdicts so far tentative, if this node is in a minority.

@@ -1,5 +1,6 @@
 //! The times that decide whether a verdict is tentative, and whether it is fresh.
 
+use super::write_off::IdSet;
 use crate::time::Instant;
 
 #[derive(Debug, Default)]
@@ -10,6 +11,10 @@ pub(in crate::membership) struct Minority {
     pub(super) returned_at: Instant,
     /// The ping number of a recheck is this random number plus the member's row.
     pub(super) first_number: Option<u32>,
+    pub(super) majority_since: Option<Instant>,
+    pub(in crate::membership) written_off: IdSet,
+    /// The members that this node has first met while it had no majority.
+    pub(in crate::membership) newcomers: IdSet,
 }
 
 impl Minority {

@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::{sort, sort_by_key};
+use gossip_collections::sort_by_key;
 
 use super::list::{FormerMember, FormerMembers, QUESTIONS};
 use crate::identity::{Identity, NodeId};
@@ -20,6 +20,8 @@ use crate::time::Instant;
 
 /// Maximum number of members saved, because each change rewrites all of them.
 const MAX_SAVED: usize = 256;
+/// Added to "missing since" of a member that is written off. Older versions read the sum as "just now".
+const WRITTEN_OFF: u32 = 1 << 31;
 
 impl<P: Peer> Membership<P> {
     /// Writes the other members that have not left. In a large cluster, those with the lowest ids are a fair sample.
@@ -28,13 +30,14 @@ impl<P: Peer> Membership<P> {
         let missing = self.former.iter().filter(|former| former.status == Some(Status::Down));
         let mut ids: Vec<NodeId> = rows.chain(missing.map(|former| former.member.id)).collect();
         ids.retain(|id| *id != cx.table.row(ME).member.id);
-        sort(&mut ids);
+        sort_by_key(&mut ids, |id| (self.minority.written_off.contains(*id), *id));
 
         list(out, ids.into_iter().take(MAX_SAVED), |out, id| {
+            let is_written_off = self.minority.written_off.contains(id);
             if let Some(former) = self.former.get(id) {
-                former.put(out);
+                former.put(out, is_written_off);
             } else if let Some(index) = cx.table.find(id) {
-                FormerMember::of_row(cx, index).put(out);
+                FormerMember::of_row(cx, index).put(out, is_written_off);
             }
         });
     }
@@ -47,7 +50,7 @@ impl<P: Peer> Membership<P> {
             if former.missing_since == 0 {
                 former.missing_since = now;
             }
-            let minutes = now.saturating_sub(former.missing_since);
+            let minutes = now.saturating_sub(former.missing_since & !WRITTEN_OFF);
             Duration::from_secs(u64::from(minutes) * 60) <= cx.config.membership.forget_after
         });
         self.set_former_members(cx, members);
@@ -58,6 +61,13 @@ impl<P: Peer> Membership<P> {
         members.retain(|former| cx.table.find(former.member.id).is_none());
         sort_by_key(&mut members, |former| former.member.id);
         members.dedup_by_key(|former| former.member.id);
+        for earlier in self.former.iter() {
+            self.minority.written_off.remove(earlier.member.id);
+        }
+        for former in members.iter_mut().filter(|former| former.missing_since & WRITTEN_OFF != 0) {
+            former.missing_since &= !WRITTEN_OFF;
+            self.minority.written_off.insert(former.member.id);
+        }
         let config = &cx.config.membership;
         self.address_book.note_names_known();
         self.former = FormerMembers {
@@ -84,10 +94,11 @@ impl<P: Peer> FormerMember<P> {
         }
     }
 
-    fn put(&self, out: &mut Vec<u8>) {
+    fn put(&self, out: &mut Vec<u8>, is_written_off: bool) {
+        let missing_since = self.missing_since.min(WRITTEN_OFF - 1) | if is_written_off { WRITTEN_OFF } else { 0 };
         out.extend_from_slice(self.member.id.as_bytes());
         out.extend_from_slice(&self.member.generation.to_be_bytes());
-        out.extend_from_slice(&self.missing_since.to_be_bytes());
+        out.extend_from_slice(&missing_since.to_be_bytes());
         put_addr(out, &self.addr);
         out.extend_from_slice(&(self.metadata.len() as u16).to_be_bytes());
         out.extend_from_slice(&self.metadata);

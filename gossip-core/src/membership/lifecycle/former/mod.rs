@@ -30,6 +30,9 @@ impl<P: Peer> Membership<P> {
             return;
         }
         if cx.now >= self.former.forgotten_at {
+            for former in self.former.iter().filter(|former| former.status.is_some()) {
+                self.minority.written_off.remove(former.member.id);
+            }
             self.former = FormerMembers::new();
             return cx.table.touch();
         }
@@ -92,6 +95,7 @@ impl<P: Peer> Membership<P> {
         let Some(at) = self.former.position(id) else { return };
         if self.former.members[at].status == Some(Status::Down) {
             self.former.set_status(at, Some(Status::Left));
+            self.minority.written_off.remove(id);
             self.address_book.forget_remembered(cx, &self.former.members[at].addr);
             report(cx, &self.former.members[at], MemberChange::Left);
         }
