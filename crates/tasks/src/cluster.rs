@@ -116,6 +116,8 @@ pub(crate) struct Cluster {
     silent: BTreeSet<NodeId>,
     /// Members that do not take part in this protocol.
     passed_over: BTreeSet<NodeId>,
+    /// Members that have left, and have not returned.
+    pub(crate) left: BTreeSet<NodeId>,
     /// Whether this member is about to leave.
     pub(crate) is_draining: bool,
 }
@@ -137,6 +139,7 @@ impl Cluster {
             draining: BTreeSet::new(),
             silent: BTreeSet::new(),
             passed_over: BTreeSet::new(),
+            left: BTreeSet::new(),
             is_draining: false,
         }
     }
@@ -148,6 +151,7 @@ impl Cluster {
             return false;
         }
         self.reset(member.id);
+        self.left.remove(&member.id);
         if before.is_none() {
             self.list(member.id, true);
         }
@@ -176,6 +180,7 @@ impl Cluster {
         let is_known = |id: &NodeId| self.live.contains_key(id) || is_known(id);
         self.draining.retain(is_known);
         self.silent.retain(is_known);
+        self.left.retain(is_known);
         self.passed_over.retain(is_known);
         self.adopters.retain(is_known);
         self.adverts.retain(|id, _| is_known(id));
@@ -309,6 +314,16 @@ impl Cluster {
     /// Whether this generation of a member goes on.
     pub(crate) fn is_live_generation(&self, member: Identity) -> bool {
         self.live.get(&member.id) == Some(&member.generation)
+    }
+
+    pub(crate) fn generation(&self, member: NodeId) -> Option<u64> {
+        self.live.get(&member).copied()
+    }
+
+    /// Whether a member lives, and still has the tasks of this generation.
+    pub(crate) fn remembers(&self, member: Identity) -> bool {
+        let on_disk_since = self.sites.get(&member.id).and_then(|site| site.first_generation);
+        self.generation(member.id).is_some_and(|present| on_disk_since.unwrap_or(present) <= member.generation)
     }
 
     /// Whether a member lives, and may know this protocol.

@@ -16,6 +16,12 @@ pub(crate) const MAX_EXTRAS_LEN: usize = 4096;
 const IDEMPOTENCY_KEY: u8 = 2;
 /// Tag of the milliseconds from the submission to the earliest next start.
 const DELAY: u8 = 4;
+/// Tag without a value: a client library has generated the idempotency key.
+const GENERATED_KEY: u8 = 18;
+/// Tag without a value: the record is a [receipt](crate::store::receipts).
+pub(crate) const RECEIPT: u8 = 20;
+/// Tag of the id of the task's retry, as text.
+pub(crate) const RETRIED_AS: u8 = 22;
 
 /// Further settings of a task, for [`crate::Tasks::submit_with`]. Its keepers have them, and its worker does not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,7 +37,17 @@ impl Extras {
     /// The same settings for another task.
     #[must_use]
     pub fn without_idempotency_key(&self) -> Self {
-        self.without(IDEMPOTENCY_KEY)
+        self.without(IDEMPOTENCY_KEY).without(GENERATED_KEY).without(RETRIED_AS)
+    }
+
+    /// Marks the first submission with a key that a client library has generated. The library repeats it without the mark.
+    #[doc(hidden)]
+    pub fn mark_key_as_generated(&mut self) {
+        self.set(GENERATED_KEY, &[]);
+    }
+
+    pub(crate) fn has_generated_key(&self) -> bool {
+        self.get(GENERATED_KEY).is_some()
     }
 
     /// Lets the task start no sooner than this time after its submission. [`Task::expires`](crate::Task::expires)

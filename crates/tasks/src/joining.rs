@@ -40,7 +40,13 @@ impl Tasks {
 
     /// Whether this member has accepted tasks, and has not met the members that should keep them.
     pub(crate) fn has_unshared_submits(&self) -> bool {
-        self.is_joining() && self.counters.submitted > 0 && self.cluster.live().all(|member| member == self.me.id)
+        self.is_joining() && self.counters.submitted > 0 && self.is_alone()
+    }
+
+    /// Whether no other member is live.
+    #[doc(hidden)]
+    pub fn is_alone(&self) -> bool {
+        self.cluster.live().all(|member| member == self.me.id)
     }
 
     pub(crate) fn handle_joining(&mut self) {

@@ -18,7 +18,6 @@ use crate::store::ends::Mark;
 use crate::task::State;
 use crate::tasks::{ADVERT_KEY, PORT, Tasks};
 use crate::wire::Message;
-use crate::worker::slots::Offer;
 
 /// Minimum time between two searches for the state of former members.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
@@ -139,14 +138,16 @@ impl Tasks {
     /// Dispatches a message from a peer.
     pub(crate) fn handle_message(&mut self, from: Identity, message: Message) {
         match message {
-            Message::Offer { skill, has_waiting_tasks } => {
-                self.worker.handle_offer(from.id, &skill, Offer::from_flag(has_waiting_tasks));
+            Message::Offer { skill, offer } => self.worker.handle_offer(from.id, &skill, offer),
+            Message::Take { skill, slots, refuses_crashed } => {
+                self.owner.note_request(from.id, refuses_crashed);
+                if self.next_task_needs_best_worker(from.id, &skill) {
+                    self.add_bid(from, &skill, slots);
+                } else {
+                    self.give_tasks(from, skill, slots);
+                }
             }
-            Message::Take { skill, slots } if self.next_task_needs_best_worker(from.id, &skill) => {
-                self.add_bid(from, &skill, slots);
-            }
-            Message::Take { skill, slots } => self.give_tasks(from, skill, slots),
-            Message::Give { skill, more, tasks } => self.handle_give(from, &skill, Offer::from_flag(more), tasks),
+            Message::Give { skill, more, tasks } => self.handle_give(from, &skill, more, tasks),
             Message::Copies(records) => {
                 let refused = self.handle_copies(from.id, records);
                 self.send_refusal(from.id, refused);
@@ -182,7 +183,7 @@ impl Tasks {
             Message::Unstarted(id) => self.handle_unstarted(from.id, id),
             Message::Claims { is_response, tasks } => self.handle_claims(from.id, is_response, tasks),
             Message::Probe => (),
-            Message::Want(id) if self.store.get(id).is_some() => self.outbox.queue_copies(from.id, [id]),
+            Message::Want(id) if self.get_or_receipt(id).is_some() => self.outbox.queue_copies(from.id, [id]),
             Message::Want(id) => match self.mark_of(id) {
                 Some(mark) => self.send_marks(from.id, &[mark]),
                 None => self.send_refusal(from.id, vec![id]),
@@ -210,6 +211,7 @@ impl Tasks {
                 MemberChange::Down => self.cluster.down(member.id),
                 MemberChange::Left => {
                     left.insert(member.id);
+                    self.release_holder(member.id);
                     self.stop_waiting_for(member.id);
                     self.cluster.down(member.id)
                 }
@@ -476,8 +478,12 @@ mod tests {
     fn nobody_can_start_more_tasks_here_than_there_are_slots() {
         let (mut node, mut tasks) = start();
         let task = Task::new("ocr".parse().unwrap(), b"");
-        let given =
-            |number| crate::wire::Given { id: TaskId { origin: member(2), number }, start: 1, task: task.clone() };
+        let given = |number| crate::wire::Given {
+            has_crashed: false,
+            id: TaskId { origin: member(2), number },
+            start: 1,
+            task: task.clone(),
+        };
         let give = Message::Give { skill: task.skill.clone(), more: true, tasks: (0..9).map(given).collect() };
         receive(&mut node, &mut tasks, member(2), &give.encode(NOW));
         let runs = core::iter::from_fn(|| tasks.poll_news()).count();

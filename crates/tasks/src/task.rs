@@ -26,6 +26,7 @@ use gossip_core::{Identity, Instant, NodeId};
 use crate::extras::Extras;
 use crate::replica::synced::{Missing, Synced};
 use crate::rules::claims::{Claim, Claims};
+use crate::rules::holders::Holders;
 use crate::size::{LARGE, accounted_bytes};
 use crate::trust::Verdict;
 
@@ -88,6 +89,8 @@ impl fmt::Display for TaskId {
 }
 
 /// A kind of work, such as `ocr`: up to 32 letters, digits, dots, hyphens and underscores.
+///
+/// A name of 33 to 255 letters is parsed to its first 23, a hyphen, and its 32-bit FNV-1a hash in hexadecimal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Skill(Arc<str>);
 
@@ -97,7 +100,7 @@ pub struct InvalidSkill;
 
 impl fmt::Display for InvalidSkill {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a skill is a word of up to 32 letters, digits, dots, hyphens and underscores")
+        f.write_str("a skill is a word of up to 255 letters, digits, dots, hyphens and underscores")
     }
 }
 
@@ -107,7 +110,15 @@ impl FromStr for Skill {
     type Err = InvalidSkill;
 
     fn from_str(text: &str) -> Result<Self, InvalidSkill> {
-        if is_valid_skill_name(text) { Ok(Self(text.into())) } else { Err(InvalidSkill) }
+        if is_valid_skill_name(text) {
+            return Ok(Self(text.into()));
+        }
+        if !(33..=255).contains(&text.len()) || !text.bytes().all(is_skill_letter) {
+            return Err(InvalidSkill);
+        }
+        // Released members read 32 letters. All versions must shorten a name alike.
+        let hash = text.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+        Ok(Self(alloc::format!("{}-{hash:08x}", &text[..23]).into()))
     }
 }
 
@@ -130,7 +141,11 @@ impl Skill {
 }
 
 fn is_valid_skill_name(text: &str) -> bool {
-    (1..=32).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+    (1..=32).contains(&text.len()) && text.bytes().all(is_skill_letter)
+}
+
+fn is_skill_letter(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b".-_".contains(&byte)
 }
 
 impl Deref for Skill {
@@ -280,8 +295,10 @@ pub struct Record {
     /// The size of a minority in which this member has forgotten others that may own the task, or 0. It is saved, but
     /// not replicated.
     pub(crate) disputed_among: u16,
-    /// Whether a member that is no keeper in this member's view may have a copy.
-    pub(crate) may_have_other_owner: bool,
+    /// The members that may have a copy. It is empty once the task has ended.
+    pub(crate) holders: Holders,
+    /// Whether the process of its last run has crashed. Only the owner knows that.
+    pub(crate) has_crashed: bool,
     /// How long before this member's clock started the task was submitted. Zero unless `submitted` is zero.
     pub(crate) submitted_before: Duration,
     /// How long before this member's clock started the task ended. Zero unless `since` is zero.
@@ -361,7 +378,8 @@ impl Record {
             adoption: Adoption::Impossible,
             is_unconfirmed: false,
             disputed_among: 0,
-            may_have_other_owner: true,
+            holders: Holders::default(),
+            has_crashed: false,
             submitted_before: Duration::ZERO,
             ended_before: Duration::ZERO,
             is_hidden_from_legacy_peers: false,
@@ -453,6 +471,11 @@ impl Record {
         if let State::Ended { result, .. } = &self.state { result.len() } else { 0 }
     }
 
+    /// The length of the input and the result together.
+    pub(crate) fn body_len(&self) -> usize {
+        self.task.payload.len() + self.result_len()
+    }
+
     /// Memory that the record takes, in bytes.
     pub(crate) fn size(&self) -> usize {
         RECORD_OVERHEAD_BYTES
@@ -476,7 +499,11 @@ mod tests {
         for valid in ["ocr", "gpu-2.1_x"] {
             assert_eq!(valid.parse::<Skill>().as_deref(), Ok(valid));
         }
-        for invalid in ["", "two words", "a,b", "\u{1b}[2J", "é", &"x".repeat(33)] {
+        assert_eq!(
+            "send_subscription_renewal_reminder".parse::<Skill>().as_deref(),
+            Ok("send_subscription_renew-ecec217d")
+        );
+        for invalid in ["", "two words", "a,b", "\u{1b}[2J", "é", &"x".repeat(256)] {
             assert_eq!(invalid.parse::<Skill>(), Err(InvalidSkill), "{invalid:?}");
         }
     }

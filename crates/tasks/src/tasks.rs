@@ -167,7 +167,7 @@ impl Tasks {
 
     /// Returns the memory that tasks use at this member, in bytes.
     pub fn bytes(&self) -> usize {
-        self.store.bytes() + self.bytes_in_transit()
+        self.store.bytes() + self.store.receipts.bytes + self.bytes_in_transit()
     }
 
     /// Returns the statistics since this state machine was created.

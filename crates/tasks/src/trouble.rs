@@ -48,6 +48,15 @@ pub enum Trouble {
         /// When the first of them was held.
         since: Instant,
     },
+    /// Ended tasks did not fit into the memory for their usual time.
+    Dropped {
+        /// Number of tasks that have left a [receipt](Tasks::receipt).
+        results: usize,
+        /// Number of tasks that were forgotten, with their idempotency keys.
+        tasks: usize,
+        /// When the first of them was dropped.
+        since: Instant,
+    },
 }
 
 impl Trouble {
@@ -57,6 +66,7 @@ impl Trouble {
             Self::UnreachableWorker { since, .. }
             | Self::TooFewCopies { since, .. }
             | Self::NoWorker { since, .. }
+            | Self::Dropped { since, .. }
             | Self::Held { since, .. } => *since,
         }
     }

@@ -14,8 +14,8 @@ use crate::tasks::Tasks;
 use crate::wire::Message;
 
 /// Version of the protocol. Version 2 has extras, long messages and parts of results. Version 3 has claims, and ranks
-/// ends by their outcome.
-pub(crate) const VERSION: u8 = 3;
+/// ends by their outcome. Version 4 has holders, receipts, priorities in offers, and marks tasks that have crashed.
+pub(crate) const VERSION: u8 = 4;
 /// Added to the version by a member that drains. Version 0.1.2 reads the sum as a later version.
 const DRAINS: u8 = 0x80;
 /// Added by a member that may have to refuse copies.
@@ -77,6 +77,11 @@ impl Greetings {
         self.versions.get(&member).is_some_and(|version| *version < 3)
     }
 
+    /// Notes that a member has sent a message that only the current version has.
+    pub(crate) fn note_current(&mut self, member: NodeId) {
+        self.versions.entry(member).or_insert(VERSION);
+    }
+
     /// Whether a member may refuse a copy after its transport has acknowledged it.
     pub(crate) fn is_short_of_memory(&self, member: NodeId) -> bool {
         self.short.contains(&member)
@@ -119,6 +124,11 @@ impl Tasks {
             self.ask_version(member);
         }
         version
+    }
+
+    /// Whether a member is known to have this version or a later one. It is asked if that is not known.
+    pub(crate) fn is_current(&mut self, member: NodeId) -> bool {
+        self.version(member).is_some_and(|version| version >= VERSION)
     }
 
     pub(crate) fn ask_version(&mut self, member: NodeId) {

@@ -16,8 +16,10 @@ use crate::extras::Extras;
 use crate::links::outbox::{DueReport, ReportKey, SEND_RETRY_DELAY, Sent, large_bytes};
 use crate::owner::starts::GiveFailure;
 use crate::replica::copies::CopyResponse;
+use crate::rules::holders::Holders;
 use crate::task::{Outcome, Record, Skill, State, TaskId};
 use crate::tasks::{PORT, Tasks};
+use crate::wire::Offer;
 use crate::wire::{COPIES, Message, REPORTS, Report, ReportKind, Writer};
 
 /// How long a report waits before it is sent again, after any failure other than a timeout.
@@ -281,6 +283,13 @@ impl Tasks {
             self.send_marks(to, &[mark]);
         }
 
+        if self.receipt(id).is_some() {
+            if self.version(to).is_none() {
+                self.greetings.hold_copy(to, id);
+            }
+            return self.is_current(to).then(|| self.receipt(id).cloned()).flatten();
+        }
+
         // Every protocol version can read a record without extras. A submission also has to know the peer's memory.
         let record = self.store.get(id)?;
         let is_plain = record.extras.as_bytes().is_empty() && !record.has_notes() && !self.owner.is_pending(id);
@@ -288,6 +297,9 @@ impl Tasks {
 
         // Releases up to 0.1.2 may have forgotten that the task of an old copy is done, and would run it again.
         let is_legacy_peer = !self.cluster.has_site(to);
+        if version.is_some() {
+            self.add_holder(id, to);
+        }
         let record = self.store.get_mut_unindexed(id)?;
         if record.is_hidden_from_legacy_peers && record.is_from_disk && is_legacy_peer {
             return None;
@@ -301,6 +313,7 @@ impl Tasks {
             Some(1) if record.extras.are_required() => self.on_copy_response(to, id, CopyResponse::Refused),
             Some(1) => return Some(Record { extras: Extras::default(), ..record.without_notes() }),
             Some(2) => return Some(record.without_notes()),
+            Some(3) => return Some(Record { holders: Holders::default(), ..record.clone() }),
             Some(_) => return Some(record.clone()),
         }
         None
@@ -393,7 +406,7 @@ impl Tasks {
     fn on_give_undelivered(&mut self, to: NodeId, skill: &Skill, tasks: Vec<(TaskId, u32)>, failure: Failure) {
         if matches!(failure, Failure::TooLarge | Failure::NoRoom | Failure::Unsent) {
             // The worker reserves its slots until it gets a response, so send an empty one.
-            let empty_response = Message::Give { skill: skill.clone(), more: false, tasks: Vec::new() };
+            let empty_response = Message::Give { skill: skill.clone(), more: Offer::Withdrawn, tasks: Vec::new() };
             self.queue_message(to, &empty_response, Sent::FireAndForget);
         }
         self.owner.forget_offer(to, skill);

@@ -8,14 +8,15 @@ use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::links::outbox::Sent;
 use crate::rules::claims::{Claim, Claims};
+use crate::rules::holders::Holders;
 use crate::task::{Record, TaskId};
 use crate::tasks::Tasks;
-use crate::wire::Message;
+use crate::wire::{Claimed, Message};
 
 /// Time after which a start no longer waits for a live replica, if another one has confirmed the claim.
 const SILENCE: Duration = Duration::from_secs(5);
 /// Maximum length of a task in [`Message::Claims`] without its claims, and with a share of the message's header.
-const ITEM_OVERHEAD: usize = 42;
+const ITEM_OVERHEAD: usize = 44;
 
 /// The calls by which `gossip-member` takes part.
 #[doc(hidden)]
@@ -91,6 +92,7 @@ impl Tasks {
         let replicas = || keepers.iter().skip(1).map(|keeper| keeper.id);
         replicas().for_each(|replica| _ = self.version(replica));
         let record = self.store.get(id)?;
+        let needs_all_holders = !self.owner.authority.wins_count(self.title(id), record);
         let starts = &mut self.owner.starts;
         let start = starts.by_task.get_mut(&id)?;
 
@@ -110,24 +112,48 @@ impl Tasks {
                 ask(replica);
             }
             starts.silent.extend(is_silent.then_some(replica));
-            is_recorded &= has_witness && starts.silent.contains(&replica);
+            is_recorded &= has_witness && starts.silent.contains(&replica) && !needs_all_holders;
+        }
+
+        let is_keeper = |holder: &NodeId| keepers.iter().any(|keeper| keeper.id == *holder);
+        for holder in record.holders.iter().map(|it| it.id).filter(|it| needs_all_holders && !is_keeper(it)) {
+            if start.confirmed.contains(&holder) || start.without_copy.contains(&holder) {
+                continue;
+            }
+            if !start.asked.contains(&holder) {
+                start.asked.push(holder);
+                ask(holder);
+            }
+            is_recorded = false;
         }
         is_recorded.then_some(record.starts.saturating_add(1))
     }
 
     fn send_claims(&mut self, to: NodeId, is_response: bool, ids: Vec<TaskId>) {
-        let with_claims = |id| Some((id, self.store.get(id)?.claims.clone()?));
-        let tasks: Vec<(TaskId, Claims)> = ids.into_iter().filter_map(with_claims).collect();
-        let longest = tasks.iter().map(|(_, claims)| claims.encode().len()).max().unwrap_or(0);
+        let lists_holders = self.is_current(to);
+        let claimed = |id| {
+            let record = self.store.get(id)?;
+            let holders = if lists_holders { record.holders.clone() } else { Holders::default() };
+            Some(Claimed { id, claims: record.claims.clone()?, holders })
+        };
+        let tasks: Vec<Claimed> = ids.into_iter().filter_map(claimed).collect();
+        let longest = tasks.iter().map(|it| it.claims.encode().len() + it.holders.encode().len()).max().unwrap_or(0);
         for tasks in tasks.chunks((self.lanes.datagram / (ITEM_OVERHEAD + longest)).max(1)) {
             self.queue_message(to, &Message::Claims { is_response, tasks: tasks.into() }, Sent::FireAndForget);
         }
     }
 
     /// Merges the claims of a peer. An owner that learns of a rival's claim withdraws its own.
-    pub(crate) fn handle_claims(&mut self, from: NodeId, is_response: bool, tasks: Vec<(TaskId, Claims)>) {
+    pub(crate) fn handle_claims(&mut self, from: NodeId, is_response: bool, tasks: Vec<Claimed>) {
         self.owner.starts.silent.remove(&from);
-        for (id, claims) in tasks {
+        for Claimed { id, claims, holders } in tasks {
+            if is_response && claims == Claims::default() {
+                self.handle_missing_copy(from, id);
+                continue;
+            }
+            if !holders.is_empty() {
+                self.greetings.note_current(from);
+            }
             let record = match self.store.get(id) {
                 Some(record) if !record.has_ended() => record.clone(),
                 _ if is_response => continue,
@@ -136,12 +162,12 @@ impl Tasks {
                     continue;
                 }
                 None => {
-                    self.queue_message(from, &Message::Want(id), Sent::FireAndForget);
+                    self.report_missing_copy(from, id);
                     continue;
                 }
             };
             let has_own_claim = claims.open().any(|claim| Some(claim) == record.own_claim);
-            let is_new = self.merge_record(id, Record { claims: Some(claims), ..record });
+            let is_new = self.merge_record(id, Record { claims: Some(claims), holders, ..record });
 
             if !is_response {
                 if is_new || !self.owner.starts.responses.contains_key(&(from, id)) {
@@ -151,6 +177,26 @@ impl Tasks {
                 start.confirmed.retain(|replica| *replica != from);
                 start.confirmed.push(from);
             }
+        }
+    }
+
+    /// Responds to a claim on a task that this member does not have.
+    fn report_missing_copy(&mut self, owner: NodeId, id: TaskId) {
+        if let Some(mark) = self.mark_of(id) {
+            return self.send_marks(owner, &[mark]);
+        }
+        let nothing = Claimed { id, claims: Claims::default(), holders: Holders::default() };
+        let response = Message::Claims { is_response: true, tasks: [nothing].into() };
+        let response = if self.is_current(owner) { response } else { Message::Want(id) };
+        self.queue_message(owner, &response, Sent::FireAndForget);
+    }
+
+    /// Only a keeper needs the copy that it lacks.
+    fn handle_missing_copy(&mut self, member: NodeId, id: TaskId) {
+        if self.cluster.replica_set(id.origin.id).iter().any(|keeper| keeper.id == member) {
+            self.outbox.queue_copies(member, [id]);
+        } else if let Some(start) = self.owner.starts.by_task.get_mut(&id) {
+            start.without_copy.insert(member);
         }
     }
 }

@@ -31,7 +31,9 @@ impl Tasks {
     }
 
     pub(super) fn title(&self, id: TaskId) -> Title {
-        if id.origin.id == self.me.id { Title::Origin } else { Title::StandIn }
+        let is_heard = |holder: Identity| holder == self.me || self.cluster.remembers(holder);
+        let hears_all_holders = self.store.get(id).is_some_and(|record| record.holders.iter().all(is_heard));
+        Title { is_origin: id.origin.id == self.me.id, hears_all_holders }
     }
 
     pub(super) fn may_start(&self, id: TaskId) -> bool {
@@ -51,7 +53,7 @@ impl Tasks {
         let has_word = |record: &Record| {
             record.permit == Permit::Asked || record.worker().is_some_and(|it| self.cluster.is_live_generation(it))
         };
-        if self.title(id) == Title::StandIn && !self.store.get(id).is_some_and(has_word) {
+        if !self.title(id).is_origin && !self.store.get(id).is_some_and(has_word) {
             self.owner.recovery.compare_once(id);
             if self.defer_if_restored(id) {
                 return self.dequeue(id);
@@ -87,7 +89,7 @@ impl Tasks {
         }
     }
 
-    fn unfinished_tasks(&self, is_chosen: impl Fn(&Record) -> bool) -> Vec<TaskId> {
+    pub(crate) fn unfinished_tasks(&self, is_chosen: impl Fn(&Record) -> bool) -> Vec<TaskId> {
         self.store.iter().filter(|(_, record)| !record.has_ended() && is_chosen(record)).map(|(id, _)| id).collect()
     }
 
@@ -135,8 +137,9 @@ impl Tasks {
         if self.owner.review_at.take_if(|at| *at <= self.now).is_none() {
             return;
         }
-        let is_doubted = |id: TaskId| self.store.get(id).is_some_and(|record| self.owner.authority.doubts(record));
-        self.owner.failures_in_doubt.retain(|id, _| is_doubted(*id));
+        let mut failures = core::mem::take(&mut self.owner.failures_in_doubt);
+        failures.retain(|id, _| self.store.get(*id).is_some_and(|it| self.owner.authority.doubts(self.title(*id), it)));
+        self.owner.failures_in_doubt = failures;
         self.owner.held.retain(|id, _| self.store.owns(id.origin));
         let is_allowed = |id, step| match step {
             Hold::Start => self.may_start(id),

@@ -17,6 +17,7 @@ mod probes;
 mod queue;
 pub(crate) mod recovery;
 mod reports;
+mod resubmitting;
 mod retries;
 pub(crate) mod routing;
 pub(crate) mod starts;
@@ -41,6 +42,7 @@ use crate::links::outbox::Sent;
 use crate::news::News;
 use crate::owner::evidence::RunOutcome;
 use crate::rules::authority::Authority;
+use crate::rules::holders::Holders;
 use crate::size::accounted_bytes;
 use crate::task::{Moment, Outcome, Record, Skill, State, TaskId};
 use crate::tasks::Tasks;
@@ -108,6 +110,8 @@ pub(crate) struct Owner {
     /// The limit of [`Tasks::set_max_delayed`], if it was called.
     max_delayed: Option<usize>,
     rests: Rests,
+    /// The workers whose last request has ruled out tasks that have crashed.
+    refusing_crashed: BTreeSet<NodeId>,
     /// The statistics of each worker's runs.
     evidence: BTreeMap<NodeId, Evidence>,
     /// The live workers that do not acknowledge messages, and since when.
@@ -180,8 +184,13 @@ impl Owner {
 
     pub(crate) fn retain_members(&mut self, is_known: impl Fn(&NodeId) -> bool) {
         self.starts.silent.retain(&is_known);
+        self.refusing_crashed.retain(&is_known);
         self.evidence.retain(|id, _| is_known(id));
         self.rests.retain_members(is_known);
+    }
+
+    pub(crate) fn note_request(&mut self, worker: NodeId, refuses_crashed: bool) {
+        _ = if refuses_crashed { self.refusing_crashed.insert(worker) } else { self.refusing_crashed.remove(&worker) };
     }
 
     pub(crate) fn mark_reachable(&mut self, worker: NodeId) {
@@ -296,6 +305,7 @@ impl Tasks {
             record.state = end;
             record.is_decided_by_origin = is_decided_by_origin;
             record.set_state_changed_at(ended_at);
+            record.holders = Holders::default();
             record.progress = None;
             if record.outcome() == Some(Outcome::Done) {
                 record.task.payload = [][..].into();

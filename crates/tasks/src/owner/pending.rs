@@ -32,6 +32,8 @@ pub(super) struct Start {
     pub(super) asked: Vec<NodeId>,
     /// The replicas that have saved the claim, and know no rival.
     pub(super) confirmed: Vec<NodeId>,
+    /// The former keepers that have dropped their copy.
+    pub(super) without_copy: BTreeSet<NodeId>,
 }
 
 /// Counts the batches of changes for the disk.

@@ -37,8 +37,8 @@ type Lines = BTreeMap<Option<NodeId>, BTreeSet<Place>>;
 pub(crate) struct Queue {
     /// The waiting tasks, grouped by their audience. `None` stands for all workers that have the skill.
     waiting: BTreeMap<Option<Audience>, Lines>,
-    /// The workers that have an offer, and since when.
-    offered: BTreeMap<NodeId, Instant>,
+    /// The workers that have an offer, with its time and its priority.
+    offered: BTreeMap<NodeId, (Instant, u8)>,
     /// The number of offers that the next flush should send.
     due_offer_count: usize,
     /// When the next round of offers is due.
@@ -115,7 +115,7 @@ impl Queue {
             self.next_round_at = None;
             self.last_round_size = (self.last_round_size * 2).clamp(2 * INITIAL_OFFERS, MAX_OFFERS);
             self.due_offer_count = self.due_offer_count.max(self.last_round_size);
-            self.offered.retain(|_, since| *since + OFFER_LIFETIME > now);
+            self.offered.retain(|_, (since, _)| *since + OFFER_LIFETIME > now);
         }
         self.next_round_at.get_or_insert(now + ROUND_INTERVAL);
         core::mem::take(&mut self.due_offer_count)
@@ -125,9 +125,16 @@ impl Queue {
         self.next_round_at
     }
 
-    /// Records that `worker` has an offer. Returns whether it had none before.
-    pub(crate) fn mark_offered(&mut self, worker: NodeId, now: Instant) -> bool {
-        self.offered.insert(worker, now).is_none()
+    pub(crate) fn mark_offered(&mut self, worker: NodeId, now: Instant, priority: u8) {
+        self.offered.insert(worker, (now, priority));
+    }
+
+    /// The workers whose offer may name a wrong priority, each with that priority.
+    pub(crate) fn offers_to_review(&self) -> impl Iterator<Item = (NodeId, u8)> {
+        let mut first_places = self.waiting.values().flat_map(Lines::values).filter_map(BTreeSet::first);
+        let has_priorities = first_places.any(|(Reverse(priority), ..)| *priority > 0);
+        let offers = self.offered.iter().map(|(worker, (_, priority))| (*worker, *priority));
+        offers.filter(move |(_, priority)| has_priorities || *priority > 0)
     }
 
     pub(crate) fn is_offered(&self, worker: NodeId) -> bool {
@@ -139,7 +146,7 @@ impl Queue {
     }
 
     /// Removes and returns the workers that have an offer.
-    pub(crate) fn take_offered(&mut self) -> BTreeMap<NodeId, Instant> {
+    pub(crate) fn take_offered(&mut self) -> BTreeMap<NodeId, (Instant, u8)> {
         core::mem::take(&mut self.offered)
     }
 }

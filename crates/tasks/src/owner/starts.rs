@@ -4,6 +4,7 @@
 //! assignment is a start, and counts as one of the task's tries. Some tasks need a [permit](super::permits) first.
 
 use alloc::vec::Vec;
+use core::mem::take;
 use core::time::Duration;
 
 use gossip_core::{Identity, NodeId};
@@ -17,8 +18,7 @@ use crate::owner::evidence::{Evidence, RunOutcome};
 use crate::size::LARGE;
 use crate::task::{Adoption, Permit, Record, Skill, State, Task, TaskId};
 use crate::tasks::Tasks;
-use crate::wire::{GIVE_HEADER, Given, Message, given_len};
-use crate::worker::slots::Offer;
+use crate::wire::{GIVE_HEADER, Given, Message, Offer, given_len};
 
 /// The known state of a worker after a task could not be handed to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,11 +63,20 @@ impl Tasks {
         let room = if worker == self.me.id { usize::MAX } else { self.lanes.room(worker) };
         let mut free_bytes = room.saturating_sub(GIVE_HEADER);
         let mut may_ask = true;
+        // The mark of a task that has crashed needs the worker's version.
+        let has_crashed = self.next_eligible_task(worker, skill, |record| record.has_crashed).is_some();
+        let mut refuses_crashed =
+            self.owner.refusing_crashed.contains(&worker) || has_crashed && self.version(worker).is_none();
+        let mut priority = 0;
         while tasks.len() < usize::from(slots) {
-            let is_assignable =
-                |record: &Record| self.can_receive_input(worker, record) && (may_ask || !record.lacks_permit());
+            let is_assignable = |record: &Record| {
+                self.can_receive_input(worker, record)
+                    && (may_ask || !record.lacks_permit())
+                    && !(refuses_crashed && record.has_crashed)
+            };
             let Some(id) = self.next_eligible_task(worker, skill, is_assignable) else { break };
-            let Some(record) = self.store.get(id) else { break };
+            // Another owner may have tasks that rank between the two priorities.
+            let Some(record) = self.store.get(id).filter(|record| record.task.priority >= priority) else { break };
             let len = given_len(&record.task) + skill.len();
             if !tasks.is_empty() && len > free_bytes {
                 self.want_frames(worker);
@@ -80,6 +89,10 @@ impl Tasks {
 
             let lacks_permit = record.lacks_permit();
             let is_slow = lacks_permit && self.are_permits_overdue_for(record);
+            if !is_slow {
+                priority = record.task.priority;
+                refuses_crashed |= record.has_crashed;
+            }
             self.dequeue(id);
             if lacks_permit {
                 self.ask_for_permit(id);
@@ -127,6 +140,7 @@ impl Tasks {
         }
 
         let now = self.now;
+        let has_crashed = self.store.get(id)?.has_crashed && self.is_current(worker.id);
         let adoption = if self.cluster.adopts(worker.id) { Adoption::Possible } else { Adoption::Impossible };
         self.store.change(id, |record| {
             record.starts = record.starts.saturating_add(1);
@@ -134,7 +148,7 @@ impl Tasks {
             record.since = now;
             record.adoption = adoption;
             record.is_unconfirmed = false;
-            Given { id, start: record.starts, task: Task { skill: skill.clone(), ..record.task.clone() } }
+            Given { id, start: record.starts, has_crashed, task: Task { skill: skill.clone(), ..record.task.clone() } }
         })
     }
 
@@ -143,23 +157,27 @@ impl Tasks {
         let tasks: Vec<Given> = request.tasks.iter().filter_map(|id| self.assign(*id, &request)).collect();
         let has_found_tasks = !request.tasks.is_empty();
         let Request { worker, skill, .. } = request;
+        let priority = self.offered_priority(worker.id, &skill);
+        let offer = if has_found_tasks { Offer::Available(priority) } else { Offer::Withdrawn };
         if worker.id == self.me.id {
-            return self.handle_give(worker, &skill, Offer::from_flag(has_found_tasks), tasks);
+            return self.handle_give(worker, &skill, offer, tasks);
         }
 
-        let has_waiting_tasks = self.next_eligible_task(worker.id, &skill, |_| true).is_some();
+        let takes_crashed = !self.owner.refusing_crashed.contains(&worker.id);
+        let has_waiting_tasks =
+            self.next_eligible_task(worker.id, &skill, |it| takes_crashed || !it.has_crashed).is_some();
         let is_backed_off = self.is_backed_off(worker.id, &skill);
         if let Some(queue) = self.owner.queues.get_mut(&skill) {
             // A worker that got nothing because of a missing permit also counts as having an offer. So it does not get
             // a new one at once. A worker that is backed off needs one when that ends.
             if has_waiting_tasks && !is_backed_off {
-                queue.mark_offered(worker.id, self.now);
+                queue.mark_offered(worker.id, self.now, priority);
             } else {
                 queue.forget(worker.id);
             }
         }
 
-        let more = has_waiting_tasks && has_found_tasks;
+        let more = if has_waiting_tasks { offer } else { Offer::Withdrawn };
         let sent = Sent::Give(skill.clone(), tasks.iter().map(|given| (given.id, given.start)).collect());
         match &tasks[..] {
             [given] if given.task.payload.len() > LARGE => {
@@ -250,6 +268,10 @@ impl Tasks {
             let skill = &record.task.skill;
             self.owner.rests.learn(self.now, worker, skill, outcome, record.starts);
             evidence.note_rest(self.owner.rests.until(worker, skill));
+        }
+        // The worker's process can now take the next task that has crashed.
+        if outcome != RunOutcome::Lost && self.store.get_mut_unindexed(id).is_some_and(|it| take(&mut it.has_crashed)) {
+            self.send_offers_to(worker);
         }
     }
 }

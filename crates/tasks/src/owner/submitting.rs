@@ -54,7 +54,7 @@ impl Tasks {
         extras: Extras,
     ) -> Result<TaskId, SubmitError> {
         if let Some(id) = self.earlier_task(&task, &extras) {
-            if self.store.get(id).is_some_and(|earlier| earlier.task.skill != task.skill) {
+            if self.get_or_receipt(id).is_some_and(|earlier| earlier.task.skill != task.skill) {
                 return Err(SubmitError::KeyInUse { by: id });
             }
             self.repeat_past_events(id);
@@ -111,7 +111,7 @@ impl Tasks {
         if !self.owner.is_pending(id) {
             self.news.push_back(News::Kept(id));
         }
-        if self.store.get(id).is_some_and(Record::has_ended) {
+        if self.get_or_receipt(id).is_some_and(Record::has_ended) {
             self.news.push_back(News::Ended(id));
         }
     }
@@ -125,10 +125,11 @@ impl Tasks {
         self.ensure_local_log();
 
         // A task expires if it waits too long for a worker. That wait counts from the end of its start delay.
-        let mut record = Record { extras, may_have_other_owner: false, ..Record::new(task, now) };
+        let mut record = Record { extras, ..Record::new(task, now) };
         record.expiry = record.expiry.map(|expiry| expiry + record.extras.delay());
 
         let keepers = self.cluster.replica_set(self.me.id);
+        record.holders.add(keepers.iter().copied());
         for replica in keepers.iter().filter(|keeper| keeper.id != self.me.id) {
             record.mark_copy_missing(replica.id, now, MissingReason::InFlight);
         }
@@ -186,7 +187,9 @@ impl Tasks {
 
     /// Returns the task that was submitted at this member with the idempotency key in `extras`, if there is one.
     pub fn duplicate_of(&self, extras: &Extras) -> Option<TaskId> {
-        self.store.find_by_idempotency_key(self.me.id, extras.idempotency_key()?)
+        let id = self.store.find_by_idempotency_key(self.me.id, extras.idempotency_key()?)?;
+        let wants_new_run = !extras.has_generated_key() && self.receipt(id).is_some_and(Record::may_run_anew);
+        (!wants_new_run).then_some(id)
     }
 
     /// Returns the task that a submission would repeat. That is [`Tasks::duplicate_of`]. For a task that must start once in
@@ -210,7 +213,7 @@ impl Tasks {
     /// As [`Tasks::cluster_key`], but the hash also takes the task's needs. The two differ even if there are no needs.
     #[doc(hidden)]
     pub fn cluster_key_with_needs(&self, id: TaskId) -> Option<u128> {
-        self.store.get(id).and_then(|record| cluster_key_with_needs(&record.task, &record.extras))
+        self.get_or_receipt(id).and_then(|record| cluster_key_with_needs(&record.task, &record.extras))
     }
 
     /// Whether a task has [needs](crate::Needs).

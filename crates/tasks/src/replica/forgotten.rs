@@ -44,6 +44,7 @@ impl Tasks {
             if before.is_empty() || before.contains(&self.me) || keepers.contains(&self.me) {
                 for keeper in keepers.iter().filter(|keeper| keeper.id != self.me.id && !before.contains(keeper)) {
                     by_keeper.entry(keeper.id).or_default().extend(self.store.tombstones.marks(self.now, origin));
+                    self.store.receipts.of(origin).for_each(|id| self.outbox.queue_copies(keeper.id, [id]));
                 }
             }
         }

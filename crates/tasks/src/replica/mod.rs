@@ -13,6 +13,7 @@ pub(crate) mod copies;
 mod corrections;
 pub(crate) mod drain;
 mod forgotten;
+mod holders;
 pub(crate) mod placement;
 mod rebalance;
 pub(crate) mod synced;
@@ -140,7 +141,9 @@ impl Tasks {
         let mut refused_ids = Vec::new();
         let mut tombstones = Vec::new();
         for (id, record) in records {
-            if let Some(mark) = self.mark_superseding(id, &record) {
+            if record.is_receipt() {
+                self.store.keep_receipt(id, record);
+            } else if let Some(mark) = self.mark_superseding(id, &record) {
                 // The task has ended and its record is deleted here. The sender gets the tombstone in return.
                 tombstones.push(mark);
             } else if !self.handle_copy(from, id, record) {
@@ -158,6 +161,7 @@ impl Tasks {
         let received_state = received.state.clone();
         let mut is_new_state = true;
         let mut is_accepted = true;
+        self.add_holder(id, from);
         if let Some(local) = self.store.get_mut_unindexed(id) {
             local.is_from_disk = false;
             local.missing_copies.retain(|missing| missing.keeper != from);
@@ -229,7 +233,9 @@ impl Tasks {
     }
 
     /// Adds a record that was read from disk, or merges it with the record that a peer has sent meanwhile.
-    pub(crate) fn restore_record(&mut self, id: TaskId, record: Record) {
+    pub(crate) fn restore_record(&mut self, id: TaskId, mut record: Record) {
+        self.join_holders(&mut record);
+        self.add_holders(id, record.holders.iter());
         if let Some(local) = self.store.get(id) {
             if record.has_ended() || record.starts > local.starts {
                 self.merge_record(id, record);
@@ -255,7 +261,7 @@ impl Tasks {
     }
 
     /// Stores a peer's record of a task that has no local record. Returns false if there is no memory for it.
-    fn insert_copy(&mut self, id: TaskId, record: Record) -> bool {
+    fn insert_copy(&mut self, id: TaskId, mut record: Record) -> bool {
         // A tombstone without a record means that this member has deleted the task's result. While memory is low, the
         // copy is dropped, because storing it could evict a newer result. The exception is a copy that the application
         // has asked for. The drop does not count as a refusal.
@@ -265,6 +271,7 @@ impl Tasks {
         }
 
         self.ensure_log(id.origin);
+        self.join_holders(&mut record);
         if !self.store.insert(self.now, id, record) {
             // Refused copies must not leave empty logs behind, or a peer could fill the memory with those.
             if id.origin != self.me && self.store.logs.get(&id.origin).is_some_and(|log| log.records.is_empty()) {
@@ -284,6 +291,10 @@ impl Tasks {
 
     /// [Merges](crate::rules::merge) another record of a task into the local one. Returns whether that has changed.
     pub(crate) fn merge_record(&mut self, id: TaskId, received: Record) -> bool {
+        self.add_holders(id, received.holders.iter());
+        if let Some(retry) = received.retried_as() {
+            self.link_retry(id, retry);
+        }
         let is_owner = self.is_owner(id);
         let Some(local) = self.store.get(id) else { return false };
         let sees_worker = is_owner && local.worker().is_some_and(|worker| self.cluster.is_live_generation(worker));

@@ -28,6 +28,8 @@ pub struct Site {
     pub zone: Option<String>,
     /// Whether the member is about to leave.
     pub is_draining: bool,
+    /// The first generation of the member that had its present disk.
+    pub first_generation: Option<u64>,
 }
 
 /// A live member that can keep tasks.
@@ -106,6 +108,7 @@ mod tests {
         let mut members: Vec<_> = (0..9).map(|byte| Identity::new(NodeId::from_bytes([byte; 16]), 1)).collect();
         members.sort_by_key(|member| Reverse(rank(origin, member.id)));
         let site = |word: &str| Site {
+            first_generation: None,
             has_disk: word.starts_with('d'),
             zone: Some(word[1..2].into()),
             host: Some(word[2..3].into()),

@@ -107,9 +107,7 @@ impl Tasks {
         let before = core::mem::replace(&mut log.other_keepers, others);
         before.iter().for_each(|keeper| log.add_former_keeper(keeper.id));
         let was_steady = log.replication_settles_at.replace(now + REPLICATION_SETTLE_TIME).is_some_and(|at| at <= now);
-        let has_lost_keeper = before.iter().any(|keeper| !log.other_keepers.contains(keeper));
         for (number, record) in &mut log.records {
-            record.may_have_other_owner |= has_lost_keeper;
             // The owner has had time to send an old result to all keepers. So they need not send it to each other.
             if was_steady
                 && record.has_ended()

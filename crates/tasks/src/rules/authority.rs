@@ -1,7 +1,9 @@
 //! Decides whether an owner may start a task, or end it by a guess.
 //!
-//! An owner is *in doubt* while it is joining or in a minority. It may be the one that is cut off, and another member may
-//! own the same tasks. A task is *disputed* if the owner has it in a minority, and may be about to forget the others.
+//! An owner that hears all [holders](super::holders) of a task decides alone. Otherwise the task may have a second owner,
+//! and only a count of the members can say which of the two goes on.
+//!
+//! The owner is then *in doubt* while it is joining or in a minority. A task is *disputed* if the owner has it in a minority, and may be about to forget the others.
 //! That doubt is saved with the task, so a restart does not end it. It ends when a member is removed, or when the owner
 //! hears more members than in that minority.
 //!
@@ -20,13 +22,12 @@ const REUNION_TIME: Duration = Duration::from_secs(2);
 /// Time after its start for which a member waits for others to confirm copies from disk.
 const CONFIRMATION_TIME: Duration = Duration::from_secs(600);
 
-/// The reason why this member owns a task.
+/// This member's position as the owner of one task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Title {
-    /// The task was submitted here.
-    Origin,
-    /// This member considers the origin down or gone.
-    StandIn,
+pub(crate) struct Title {
+    /// Whether the task was submitted here. Any other owner is a *stand-in*.
+    pub(crate) is_origin: bool,
+    pub(crate) hears_all_holders: bool,
 }
 
 /// This member's view of its cluster.
@@ -52,7 +53,7 @@ pub(crate) struct Authority {
     started_at: Option<Instant>,
     /// The end of [`SETTLE_TIME`] after the last minority.
     settles_at: Instant,
-    /// When this member last met another one.
+    /// When this member last met another one, or heard that one was removed.
     met_at: Instant,
     /// When it first heard all members that it knew before its start.
     met_all_at: Option<Instant>,
@@ -124,40 +125,54 @@ impl Authority {
     /// Notes that a member which was down has left.
     pub(crate) fn on_member_removed(&mut self) {
         self.has_seen_removal = true;
+        self.met_at = self.now;
         self.isolated_since = None;
         self.forgets_among = None;
     }
 
     pub(crate) fn is_in_doubt(&self) -> bool {
-        self.view.is_joining && !self.has_seen_removal || self.view.is_in_minority || self.now < self.settles_at
+        self.is_joining() || self.view.is_in_minority || self.now < self.settles_at
     }
 
-    pub(crate) fn doubts(&self, record: &Record) -> bool {
-        self.is_in_doubt() || record.disputed_among > 0
+    fn is_joining(&self) -> bool {
+        self.view.is_joining && !self.has_seen_removal
+    }
+
+    /// Whether the task has no other owner. A holder that has just returned first gets time to send its copy.
+    fn is_sole_owner(&self, title: Title, record: &Record) -> bool {
+        let is_new = title.is_origin && !record.is_unconfirmed && record.submitted >= self.met_at;
+        let is_settled = is_new || self.met_at + SETTLE_TIME <= self.now;
+        title.hears_all_holders && is_settled && !(record.is_unconfirmed && self.is_joining())
+    }
+
+    /// Whether this member's side of a partition goes on. In an even split, that is the origin's side.
+    pub(crate) fn wins_count(&self, title: Title, record: &Record) -> bool {
+        !self.is_in_doubt() && record.disputed_among == 0 && (self.view.has_majority || title.is_origin)
+    }
+
+    pub(crate) fn doubts(&self, title: Title, record: &Record) -> bool {
+        (self.is_in_doubt() || record.disputed_among > 0) && !self.is_sole_owner(title, record)
     }
 
     pub(crate) fn may_start(&self, title: Title, record: &Record) -> bool {
-        // After a stop of all, only the member that stopped last may know of a start.
-        let has_heard_all = self.met_all_at.is_some_and(|at| at + REUNION_TIME <= self.now);
-        let may_have_started = record.records_its_start() && self.awaits_confirmation(record) && !has_heard_all;
-        if may_have_started || self.now < self.catches_up_until {
+        if self.now < self.catches_up_until {
             return false;
         }
-        // In an even split, the origin's side goes on.
-        if !self.doubts(record) && (self.view.has_majority || title == Title::Origin) {
+        if self.is_sole_owner(title, record) {
             return true;
         }
-        match title {
-            Title::Origin => {
-                let may_start_elsewhere = record.records_its_start() && record.may_have_other_owner;
-                let relies_on_date = self.awaits_confirmation(record) && !record.extras.delay().is_zero();
-                !may_start_elsewhere && !relies_on_date
-            }
-            Title::StandIn if self.awaits_confirmation(record) || self.now < self.met_at + REUNION_TIME => false,
-            // The committee settles an even split.
-            Title::StandIn if record.task.needs_permit => !self.doubts(record),
-            Title::StandIn => record.task.is_repeatable(),
+        if record.records_its_start() {
+            // After a stop of all, only the member that stopped last may know of a start.
+            let has_heard_all = self.met_all_at.is_some_and(|at| at + REUNION_TIME <= self.now);
+            return self.wins_count(title, record) && (has_heard_all || !self.awaits_confirmation(record));
         }
+        // The task may start twice, or its permit prevents that. It only waits for news of a cancellation or of the date.
+        let may_be_outdated = if title.is_origin {
+            self.awaits_confirmation(record) && !record.extras.delay().is_zero()
+        } else {
+            self.awaits_confirmation(record) || self.now < self.met_at + REUNION_TIME
+        };
+        !may_be_outdated || self.wins_count(title, record)
     }
 
     pub(crate) fn may_guess(&self, title: Title, record: &Record) -> bool {
@@ -166,13 +181,13 @@ impl Authority {
         }
         // The worker may be among the members that are just returning.
         let is_reuniting = self.is_in_doubt() && self.now < self.met_at + SETTLE_TIME;
-        let knows_best = title == Title::Origin && !self.awaits_confirmation(record) && !is_reuniting;
-        knows_best || !self.doubts(record) && !self.view.has_suspects
+        let knows_best = title.is_origin && !self.awaits_confirmation(record) && !is_reuniting;
+        knows_best || !self.doubts(title, record) && !self.view.has_suspects
     }
 
     /// Whether a failed run uses up a try at all members. A run that no other member can have repeated always does.
     pub(crate) fn counts_failure(&self, title: Title, record: &Record) -> bool {
-        title == Title::Origin || !self.doubts(record) || !record.task.is_repeatable()
+        title.is_origin || !self.doubts(title, record) || !record.task.is_repeatable()
     }
 
     fn awaits_confirmation(&self, record: &Record) -> bool {

@@ -2,6 +2,9 @@
 
 pub(crate) mod authority;
 pub(crate) mod claims;
+pub(crate) mod holders;
 pub(crate) mod merge;
+#[cfg(test)]
+mod model;
 #[cfg(test)]
 mod tests;

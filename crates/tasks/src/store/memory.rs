@@ -3,6 +3,8 @@
 
 use core::time::Duration;
 
+use gossip_core::Instant;
+
 use crate::size::{LARGE, WEIGHT, accounted_bytes};
 use crate::task::TaskId;
 use crate::tasks::Tasks;
@@ -10,7 +12,7 @@ use crate::tasks::Tasks;
 /// More than the copies that one owner has in flight.
 const MIN_RESERVE: usize = 8 << 20;
 /// Time for which the origin keeps a result although large data needs its room, so that the submitter can take it.
-const FRESH: Duration = Duration::from_secs(2);
+pub(super) const FRESH: Duration = Duration::from_secs(2);
 
 impl Tasks {
     /// The longest input or result that fits into a quarter of the memory.
@@ -76,19 +78,21 @@ impl Tasks {
         needed.saturating_add(self.store.bytes() - self.store.ended_bytes()) <= share && self.forget_results(needed)
     }
 
-    /// Forgets the oldest results that nobody waits for, until `needed` bytes and a quarter of the memory are free.
+    /// Drops results that nobody waits for, until `needed` bytes and a quarter of the memory are free.
     /// Returns whether the bytes are.
     fn forget_results(&mut self, needed: usize) -> bool {
-        while self.store.bytes().saturating_add(needed) > self.config.max_bytes / 4 * 3 {
-            let is_fresh = |id: TaskId| {
-                id.origin.id == self.me.id && self.store.get(id).is_some_and(|it| it.since + FRESH > self.now)
-            };
-            // A keeper that misses the end would keep the task open.
-            let is_awaited = |id| is_fresh(id) || self.transfers.is_copying(id) || self.outbox.is_copying(id);
-            let Some(oldest) = self.store.ended().find(|id| !is_awaited(*id)) else { break };
-            self.store.forget_result(self.now, oldest);
+        // A keeper that misses the end would keep the task open.
+        let is_awaited = |id: TaskId, ended_at: Instant| {
+            let is_fresh = id.origin.id == self.me.id && ended_at + FRESH > self.now;
+            is_fresh || self.transfers.is_copying(id) || self.outbox.is_copying(id)
+        };
+        loop {
+            let wanted = (self.store.bytes() + self.store.receipts.bytes).saturating_add(needed);
+            let fits = wanted <= self.config.max_bytes;
+            if wanted <= self.config.max_bytes / 4 * 3 || !self.store.evict(self.now, !fits, is_awaited) {
+                return fits;
+            }
         }
-        self.store.bytes().saturating_add(needed) <= self.config.max_bytes
     }
 
     /// Memory of large data outside the records: on its way, at workers, and in parts of results.

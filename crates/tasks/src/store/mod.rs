@@ -10,15 +10,19 @@
 mod check;
 pub(crate) mod ends;
 pub(crate) mod memory;
+pub(crate) mod receipts;
 pub(crate) mod save;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use core::time::Duration;
 
 use gossip_core::{Identity, Instant, NodeId};
 
 use self::ends::{Ends, KEEP_ENDS, Mark};
+use self::memory::FRESH;
+use self::receipts::Receipts;
 use crate::replica::synced::Synced;
 use crate::task::{Moment, Outcome, Record, State, TaskId};
 
@@ -26,8 +30,18 @@ use crate::task::{Moment, Outcome, Record, State, TaskId};
 const DONE_RETENTION: Duration = Duration::from_secs(3600);
 /// How long the record of a task with any other outcome is retained, so that somebody can investigate.
 const FAILED_RETENTION: Duration = Duration::from_secs(24 * 3600);
+/// A body of up to this length stays as long as its record. Dropping it would free little.
+const SHORT_BODY: usize = 1024;
 /// Maximum number of former keepers that a log remembers.
 const MAX_FORMER_KEEPERS: usize = 16;
+
+impl Record {
+    /// When the record of an ended task is deleted.
+    fn deletion_time(&self, retention_divisor: u32) -> Instant {
+        let retention = if self.outcome() == Some(Outcome::Done) { DONE_RETENTION } else { FAILED_RETENTION };
+        self.since + (retention / retention_divisor).saturating_sub(self.ended_before)
+    }
+}
 
 /// The role of this member for the tasks of one origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,8 +151,13 @@ pub(crate) struct Store {
     expiries: BTreeSet<(Instant, TaskId)>,
     /// The ended tasks, by the time at which their records are deleted.
     deletion_times: BTreeSet<(Instant, TaskId)>,
-    /// The ended tasks, by the time at which they ended. The oldest are evicted first when memory is short.
+    /// The ended tasks, by the time at which they ended.
     ended_at: BTreeSet<(Instant, TaskId)>,
+    /// The ended tasks with a longer body, in the order of their eviction: large ones by size, then the others by age.
+    bodies: BTreeSet<(Reverse<usize>, Instant, TaskId)>,
+    /// The part of `ended_bytes` that belongs to those tasks.
+    body_bytes: usize,
+    pub(crate) receipts: Receipts,
     /// The tombstones of the ended tasks whose records are deleted.
     pub(crate) tombstones: Ends,
     /// The tombstones from peers that the application has not saved yet.
@@ -164,6 +183,9 @@ impl Store {
             expiries: BTreeSet::new(),
             deletion_times: BTreeSet::new(),
             ended_at: BTreeSet::new(),
+            bodies: BTreeSet::new(),
+            body_bytes: 0,
+            receipts: Receipts::default(),
             tombstones: Ends::default(),
             unsaved_marks: Vec::new(),
             keys: BTreeMap::new(),
@@ -218,18 +240,21 @@ impl Store {
         }
     }
 
-    /// Adds a record to an existing log, and evicts the oldest ended tasks if memory is short. Returns false if the
+    /// Adds a record to an existing log, and evicts ended tasks if memory is short. Returns false if the
     /// record still does not fit.
     pub(crate) fn insert(&mut self, now: Instant, id: TaskId, record: Record) -> bool {
         let size = record.size();
-        while self.bytes + size > self.max_bytes {
-            match self.ended_at.pop_first() {
-                Some((_, oldest)) => self.forget_result(now, oldest),
-                // An unfinished task from disk was accepted earlier, so it stays even if the limit is lower now.
-                None if record.is_from_disk && !record.has_ended() => break,
-                None => return false,
+        while self.bytes + self.receipts.bytes + size > self.max_bytes {
+            if self.evict(now, true, |_, ended_at| ended_at + FRESH > now) || self.evict(now, true, |_, _| false) {
+                continue;
             }
+            // An unfinished task from disk was accepted earlier, so it stays even if the limit is lower now.
+            if record.is_from_disk && !record.has_ended() {
+                break;
+            }
+            return false;
         }
+        self.remove_receipt(id);
         let Some(log) = self.logs.get_mut(&id.origin) else { return false };
         self.keys.extend(record.extras.idempotency_key().map(|key| ((key, id.origin.id), id)));
         log.records.insert(id.number, record);
@@ -241,12 +266,16 @@ impl Store {
         self.update_indexes(id, IndexOp::Remove);
         self.saved_inputs.remove(&id);
         let record = self.logs.get_mut(&id.origin)?.records.remove(&id.number)?;
+        self.remove_key(id, &record);
+        Some(record)
+    }
+
+    fn remove_key(&mut self, id: TaskId, record: &Record) {
         if let Some(key) =
             record.extras.idempotency_key().filter(|key| self.find_by_idempotency_key(id.origin.id, *key) == Some(id))
         {
             self.keys.remove(&(key, id.origin.id));
         }
-        Some(record)
     }
 
     /// Deletes the record of an ended task, and leaves a tombstone.
@@ -286,6 +315,10 @@ impl Store {
     pub(crate) fn set_disputed_among(&mut self, id: TaskId, size: u16) {
         let Some(record) = self.get_mut_unindexed(id) else { return };
         record.disputed_among = size;
+        self.mark_unsaved(id);
+    }
+
+    pub(crate) fn mark_unsaved(&mut self, id: TaskId) {
         if let Some(unsaved) = &mut self.unsaved_ids {
             unsaved.insert(id);
         }
@@ -324,18 +357,18 @@ impl Store {
                 }
             }
             State::Running(worker) => op.apply_to_index(&mut self.running, (worker.id, id)),
-            State::Ended { outcome, .. } => {
-                let retention = if *outcome == Outcome::Done { DONE_RETENTION } else { FAILED_RETENTION };
-                let delete_at = record.since + (retention / self.retention_divisor).saturating_sub(record.ended_before);
+            State::Ended { .. } => {
                 op.apply_to_total(&mut self.ended_bytes, size);
                 op.apply_to_index(&mut self.ended_at, (record.since, id));
-                op.apply_to_index(&mut self.deletion_times, (delete_at, id));
+                op.apply_to_index(&mut self.deletion_times, (record.deletion_time(self.retention_divisor), id));
+                if record.body_len() > SHORT_BODY {
+                    let rank = Reverse(if record.is_large() { record.body_len() } else { 0 });
+                    op.apply_to_total(&mut self.body_bytes, size);
+                    op.apply_to_index(&mut self.bodies, (rank, record.since, id));
+                }
             }
         }
-
-        if let Some(unsaved) = &mut self.unsaved_ids {
-            unsaved.insert(id);
-        }
+        self.mark_unsaved(id);
     }
 
     /// Deletes a log. Records that the application has fetched since the last call stay until `next_drop_at`.
@@ -380,18 +413,16 @@ impl Store {
             self.deletion_times.pop_first();
             self.forget_result(now, id);
         }
+        while let Some((_, id)) = self.receipts.deletion_times.first().copied().filter(|(at, _)| *at <= now) {
+            self.receipts.deletion_times.pop_first();
+            self.remove_receipt(id);
+        }
         self.tombstones.forget(now);
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let first = [self.expiries.first(), self.deletion_times.first()];
+        let first = [self.expiries.first(), self.deletion_times.first(), self.receipts.deletion_times.first()];
         first.into_iter().flatten().map(|(at, _)| *at).chain(self.tombstones.poll_timeout()).min()
-    }
-
-    /// The ended tasks, the oldest first.
-    pub(crate) fn ended(&self) -> impl Iterator<Item = TaskId> + '_ {
-        // Skip ids without a record. A caller that evicts these tasks in a loop would otherwise never finish.
-        self.ended_at.iter().map(|(_, id)| *id).filter(|id| self.get(*id).is_some())
     }
 
     pub(crate) fn ended_bytes(&self) -> usize {

@@ -76,6 +76,9 @@ impl Tasks {
 
     /// Encodes the journal entry for one changed task: its record, its tombstone or its removal.
     fn encode_change(&mut self, writer: &mut Writer, now: Instant, id: TaskId) {
+        if let Some(receipt) = self.receipt(id) {
+            writer.saved_receipt(id, receipt);
+        }
         let has_large_input = self.store.get(id).is_some_and(|record| record.task.payload.len() > LARGE);
         let is_input_saved = has_large_input && !self.store.saved_inputs.insert(id);
         match self.store.get(id) {
@@ -104,6 +107,9 @@ impl Tasks {
         let tombstones = &self.store.tombstones;
         for mark in tombstones.origins().flat_map(|origin| tombstones.marks(now, origin)) {
             writer.saved_mark(&mark);
+        }
+        for (id, receipt) in self.receipts() {
+            writer.saved_receipt(id, receipt);
         }
         for (id, record) in self.store.iter() {
             writer.saved(id, Some(record));
@@ -221,6 +227,9 @@ impl Tasks {
         record.set_submitted(submitted_at.earlier(time_since_save));
         if record.has_ended() {
             record.set_state_changed_at(record.state_changed_at().earlier(age.served));
+        }
+        if record.is_receipt() {
+            return self.store.keep_receipt(id, record);
         }
 
         // After a long downtime, peers of versions up to 0.1.2 may have forgotten that the task is done. They would run

@@ -18,17 +18,18 @@ use siphasher::sip::SipHasher13;
 pub(crate) use self::reader::{Reader, SavedEntry};
 pub(crate) use self::writer::Writer;
 use crate::rules::claims::Claims;
+use crate::rules::holders::Holders;
 use crate::task::{Outcome, Record, Skill, State, Task, TaskId};
 
 /// A message between members.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Message {
-    /// Owner to worker: tasks for this skill are waiting (`has_waiting_tasks`), or none are any more.
-    Offer { skill: Skill, has_waiting_tasks: bool },
+    /// Owner to worker: tasks for this skill are waiting, or none are any more.
+    Offer { skill: Skill, offer: Offer },
     /// Worker to owner: a request for up to `slots` tasks for this skill.
-    Take { skill: Skill, slots: u8 },
+    Take { skill: Skill, slots: u8, refuses_crashed: bool },
     /// Owner to worker: the response to `Take`, with the tasks to run and whether more are waiting.
-    Give { skill: Skill, more: bool, tasks: Vec<Given> },
+    Give { skill: Skill, more: Offer, tasks: Vec<Given> },
     /// Task records, for their owner or for a replica.
     Copies(Vec<(TaskId, Record)>),
     /// Worker to owner: progress and results. Other members may forward them.
@@ -62,7 +63,25 @@ pub(crate) enum Message {
     /// Only members up to version 2 get it. Later ones read the claims.
     Unstarted(TaskId),
     /// Owner to replica: the claims on tasks that are about to start. The response has those that the replica has saved.
-    Claims { is_response: bool, tasks: Vec<(TaskId, Claims)> },
+    Claims { is_response: bool, tasks: Vec<Claimed> },
+}
+
+/// An owner's statement about its queue for one skill.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Offer {
+    /// Tasks are waiting, and the first one has this priority. A priority above 0 needs version 4.
+    Available(u8),
+    /// No more tasks are waiting for this worker.
+    Withdrawn,
+}
+
+/// One task of [`Message::Claims`]. A response without claims says that its sender has no copy.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Claimed {
+    pub(crate) id: TaskId,
+    pub(crate) claims: Claims,
+    /// It is empty for members before version 4.
+    pub(crate) holders: Holders,
 }
 
 /// The announcement of a transfer.
@@ -130,14 +149,16 @@ pub(crate) struct Given {
     /// Number of this start, from 1.
     pub(crate) start: u32,
     pub(crate) task: Task,
+    /// Whether the process of its last run has crashed.
+    pub(crate) has_crashed: bool,
 }
 
 /// Maximum length of [`Message::Give`] without its tasks.
-pub(crate) const GIVE_HEADER: usize = 35;
+pub(crate) const GIVE_HEADER: usize = 36;
 
 /// Maximum length of a task in [`Message::Give`].
 pub(crate) fn given_len(task: &Task) -> usize {
-    70 + task.skill.len() + task.payload.len()
+    73 + task.skill.len() + task.payload.len()
 }
 
 /// A message to a task's owner about one run of the task, or a cancellation.
@@ -199,6 +220,11 @@ const PIECE: u8 = 14;
 const PART: u8 = 15;
 const UNSTARTED: u8 = 16;
 const CLAIMS: u8 = 17;
+const CLAIMS_WITH_HOLDERS: u8 = 18;
+const TAKE_WITHOUT_CRASHED: u8 = 19;
+
+/// The tag in the extras of a given task that has crashed.
+const CRASHED: u8 = 24;
 
 impl Message {
     /// Returns the input or the result in a message about a single task.
@@ -228,21 +254,21 @@ impl Message {
     pub(crate) fn encode(&self, now: Instant) -> Vec<u8> {
         let mut writer = Writer::new(now);
         match self {
-            Self::Offer { skill, has_waiting_tasks } => {
-                writer.bytes.extend([OFFER, u8::from(*has_waiting_tasks)]);
+            Self::Offer { skill, offer } => {
+                writer.offer(OFFER, *offer);
                 writer.blob(skill.as_bytes());
             }
-            Self::Take { skill, slots } => {
-                writer.bytes.extend([TAKE, *slots]);
+            Self::Take { skill, slots, refuses_crashed } => {
+                writer.bytes.extend([if *refuses_crashed { TAKE_WITHOUT_CRASHED } else { TAKE }, *slots]);
                 writer.blob(skill.as_bytes());
             }
             Self::Give { skill, more, tasks } => {
-                writer.bytes.extend([GIVE, u8::from(*more)]);
+                writer.offer(GIVE, *more);
                 writer.blob(skill.as_bytes());
                 for given in tasks {
                     writer.id(given.id);
                     writer.varint(given.start.into());
-                    writer.task(&given.task, &[]);
+                    writer.task(&given.task, if given.has_crashed { &[CRASHED, 0] } else { &[] });
                 }
             }
             Self::Copies(records) => {
@@ -292,9 +318,11 @@ impl Message {
     pub(crate) fn decode(now: Instant, bytes: &[u8]) -> Option<Self> {
         let mut reader = Reader::new(now, bytes);
         let message = match reader.u8()? {
-            OFFER => Self::Offer { has_waiting_tasks: reader.flag()?, skill: reader.skill()? },
-            TAKE => Self::Take { slots: reader.u8()?, skill: reader.skill()? },
-            GIVE => Self::Give { more: reader.flag()?, skill: reader.skill()?, tasks: reader.all(Reader::given)? },
+            OFFER => Self::Offer { offer: reader.offer()?, skill: reader.skill()? },
+            kind @ (TAKE | TAKE_WITHOUT_CRASHED) => {
+                Self::Take { slots: reader.u8()?, skill: reader.skill()?, refuses_crashed: kind != TAKE }
+            }
+            GIVE => Self::Give { more: reader.offer()?, skill: reader.skill()?, tasks: reader.all(Reader::given)? },
             COPIES => Self::Copies(reader.all(Reader::record)?),
             REPORTS => Self::Reports(reader.all(Reader::report)?),
             STOP => Self::Stop(reader.id()?),
@@ -305,6 +333,9 @@ impl Message {
             UNSTARTED => Self::Unstarted(reader.id()?),
             VERSION => Self::Version(reader.u8()?),
             CLAIMS => Self::Claims { is_response: reader.flag()?, tasks: reader.all(Reader::claims)? },
+            CLAIMS_WITH_HOLDERS => {
+                Self::Claims { is_response: reader.flag()?, tasks: reader.all(Reader::claims_with_holders)? }
+            }
             PROBE => return Some(Self::Probe),
             BEGIN => Self::Begin(reader.begin()?),
             REPLY => Self::Reply { reply: *REPLIES.get(usize::from(reader.u8()?))?, transfer: reader.varint()? },
@@ -372,9 +403,13 @@ mod tests {
             ReportKind::Cancel,
         ];
         vec![
-            Message::Offer { skill: skill.clone(), has_waiting_tasks: true },
-            Message::Take { skill: skill.clone(), slots: 4 },
-            Message::Give { skill, more: false, tasks: vec![Given { id, start: 1, task: record.task }] },
+            Message::Offer { skill: skill.clone(), offer: Offer::Available(0) },
+            Message::Take { skill: skill.clone(), slots: 4, refuses_crashed: false },
+            Message::Give {
+                skill,
+                more: Offer::Withdrawn,
+                tasks: vec![Given { id, start: 1, task: record.task, has_crashed: false }],
+            },
             Message::Copies(records()),
             Message::Reports(reports.into_iter().map(report).collect()),
             Message::Stop(id),
@@ -415,7 +450,10 @@ mod tests {
         let claims = Claims::decode(&bytes).unwrap();
         assert_eq!(claims.sole_open(), crate::Claim::parse("102030405060708-3"));
 
-        let message = Message::Claims { is_response: true, tasks: vec![(id, claims.clone())] };
+        let message = Message::Claims {
+            is_response: true,
+            tasks: vec![Claimed { id, claims: claims.clone(), holders: Holders::default() }],
+        };
         let id_bytes = &Message::Want(id).encode(NOW)[1..];
         assert_eq!(message.encode(NOW), [&[17, 1], id_bytes, &[9], &bytes].concat());
         assert_eq!(Message::Unstarted(id).encode(NOW), [&[16], id_bytes].concat());
@@ -429,6 +467,27 @@ mod tests {
         assert!(copy.encode(NOW).ends_with(&[&[16, 6, 9][..], &bytes, &[8, 1, 2, 10, 0, 0]].concat()));
         for message in [message, copy, adoptable] {
             assert_eq!(Message::decode(NOW, &message.encode(NOW)), Some(message));
+        }
+    }
+
+    #[test]
+    fn the_messages_of_version_4_keep_their_bytes() {
+        let (id, record) = records().swap_remove(0);
+        let skill: Skill = "a".parse().unwrap();
+        let holders = Holders::decode(&[7; 17]).unwrap();
+        let claimed = Claimed { id, claims: Claims::default(), holders: holders.clone() };
+        let given = Given { id, start: 1, task: record.task.clone(), has_crashed: true };
+        let listed = [&[17][..], &[7; 17]].concat();
+        for (message, start, end) in [
+            (Message::Offer { skill: skill.clone(), offer: Offer::Available(9) }, vec![0, 2, 9, 1], vec![b'a']),
+            (Message::Take { skill: skill.clone(), slots: 4, refuses_crashed: true }, vec![19, 4, 1], vec![b'a']),
+            (Message::Give { skill, more: Offer::Available(9), tasks: vec![given] }, vec![2, 2, 9], vec![2, 24, 0]),
+            (Message::Claims { is_response: true, tasks: vec![claimed] }, vec![18, 1], listed.clone()),
+            (Message::Copies(vec![(id, Record { holders, ..record })]), vec![3], [&[16], &listed[..], &[0]].concat()),
+        ] {
+            let bytes = message.encode(NOW);
+            assert!(bytes.starts_with(&start) && bytes.ends_with(&end), "{message:?}: {bytes:?}");
+            assert_eq!(Message::decode(NOW, &bytes), Some(message));
         }
     }
 

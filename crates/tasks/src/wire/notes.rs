@@ -7,6 +7,7 @@ use gossip_collections::varint;
 
 use crate::extras::{Extras, MAX_EXTRAS_LEN};
 use crate::rules::claims::{Claims, MAX_CLAIMS_LEN};
+use crate::rules::holders::{Holders, MAX_HOLDERS_LEN};
 use crate::task::{Adoption, Record};
 
 const CLAIMS: u8 = 6;
@@ -15,17 +16,27 @@ const UNCONFIRMED: u8 = 10;
 const ADOPTION: u8 = 12;
 /// This note is written only to disk.
 const DISPUTED: u8 = 14;
+/// This note needs version 4.
+const HOLDERS: u8 = 16;
 /// Maximum length of extras with notes.
-pub(super) const MAX_LEN: usize = MAX_EXTRAS_LEN + MAX_CLAIMS_LEN + 19;
+pub(super) const MAX_LEN: usize = MAX_EXTRAS_LEN + MAX_CLAIMS_LEN + MAX_HOLDERS_LEN + 24;
 
 impl Record {
     pub(crate) fn has_notes(&self) -> bool {
         let is_adoptable = self.adoption != Adoption::Impossible;
-        !self.has_ended() && (is_adoptable || self.claims.is_some() || self.returned_starts > 0 || self.is_unconfirmed)
+        let has_lists = self.claims.is_some() || !self.holders.is_empty();
+        !self.has_ended() && (is_adoptable || has_lists || self.returned_starts > 0 || self.is_unconfirmed)
     }
 
     pub(crate) fn without_notes(&self) -> Self {
-        Self { claims: None, returned_starts: 0, is_unconfirmed: false, adoption: Adoption::Impossible, ..self.clone() }
+        Self {
+            holders: Holders::default(),
+            claims: None,
+            returned_starts: 0,
+            is_unconfirmed: false,
+            adoption: Adoption::Impossible,
+            ..self.clone()
+        }
     }
 
     pub(super) fn extras_with_notes(&self) -> Extras {
@@ -44,6 +55,9 @@ impl Record {
         }
         if self.adoption != Adoption::Impossible {
             extras.set(ADOPTION, &[u8::from(self.adoption == Adoption::AfterDrain)]);
+        }
+        if !self.holders.is_empty() {
+            extras.set(HOLDERS, &self.holders.encode());
         }
         extras
     }
@@ -64,6 +78,9 @@ impl Record {
         if let Some(bytes) = self.extras.get(RETURNED_STARTS) {
             self.returned_starts = varint::decode(bytes).ok()?.0.try_into().ok()?;
         }
+        if let Some(bytes) = self.extras.get(HOLDERS) {
+            self.holders = Holders::decode(bytes)?;
+        }
         self.is_unconfirmed = self.extras.get(UNCONFIRMED).is_some();
         self.disputed_among = self.extras.get(DISPUTED).map_or(0, |size| size.try_into().map_or(1, u16::from_be_bytes));
         self.adoption = match self.extras.get(ADOPTION) {
@@ -73,7 +90,7 @@ impl Record {
             Some(_) => return None,
         };
 
-        for tag in [CLAIMS, RETURNED_STARTS, UNCONFIRMED, ADOPTION, DISPUTED] {
+        for tag in [CLAIMS, RETURNED_STARTS, UNCONFIRMED, ADOPTION, DISPUTED, HOLDERS] {
             if self.extras.get(tag).is_some() {
                 self.extras = self.extras.without(tag);
             }

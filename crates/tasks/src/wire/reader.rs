@@ -6,9 +6,13 @@ use core::time::Duration;
 use gossip_collections::Cursor;
 use gossip_core::{Identity, Instant, NodeId};
 
-use super::{Begin, CHOOSE_BEST, FINAL, Given, HAS_EXTRAS, NEEDS_PERMIT, Report, ReportKind, SAVED_WITHOUT_INPUT};
+use super::{
+    Begin, CHOOSE_BEST, CRASHED, Claimed, FINAL, Given, HAS_EXTRAS, NEEDS_PERMIT, Offer, Report, ReportKind,
+    SAVED_WITHOUT_INPUT,
+};
 use crate::extras::Extras;
 use crate::rules::claims::Claims;
+use crate::rules::holders::Holders;
 use crate::store::ends::Mark;
 use crate::task::{MAX_PROGRESS_LEN, Moment, Outcome, Record, Skill, State, Task, TaskId};
 
@@ -143,12 +147,29 @@ impl<'a> Reader<'a> {
         ))
     }
 
-    pub(super) fn claims(&mut self) -> Option<(TaskId, Claims)> {
-        Some((self.id()?, Claims::decode(self.blob()?)?))
+    pub(super) fn claims(&mut self) -> Option<Claimed> {
+        Some(Claimed { id: self.id()?, claims: Claims::decode(self.blob()?)?, holders: Holders::default() })
+    }
+
+    pub(super) fn claims_with_holders(&mut self) -> Option<Claimed> {
+        let claimed = self.claims()?;
+        Some(Claimed { holders: Holders::decode(self.blob()?)?, ..claimed })
+    }
+
+    pub(super) fn offer(&mut self) -> Option<Offer> {
+        match self.u8()? {
+            0 => Some(Offer::Withdrawn),
+            1 => Some(Offer::Available(0)),
+            2 => self.u8().map(Offer::Available),
+            _ => None,
+        }
     }
 
     pub(super) fn given(&mut self) -> Option<Given> {
-        Some(Given { id: self.id()?, start: self.u32()?, task: self.task()?.0 })
+        let id = self.id()?;
+        let start = self.u32()?;
+        let (task, extras) = self.task()?;
+        Some(Given { id, start, task, has_crashed: extras.get(CRASHED).is_some() })
     }
 
     pub(super) fn record(&mut self) -> Option<(TaskId, Record)> {

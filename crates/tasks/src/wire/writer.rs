@@ -8,10 +8,10 @@ use gossip_collections::varint;
 use gossip_core::{Identity, Instant};
 
 use super::{
-    BEGIN, Begin, CHOOSE_BEST, CLAIMS, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Report, ReportKind, SAVED_WITHOUT_INPUT,
+    BEGIN, Begin, CHOOSE_BEST, CLAIMS, CLAIMS_WITH_HOLDERS, Claimed, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Offer, Report,
+    ReportKind, SAVED_WITHOUT_INPUT,
 };
 use crate::extras::Extras;
-use crate::rules::claims::Claims;
 use crate::size::LARGE;
 use crate::store::ends::Mark;
 use crate::task::{Outcome, Record, State, Task, TaskId};
@@ -81,11 +81,23 @@ impl Writer {
         }
     }
 
-    pub(super) fn claims(&mut self, is_response: bool, tasks: &[(TaskId, Claims)]) {
-        self.bytes.extend([CLAIMS, u8::from(is_response)]);
-        for (id, claims) in tasks {
-            self.id(*id);
-            self.blob(&claims.encode());
+    pub(super) fn claims(&mut self, is_response: bool, tasks: &[Claimed]) {
+        let has_holders = tasks.iter().any(|task| !task.holders.is_empty());
+        self.bytes.extend([if has_holders { CLAIMS_WITH_HOLDERS } else { CLAIMS }, u8::from(is_response)]);
+        for task in tasks {
+            self.id(task.id);
+            self.blob(&task.claims.encode());
+            if has_holders {
+                self.blob(&task.holders.encode());
+            }
+        }
+    }
+
+    pub(super) fn offer(&mut self, kind: u8, offer: Offer) {
+        match offer {
+            Offer::Withdrawn => self.bytes.extend([kind, 0]),
+            Offer::Available(0) => self.bytes.extend([kind, 1]),
+            Offer::Available(priority) => self.bytes.extend([kind, 2, priority]),
         }
     }
 
@@ -153,6 +165,12 @@ impl Writer {
             Some(record) => self.record_with(id, record, &record.extras_for_disk()),
             None => self.id(id),
         }
+    }
+
+    /// Older versions read a receipt as a record with an empty result. The removal makes them drop it again.
+    pub(crate) fn saved_receipt(&mut self, id: TaskId, receipt: &Record) {
+        self.saved(id, Some(receipt));
+        self.saved(id, None);
     }
 
     pub(crate) fn saved_mark(&mut self, mark: &Mark) {

@@ -31,14 +31,14 @@ use alloc::vec::Vec;
 use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
 use self::parts::Parts;
-use self::slots::{NextRequest, Offer, Slots};
+use self::slots::{NextRequest, Slots};
 use crate::links::outbox::Sent;
 use crate::news::News;
 use crate::retry::{self, Retry};
 use crate::size::{LARGE, accounted_bytes};
 use crate::task::{MAX_PROGRESS_LEN, Outcome, Record, Skill, TaskId};
 use crate::tasks::Tasks;
-use crate::wire::{Given, Message, Report, ReportKind};
+use crate::wire::{Given, Message, Offer, Report, ReportKind};
 
 /// The state of this member in its role as a worker.
 #[derive(Debug, Default)]
@@ -125,7 +125,8 @@ impl Tasks {
         while let Some(NextRequest { owner, skill, slots }) = self.worker.slots.next_request(self.me.id, self.now) {
             let slots = u8::try_from(slots).unwrap_or(u8::MAX);
             if owner != self.me.id {
-                self.queue_message(owner, &Message::Take { skill, slots }, Sent::Take);
+                let refuses_crashed = self.worker.slots.refuses_crashed(owner, &skill) && self.is_current(owner);
+                self.queue_message(owner, &Message::Take { skill, slots, refuses_crashed }, Sent::Take);
             } else if self.next_task_needs_best_worker(owner, &skill) {
                 // The next task should go to the best worker that asks for it. So the local worker does not take the
                 // task directly: it places a bid, which is compared with the requests of remote workers.
@@ -146,6 +147,7 @@ impl Tasks {
             .is_some_and(Record::lacks_permit);
         let slots = if awaits_permits { slots } else { 1 };
         if self.worker.slots.reserve(self.me.id, skill, slots.into(), self.now) {
+            self.owner.note_request(self.me.id, self.worker.slots.refuses_crashed(self.me.id, skill));
             self.give_tasks(self.me, skill.clone(), slots);
         }
     }
@@ -154,8 +156,9 @@ impl Tasks {
     pub(crate) fn handle_give(&mut self, owner: Identity, skill: &Skill, offer: Offer, tasks: Vec<Given>) {
         // If an offer arrived during the request, it may be newer than this response. The offer then stays valid.
         let has_newer_offer = self.worker.slots.finish_request(owner.id);
-        let offer = if has_newer_offer { Offer::Available } else { offer };
-        self.worker.slots.handle_offer(owner.id, skill, offer);
+        if !has_newer_offer {
+            self.worker.slots.handle_offer(owner.id, skill, offer);
+        }
 
         for given in tasks {
             self.start_run(given, owner);
@@ -164,7 +167,7 @@ impl Tasks {
 
     /// Hands an assigned task to the application, or declines it if it has ended or no slot is free.
     fn start_run(&mut self, given: Given, owner: Identity) {
-        let Given { id, start, task } = given;
+        let Given { id, start, .. } = given;
         if let Some(run) = self.worker.slots.running.get_mut(&id) {
             // A new owner has assigned a task that already runs here. The run takes that owner's start number.
             run.start = start;
@@ -179,11 +182,12 @@ impl Tasks {
             return;
         }
 
-        let Some(seat) = self.worker.slots.start(id, start, &task, owner) else {
+        let Some(seat) = self.worker.slots.start(&given, owner) else {
             self.report_to_owner(id, start, ReportKind::Declined);
             return;
         };
 
+        let task = given.task;
         self.counters.started += 1;
         self.outbox.drop_declined((id, self.me.id));
         if task.payload.len() > LARGE {

@@ -4,7 +4,7 @@
 //!
 //! See [`crate::worker`] for seats, slots and offers, and [`crate::task`] for owners, skills, runs and reports.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -17,7 +17,8 @@ use super::registry::{Registry, Seat, SeatMode};
 use super::ticket::Ticket;
 use crate::cluster::Advert;
 use crate::retry::Retry;
-use crate::task::{Skill, Task, TaskId};
+use crate::task::{Skill, TaskId};
+use crate::wire::{Given, Offer};
 
 /// How long to wait for the response to a request for tasks. After that, the owner's offers are dropped.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
@@ -25,20 +26,12 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// owners send them again later.
 const MAX_UNMATCHED_OFFERS: usize = 1024;
 
-/// An owner's statement about its queue for one skill.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Offer {
-    /// Tasks are waiting.
-    Available,
-    /// No more tasks are waiting for this worker.
-    Withdrawn,
-}
-
-impl Offer {
-    /// Converts the flag `has_waiting_tasks` of an owner's message.
-    pub(crate) fn from_flag(has_waiting_tasks: bool) -> Self {
-        if has_waiting_tasks { Self::Available } else { Self::Withdrawn }
-    }
+/// An offer that has not been withdrawn.
+#[derive(Debug)]
+struct OpenOffer {
+    owner: NodeId,
+    skill: Skill,
+    priority: u8,
 }
 
 /// A request for tasks that the worker should make next.
@@ -97,15 +90,17 @@ pub(crate) struct Run {
 #[derive(Debug, Default)]
 pub(crate) struct Slots {
     pub(crate) seats: Registry,
-    /// The offers, each as its owner and skill. Requests go to these owners in round-robin order, front first.
-    offers: VecDeque<(NodeId, Skill)>,
+    /// Requests go to the offers of the highest priority in round-robin order, front first.
+    offers: VecDeque<OpenOffer>,
     /// Offers for skills that no registered worker has. Their owners have seen an outdated list of this member's
     /// skills. The offers are stored because a worker with such a skill may register again.
-    unmatched_offers: BTreeSet<(NodeId, Skill)>,
+    unmatched_offers: BTreeMap<(NodeId, Skill), u8>,
     /// The request in flight to each owner.
     requests: BTreeMap<NodeId, Request>,
     /// The tasks that run at this member.
     pub(crate) running: BTreeMap<TaskId, Run>,
+    /// The run in each pool whose task has crashed before. That task may be the cause or a victim, so a pool has only one.
+    crashed_runs: BTreeMap<u64, TaskId>,
     pub(crate) failures: Failures,
 }
 
@@ -119,8 +114,8 @@ impl Slots {
         let id = self.seats.insert(seat);
 
         // The new worker may have the skills for offers that nobody could serve so far.
-        for (owner, skill) in core::mem::take(&mut self.unmatched_offers) {
-            self.handle_offer(owner, &skill, Offer::Available);
+        for ((owner, skill), priority) in core::mem::take(&mut self.unmatched_offers) {
+            self.handle_offer(owner, &skill, Offer::Available(priority));
         }
         id
     }
@@ -168,18 +163,17 @@ impl Slots {
     /// Records that `owner` has waiting tasks for `skill`, or that it has none any more.
     pub(crate) fn handle_offer(&mut self, owner: NodeId, skill: &Skill, offer: Offer) {
         if let Some(request) = self.requests.get_mut(&owner) {
-            request.has_newer_offer |= offer == Offer::Available;
+            request.has_newer_offer |= offer != Offer::Withdrawn;
         }
 
-        let queued_index =
-            self.offers.iter().position(|(queued_owner, queued_skill)| *queued_owner == owner && queued_skill == skill);
+        let queued_index = self.offers.iter().position(|queued| queued.owner == owner && queued.skill == *skill);
         match (offer, queued_index) {
-            (Offer::Available, Some(_)) => {}
-            (Offer::Available, None) => {
+            (Offer::Available(priority), Some(index)) => self.offers[index].priority = priority,
+            (Offer::Available(priority), None) => {
                 if self.seats.with_skill(skill).next().is_some() {
-                    self.offers.push_back((owner, skill.clone()));
+                    self.offers.push_back(OpenOffer { owner, skill: skill.clone(), priority });
                 } else if self.unmatched_offers.len() < MAX_UNMATCHED_OFFERS {
-                    self.unmatched_offers.insert((owner, skill.clone()));
+                    self.unmatched_offers.insert((owner, skill.clone()), priority);
                 }
             }
             (Offer::Withdrawn, Some(index)) => {
@@ -199,23 +193,48 @@ impl Slots {
         }
 
         // At most one request is in flight to each owner.
-        let index = self.offers.iter().position(|(owner, skill)| {
-            !self.requests.contains_key(owner)
-                && self.failures.backoff_until(skill) <= now
-                && self.free_slots(skill).next().is_some()
+        let index = self.offers.iter().position(|offer| {
+            !self.requests.contains_key(&offer.owner) && self.can_serve(offer, now) && !self.is_outranked(offer, now)
         })?;
-        let (owner, skill) = self.offers.remove(index)?;
+        let OpenOffer { owner, skill, priority } = self.offers.remove(index)?;
         let free = self.free_slots(&skill).max_by_key(|free| free.count)?;
 
-        // The free slots are divided among all offers. A request encodes its slot count in one byte, hence the limit.
-        let offer_count = u16::try_from(1 + self.offers.len()).unwrap_or(u16::MAX);
-        let slots = free.count.div_ceil(offer_count).min(u8::MAX.into());
-        self.offers.push_back((owner, skill.clone()));
+        // The free slots are divided among equal offers. A request encodes its slot count in one byte, hence the limit.
+        self.offers.push_back(OpenOffer { owner, skill: skill.clone(), priority });
+        let equals = self.offers.iter().filter(|offer| offer.priority == priority).count();
+        let slots = free.count.div_ceil(u16::try_from(equals).unwrap_or(u16::MAX)).min(u8::MAX.into());
 
         if owner != local_id {
             self.reserve(owner, &skill, slots, now);
         }
         Some(NextRequest { owner, skill, slots })
+    }
+
+    fn can_serve(&self, offer: &OpenOffer, now: Instant) -> bool {
+        self.failures.backoff_until(&offer.skill) <= now && self.free_slots(&offer.skill).next().is_some()
+    }
+
+    /// Whether an offer of a higher priority needs the same slots.
+    fn is_outranked(&self, offer: &OpenOffer, now: Instant) -> bool {
+        let share_slots = |a: u64, b: u64| a == b || self.pool(a).is_some() && self.pool(a) == self.pool(b);
+        let higher = self.offers.iter().filter(|other| other.priority > offer.priority && self.can_serve(other, now));
+        let mut needed = higher.flat_map(|other| self.free_slots(&other.skill));
+        needed.any(|theirs| self.free_slots(&offer.skill).any(|own| share_slots(own.seat, theirs.seat)))
+    }
+
+    fn pool(&self, seat: u64) -> Option<u64> {
+        self.seats.get(seat)?.pool
+    }
+
+    fn takes_crashed(&self, seat: u64) -> bool {
+        self.pool(seat).is_none_or(|pool| !self.crashed_runs.contains_key(&pool))
+    }
+
+    /// Whether no slot for a request to `owner` may run a task that has crashed.
+    pub(crate) fn refuses_crashed(&self, owner: NodeId, skill: &Skill) -> bool {
+        let reserved = self.requests.get(&owner).map(|request| request.seat);
+        !self.crashed_runs.is_empty()
+            && !self.free_slots(skill).map(|free| free.seat).chain(reserved).any(|seat| self.takes_crashed(seat))
     }
 
     /// Reserves slots for a request to `owner`. Returns false if they are not free, or a request to it is in flight.
@@ -253,8 +272,8 @@ impl Slots {
     /// Drops the offers of an owner that is gone or unreachable, and the request to it.
     pub(crate) fn forget_owner(&mut self, owner: NodeId) {
         self.finish_request(owner);
-        self.offers.retain(|(other, _)| *other != owner);
-        self.unmatched_offers.retain(|(other, _)| *other != owner);
+        self.offers.retain(|offer| offer.owner != owner);
+        self.unmatched_offers.retain(|(other, _), _| *other != owner);
     }
 
     /// Drops each request that has timed out, and all offers of the owner that has not responded to it.
@@ -276,16 +295,21 @@ impl Slots {
         self.requests.values().map(|request| request.timeout_started_at + REQUEST_TIMEOUT).chain(backoff_end).min()
     }
 
-    /// Starts a run of task `id`, with the start number `start`, in a free slot. Returns the id of the registered
+    /// Starts a run in a free slot. Returns the id of the registered
     /// worker, or `None` if no slot for its skill is free.
     ///
     /// It prefers a worker at which the task has not failed, then the one with the most free slots, and then the one
     /// whose process has least to do.
-    pub(crate) fn start(&mut self, id: TaskId, start: u32, task: &Task, owner: Identity) -> Option<u64> {
+    pub(crate) fn start(&mut self, given: &Given, owner: Identity) -> Option<u64> {
+        let &Given { id, start, ref task, has_crashed } = given;
         let drawbacks = |free: &FreeSlots| {
             (self.failures.has_failed_at(id, free.seat), Reverse(free.count), self.seats.busy_slots_of_pool(free.seat))
         };
-        let seat = self.free_slots(&task.skill).min_by_key(drawbacks)?.seat;
+        let allowed = self.free_slots(&task.skill).filter(|free| !has_crashed || self.takes_crashed(free.seat));
+        let seat = allowed.min_by_key(drawbacks)?.seat;
+        if let Some(pool) = self.pool(seat).filter(|_| has_crashed) {
+            self.crashed_runs.insert(pool, id);
+        }
         self.insert_run(seat, Ticket::new(id, start, task), owner);
         Some(seat)
     }
@@ -312,6 +336,7 @@ impl Slots {
     /// Removes a run, and frees its slot. The slot of a single-task worker stays busy, so that it takes no second task.
     pub(crate) fn end(&mut self, id: TaskId) -> Option<Run> {
         let run = self.running.remove(&id)?;
+        self.crashed_runs.retain(|_, crashed| *crashed != id);
         if self.seats.get(run.seat).is_some_and(|seat| seat.mode == SeatMode::Continuous) {
             self.seats.release(run.seat, 1);
         }
@@ -331,9 +356,9 @@ mod tests {
         let [me, a] = ["me", "a"].map(NodeId::from_name);
         let mut slots = Slots::default();
         slots.register_worker(vec![ocr.clone()], 1);
-        slots.handle_offer(a, &ocr, Offer::Available);
+        slots.handle_offer(a, &ocr, Offer::Available(0));
         slots.next_request(me, Instant::ZERO).unwrap();
-        slots.handle_offer(a, &ocr, Offer::Available);
+        slots.handle_offer(a, &ocr, Offer::Available(0));
         assert!(slots.finish_request(a));
         slots.next_request(me, Instant::ZERO).unwrap();
         assert!(!slots.finish_request(a));
@@ -345,18 +370,19 @@ mod tests {
         let gpu: Skill = "gpu".parse().unwrap();
         let [me, a, b] = ["me", "a", "b"].map(NodeId::from_name);
         let mut slots = Slots::default();
-        slots.handle_offer(a, &ocr, Offer::Available);
+        slots.handle_offer(a, &ocr, Offer::Available(0));
         assert_eq!(slots.next_request(me, Instant::ZERO), None, "there is no seat");
         let seat = slots.register_worker(vec![ocr.clone()], 3);
-        slots.handle_offer(a, &ocr, Offer::Available);
-        slots.handle_offer(b, &ocr, Offer::Available);
-        slots.handle_offer(b, &gpu, Offer::Available);
+        slots.handle_offer(a, &ocr, Offer::Available(0));
+        slots.handle_offer(b, &ocr, Offer::Available(0));
+        slots.handle_offer(b, &gpu, Offer::Available(0));
         assert_eq!(slots.next_request(me, Instant::ZERO), Some(NextRequest { owner: a, skill: ocr.clone(), slots: 2 }));
         assert_eq!(slots.next_request(me, Instant::ZERO), Some(NextRequest { owner: b, skill: ocr.clone(), slots: 1 }));
         assert_eq!(slots.next_request(me, Instant::ZERO), None);
         slots.finish_request(a);
         let id = TaskId { origin: Identity::new(a, 1), number: 1 };
-        assert_eq!(slots.start(id, 1, &Task::new(ocr.clone(), b""), id.origin), Some(seat));
+        let given = Given { id, start: 1, task: crate::Task::new(ocr.clone(), b""), has_crashed: false };
+        assert_eq!(slots.start(&given, id.origin), Some(seat));
         assert_eq!(slots.next_request(me, Instant::ZERO), Some(NextRequest { owner: a, skill: ocr.clone(), slots: 1 }));
         slots.expire_requests(Instant::ZERO + REQUEST_TIMEOUT);
         assert_eq!(slots.next_request(me, Instant::ZERO), None, "nobody who answers has tasks");

@@ -21,7 +21,6 @@ use crate::owner::queue::{Place, place};
 use crate::replica::drain::is_bound_by_permit;
 use crate::task::{Record, Skill, TaskId};
 use crate::tasks::Tasks;
-use crate::worker::slots::Offer;
 
 /// Head start of the workers with more of a task's skills. It is shorter than a round of offers.
 const HEAD_START: Duration = Duration::from_millis(350);
@@ -241,17 +240,19 @@ impl Tasks {
 
     fn push(&mut self, id: TaskId, skill: Skill, audience: Option<Audience>) {
         let Some(record) = self.store.get(id) else { return };
-        if audience.as_ref().is_none_or(|audience| audience.workers.contains(&self.me.id)) {
-            self.worker.handle_offer(self.me.id, &skill, Offer::Available);
-        }
+        let is_for_me = audience.as_ref().is_none_or(|audience| audience.workers.contains(&self.me.id));
         self.owner.queues.entry(skill.clone()).or_default().push(id, record, audience);
+        if is_for_me {
+            self.send_offer(self.me.id, &skill);
+        }
         self.owner.skills_needing_offers.insert(skill);
     }
 
     fn pull(&mut self, place: Place, skill: Skill, audience: Option<Audience>) {
         let Some(queue) = self.owner.queues.get_mut(&skill) else { return };
         queue.remove(place, audience);
-        if queue.is_empty() {
+        let (Reverse(priority), ..) = place;
+        if queue.is_empty() || priority > 0 {
             self.owner.skills_needing_offers.insert(skill);
         }
     }

@@ -25,8 +25,7 @@ use crate::links::outbox::Sent;
 use crate::task::{Record, Skill, TaskId};
 use crate::tasks::Tasks;
 use crate::trust::Score;
-use crate::wire::Message;
-use crate::worker::slots::Offer;
+use crate::wire::{Message, Offer};
 
 /// How many workers are sampled for each offer that is to be sent.
 const CANDIDATES_PER_OFFER: usize = 3;
@@ -124,11 +123,16 @@ impl Tasks {
             for worker in offered_workers.into_keys() {
                 self.queue_message(
                     worker,
-                    &Message::Offer { skill: skill.clone(), has_waiting_tasks: false },
+                    &Message::Offer { skill: skill.clone(), offer: Offer::Withdrawn },
                     Sent::FireAndForget,
                 );
             }
             return;
+        }
+        for (worker, priority) in queue.offers_to_review().collect::<Vec<_>>() {
+            if self.offered_priority(worker, skill) != priority {
+                self.send_offer(worker, skill);
+            }
         }
         if offer_count == 0 {
             return;
@@ -136,23 +140,31 @@ impl Tasks {
 
         // This member's own worker gets the offer by a direct call. That offer does not count towards `offer_count`.
         if !self.is_backed_off(self.me.id, skill) {
-            self.worker.handle_offer(self.me.id, skill, Offer::Available);
+            self.send_offer(self.me.id, skill);
         }
         for worker in self.choose_workers(skill, offer_count) {
             self.send_offer(worker, skill);
         }
     }
 
-    /// Tells a remote worker that tasks for `skill` are waiting, and remembers that it was told.
-    fn send_offer(&mut self, worker: NodeId, skill: &Skill) {
-        if let Some(queue) = self.owner.queues.get_mut(skill) {
-            queue.mark_offered(worker, self.now);
+    /// The priority of the next task for a worker, as far as the worker's version can be told.
+    pub(crate) fn offered_priority(&mut self, worker: NodeId, skill: &Skill) -> u8 {
+        let next = self.next_eligible_task(worker, skill, |_| true).and_then(|id| self.store.get(id));
+        let priority = next.map_or(0, |record| record.task.priority);
+        if priority > 0 && self.is_current(worker) { priority } else { 0 }
+    }
+
+    /// Tells a worker that tasks for `skill` are waiting. A remote worker is remembered as told.
+    pub(super) fn send_offer(&mut self, worker: NodeId, skill: &Skill) {
+        let priority = self.offered_priority(worker, skill);
+        let offer = Offer::Available(priority);
+        if worker == self.me.id {
+            return self.worker.handle_offer(worker, skill, offer);
         }
-        self.queue_message(
-            worker,
-            &Message::Offer { skill: skill.clone(), has_waiting_tasks: true },
-            Sent::Offer(skill.clone()),
-        );
+        if let Some(queue) = self.owner.queues.get_mut(skill) {
+            queue.mark_offered(worker, self.now, priority);
+        }
+        self.queue_message(worker, &Message::Offer { skill: skill.clone(), offer }, Sent::Offer(skill.clone()));
     }
 
     /// Chooses at random up to `offer_count` remote workers that have no offer for `skill` yet. A higher trust score

@@ -1,0 +1,44 @@
+//! A task that was not done may be submitted again. Its record then names the new task, its *retry*, at all keepers.
+
+use alloc::string::ToString as _;
+
+use gossip_core::{Instant, Node, Peer};
+
+use crate::extras::{Extras, MAX_EXTRAS_LEN, RETRIED_AS};
+use crate::task::{Record, TaskId};
+use crate::tasks::Tasks;
+
+impl Record {
+    /// The [partial](TaskId::partial) id of the task that was submitted in place of this one.
+    pub fn retried_as(&self) -> Option<TaskId> {
+        TaskId::partial(core::str::from_utf8(self.extras.get(RETRIED_AS)?).ok()?)
+    }
+}
+
+impl Extras {
+    /// The settings for the retry of a task. It has no delay, and its idempotency key follows from the task's id.
+    #[must_use]
+    pub fn for_retry_of(&self, id: TaskId) -> Self {
+        let mut extras = self.without_idempotency_key();
+        extras.set_delay(core::time::Duration::ZERO);
+        extras.set_idempotency_key(alloc::format!("\0retry of {id}").as_bytes());
+        extras
+    }
+}
+
+impl Tasks {
+    /// Notes that a task was submitted again as `retry`, unless it has a retry already.
+    pub fn set_retried_as<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId, retry: TaskId) {
+        self.run_command(node, now, |tasks| tasks.link_retry(id, retry));
+    }
+
+    pub(crate) fn link_retry(&mut self, id: TaskId, retry: TaskId) {
+        let Some(record) = self.store.get(id).filter(|record| record.retried_as().is_none()) else { return };
+        let mut extras = record.extras.clone();
+        extras.set(RETRIED_AS, retry.to_string().as_bytes());
+        if extras.as_bytes().len() <= MAX_EXTRAS_LEN {
+            self.store.change(id, |record| record.extras = extras);
+            self.forward_record(id);
+        }
+    }
+}

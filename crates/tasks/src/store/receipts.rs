@@ -1,0 +1,155 @@
+//! A store that is short of memory first drops the *bodies* of ended tasks: their results, or the inputs of failed ones.
+//!
+//! A *receipt* is the record without its body. It keeps the state and the idempotency key for their usual time. It lies
+//! outside of the logs, so no reader can mistake it for a task with an empty result.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+
+use gossip_core::{Identity, Instant};
+
+use super::{DONE_RETENTION, Store};
+use crate::extras::RECEIPT;
+use crate::task::{Record, State, TaskId};
+use crate::tasks::Tasks;
+use crate::trouble::Trouble;
+
+#[derive(Debug, Default)]
+pub(crate) struct Receipts {
+    pub(super) records: BTreeMap<TaskId, Record>,
+    pub(super) deletion_times: BTreeSet<(Instant, TaskId)>,
+    pub(crate) bytes: usize,
+    /// The last run of drops without a pause of [`DONE_RETENTION`].
+    shortage: Option<Shortage>,
+}
+
+#[derive(Debug, Default)]
+struct Shortage {
+    since: Instant,
+    shown_until: Instant,
+    results: usize,
+    tasks: usize,
+}
+
+impl Receipts {
+    pub(crate) fn of(&self, origin: Identity) -> impl Iterator<Item = TaskId> {
+        self.records.range(TaskId { origin, number: 0 }..=TaskId { origin, number: u64::MAX }).map(|(id, _)| *id)
+    }
+}
+
+impl Record {
+    pub(crate) fn is_receipt(&self) -> bool {
+        self.extras.get(RECEIPT).is_some()
+    }
+
+    /// Whether a repeated submission starts a new task once the result is gone.
+    pub(crate) fn may_run_anew(&self) -> bool {
+        self.extras.has_generated_key() && self.task.is_repeatable()
+    }
+
+    /// Whether only a key of the caller keeps a client from getting a lost result by a new run.
+    #[doc(hidden)]
+    pub fn is_bound_by_key(&self) -> bool {
+        self.extras.idempotency_key().is_some() && self.task.is_repeatable() && !self.may_run_anew()
+    }
+}
+
+impl Store {
+    /// Drops one body, or else forgets the oldest ended task. Returns whether it did.
+    ///
+    /// Tasks are forgotten only if they take half of the memory without bodies, or in need if no body is left.
+    pub(super) fn evict(
+        &mut self,
+        now: Instant,
+        is_in_need: bool,
+        is_awaited: impl Fn(TaskId, Instant) -> bool,
+    ) -> bool {
+        let mut bodies = self.bodies.iter().filter(|(_, ended_at, id)| !is_awaited(*id, *ended_at));
+        if self.ended_bytes - self.body_bytes + self.receipts.bytes <= self.max_bytes / 2 {
+            if let Some((_, _, id)) = bodies.next().copied() {
+                self.drop_body(now, id);
+                return true;
+            }
+            if !is_in_need || !self.bodies.is_empty() {
+                return false;
+            }
+        }
+
+        let record = self.ended_at.iter().copied().find(|(ended_at, id)| !is_awaited(*id, *ended_at));
+        let receipt =
+            self.receipts.deletion_times.first().and_then(|(_, id)| Some((self.receipts.records.get(id)?.since, *id)));
+        let Some((ended_at, oldest)) = record.into_iter().chain(receipt).min() else { return false };
+        self.ended_at.remove(&(ended_at, oldest));
+        self.forget_result(now, oldest);
+        self.remove_receipt(oldest);
+        self.note_shortage(now).tasks += 1;
+        true
+    }
+
+    fn drop_body(&mut self, now: Instant, id: TaskId) {
+        let Some(mut record) = self.get(id).cloned() else { return };
+        self.forget_result(now, id);
+        record.task.payload = Arc::default();
+        if let State::Ended { result, .. } = &mut record.state {
+            *result = Arc::default();
+        }
+        record.extras.set(RECEIPT, &[]);
+        self.add_receipt(id, record);
+        self.note_shortage(now).results += 1;
+    }
+
+    fn note_shortage(&mut self, now: Instant) -> &mut Shortage {
+        self.receipts.shortage.take_if(|last| last.shown_until <= now);
+        let shortage = self.receipts.shortage.get_or_insert(Shortage { since: now, ..Shortage::default() });
+        shortage.shown_until = now + DONE_RETENTION / self.retention_divisor;
+        shortage
+    }
+
+    /// Stores a receipt from a peer or from disk, unless this member knows as much or has no room.
+    pub(crate) fn keep_receipt(&mut self, id: TaskId, receipt: Record) {
+        let is_known = self.get(id).is_some() || self.receipts.records.contains_key(&id);
+        if !is_known && receipt.has_ended() && self.receipts.bytes + receipt.size() <= self.max_bytes / 2 {
+            self.add_receipt(id, receipt);
+        }
+    }
+
+    fn add_receipt(&mut self, id: TaskId, receipt: Record) {
+        if let Some(key) = receipt.extras.idempotency_key() {
+            self.keys.entry((key, id.origin.id)).or_insert(id);
+        }
+        self.receipts.bytes += receipt.size();
+        self.receipts.deletion_times.insert((receipt.deletion_time(self.retention_divisor), id));
+        self.receipts.records.insert(id, receipt);
+        self.mark_unsaved(id);
+    }
+
+    pub(super) fn remove_receipt(&mut self, id: TaskId) {
+        let Some(receipt) = self.receipts.records.remove(&id) else { return };
+        self.receipts.bytes -= receipt.size();
+        self.receipts.deletion_times.remove(&(receipt.deletion_time(self.retention_divisor), id));
+        self.remove_key(id, &receipt);
+    }
+}
+
+impl Tasks {
+    /// Returns the record of an ended task whose result and input were dropped for lack of memory. Both are empty in it.
+    /// [`Tasks::get`] does not have such a task.
+    pub fn receipt(&self, id: TaskId) -> Option<&Record> {
+        self.store.receipts.records.get(&id)
+    }
+
+    /// Returns all [receipts](Tasks::receipt).
+    pub fn receipts(&self) -> impl Iterator<Item = (TaskId, &Record)> {
+        self.store.receipts.records.iter().map(|(id, receipt)| (*id, receipt))
+    }
+
+    pub(crate) fn get_or_receipt(&self, id: TaskId) -> Option<&Record> {
+        self.store.get(id).or_else(|| self.receipt(id))
+    }
+
+    /// Returns [`Trouble::Dropped`], if something was dropped in the last hour. [`Tasks::troubles`] leaves it out.
+    pub fn dropped_results(&self, now: Instant) -> Option<Trouble> {
+        let shortage = self.store.receipts.shortage.as_ref().filter(|shortage| now < shortage.shown_until)?;
+        Some(Trouble::Dropped { results: shortage.results, tasks: shortage.tasks, since: shortage.since })
+    }
+}
