@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use gossip_core::{Instant, Node};
+use gossip_member::Services;
 pub use gossip_member::{Awaited, Owed, Phase};
 
 use crate::error::{Error, Result};
@@ -54,10 +56,20 @@ impl<P: Address> Mesh<P> {
     /// That takes 20 s at most, or 15 s more than a longer [drain time](crate::Builder::drain_time). Add
     /// `membership.leave_timeout` and the time of the disk. The member goes on leaving if this future is dropped.
     pub async fn drain(&self) -> Vec<Owed> {
+        self.drain_by(Services::leave).await
+    }
+
+    /// As [`Mesh::drain`], for a member that will not return. It gives its seat in the committee up, even if it has a data
+    /// directory. The directory itself stays.
+    pub async fn leave_for_good(&self) -> Vec<Owed> {
+        self.drain_by(Services::leave_for_good).await
+    }
+
+    async fn drain_by(&self, begin: fn(&mut Services<P>, &mut Node<P>, Instant)) -> Vec<Owed> {
         if self.shared.advance_phase(Progress::Leaving) {
             #[cfg(feature = "tasks")]
             lock(&self.shared.tasks).close();
-            self.with(|services, node, now| services.leave(node, now));
+            self.with(begin);
             let mesh = self.clone();
             self.shared.runtime.spawn(Box::pin(async move {
                 mesh.shared.reached(Progress::HandedOver).await;

@@ -85,9 +85,11 @@ impl Start {
     ) -> Result<(Node<P>, Layers<P>)> {
         let Self { wishes, runtime, span, disk, inbox, has_fixed_address } = self;
         let generation = disk.as_ref().map_or_else(|| runtime.unix_ms(), |disk| disk.generation);
+        let first_generation = disk.as_ref().map(|disk| disk.first_generation);
         let (files, stored): (Option<Files>, Option<Stored>) = disk.map(|disk| (disk.files, disk.stored)).unzip();
         let profile = Profile::new(&wishes.name, wishes.tags).map_err(Error::of_profile)?;
         let mut settings = Settings::new(profile, generation, addr, wishes.plan.config, runtime.unix_ms());
+        settings.first_generation = first_generation;
         settings.has_fixed_address = has_fixed_address;
         (settings.id, settings.contacts) = (id, wishes.plan.contacts);
         settings.inbox = inbox;

@@ -361,3 +361,47 @@ fn only_a_change_that_would_end_the_majority_is_refused_unless_it_is_forced() {
         Ok(())
     });
 }
+
+#[test]
+fn seats_stay_with_the_oldest_disks_through_reboots() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(1, async |net| {
+        let start = |name: &str| ready(net.member(name).data_dir(folder.path().join(name)));
+        let mut members = Vec::new();
+        for name in ["a", "b", "c", "x"] {
+            members.push(start(name).await?);
+            net.sleep(S).await;
+        }
+        resize(&members[0], 3).await?;
+        for (reboot, meanwhile) in [(20 * S, NAMES), (60 * S, ["a", "c", "x"])] {
+            members[1].leave().await;
+            net.sleep(reboot).await;
+            assert_eq!(seats(&members[0]), meanwhile);
+            members[1] = start("b").await?;
+            net.sleep(10 * S).await;
+            assert_eq!(seats(&members[0]), NAMES);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn members_that_leave_for_good_give_their_seats_up() {
+    for is_named in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        Network::run(1, async |net| {
+            let start = |name: &str| ready(net.member(name).data_dir(folder.path().join(name)));
+            let [a, b, c] = [start("a").await?, start("b").await?, start("c").await?];
+            net.sleep(S).await;
+            if is_named {
+                a.found_committee(NAMES).await?;
+            } else {
+                resize(&a, 3).await?;
+            }
+            assert_eq!(b.leave_for_good().await, []);
+            assert_eq!(c.leave_for_good().await, []);
+            let _lock = timeout(10 * S, a.lock("x")).await??;
+            Ok(())
+        });
+    }
+}

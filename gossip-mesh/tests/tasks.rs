@@ -5,6 +5,7 @@
 mod copies;
 mod draining;
 mod joining;
+mod memory;
 mod submissions;
 mod summaries;
 

@@ -40,6 +40,8 @@ pub struct Settings<P> {
     pub id: Option<NodeId>,
     /// The generation. It must be higher than in every earlier run, and than every one that the disk has.
     pub generation: u64,
+    /// The first generation that had the present disk. The committee prefers members with old disks.
+    pub first_generation: Option<u64>,
     /// The address at which others reach the member.
     pub addr: P,
     /// Whether each start has this address, so that others may have it as their contact. A member without contacts then
@@ -83,6 +85,7 @@ impl<P> Settings<P> {
             profile,
             id: None,
             generation,
+            first_generation: None,
             addr,
             has_fixed_address: false,
             config,
@@ -238,6 +241,7 @@ impl<P: Peer> Member<P> {
             disk,
             query_seed(seed),
         );
+        services.is_unknown = !settings.has_fixed_address && node.cluster_id().is_none();
         services.advance(&mut node, now);
         Ok(Self { node, services })
     }
@@ -304,6 +308,7 @@ fn member_id<P>(settings: &Settings<P>) -> NodeId {
 fn local_placement<P>(settings: &Settings<P>, stored: Option<&Stored>) -> Placement {
     Placement {
         has_disk: Some(stored.is_some()),
+        first_generation: stored.and(settings.first_generation),
         host: settings.host.clone(),
         version: Some(env!("CARGO_PKG_VERSION").into()),
         ..Placement::default()

@@ -11,6 +11,8 @@ use crate::profile::Metadata;
 pub struct Placement {
     /// Whether the member has a data directory.
     pub has_disk: Option<bool>,
+    /// The first generation that had this data directory. Versions up to 0.1.4 do not tell it.
+    pub first_generation: Option<u64>,
     /// Equal for members on one machine: see [`Settings::host`](crate::Settings::host).
     pub host: Option<String>,
     /// `membership.zone` of the member's configuration, or else its tag `zone`. Empty if it has neither.
@@ -31,8 +33,8 @@ impl Placement {
             [] => metadata.tags.remove("zone").unwrap_or_default(),
             configured => String::from_utf8_lossy(configured).into_owned(),
         };
-        let Metadata { has_disk, host, release, is_draining, awaits_contact, .. } = metadata;
-        Self { has_disk, host, zone, version: release, is_draining, awaits_contact }
+        let Metadata { has_disk, first_generation, host, release, is_draining, awaits_contact, .. } = metadata;
+        Self { has_disk, first_generation, host, zone, version: release, is_draining, awaits_contact }
     }
 
     /// Reads the tag `zone` from a member's metadata.

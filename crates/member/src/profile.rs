@@ -57,6 +57,8 @@ pub(crate) struct Metadata {
     pub(crate) tags: BTreeMap<String, String>,
     #[serde(rename = "d", skip_serializing_if = "Option::is_none")]
     pub(crate) has_disk: Option<bool>,
+    #[serde(rename = "f", skip_serializing_if = "Option::is_none")]
+    pub(crate) first_generation: Option<u64>,
     #[serde(rename = "h", skip_serializing_if = "Option::is_none")]
     pub(crate) host: Option<String>,
     #[serde(rename = "r", skip_serializing_if = "Option::is_none")]
@@ -116,12 +118,23 @@ impl Profile {
 
     /// As [`Self::encode`], and adds the placement if there is room for it.
     pub(crate) fn encode_with(&self, placement: &Placement, max: usize) -> Result<Vec<u8>, ProfileError> {
-        let Placement { has_disk, host, version, is_draining, awaits_contact, .. } = placement.clone();
-        let mut metadata =
-            Metadata { has_disk, host, release: version, is_draining, awaits_contact, ..Metadata::of(self) };
+        let Placement { has_disk, first_generation, host, version, is_draining, awaits_contact, .. } =
+            placement.clone();
+        let mut metadata = Metadata {
+            has_disk,
+            first_generation,
+            host,
+            release: version,
+            is_draining,
+            awaits_contact,
+            ..Metadata::of(self)
+        };
         if metadata.encode().len() > max {
             // Only people read it, so it gives way first.
             metadata.release = None;
+        }
+        if metadata.encode().len() > max {
+            metadata.first_generation = None;
         }
         let bytes = metadata.encode();
         if bytes.len() <= max { Ok(bytes) } else { self.encode(max) }

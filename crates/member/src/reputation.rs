@@ -182,6 +182,7 @@ fn describe_member<P: Peer>(tasks: &mut Tasks, node: &Node<P>, id: NodeId) {
     let placement = Placement::of(&member);
     let mut site = Site::default();
     site.has_disk = placement.has_disk == Some(true);
+    site.first_generation = placement.first_generation;
     site.host = placement.host;
     site.zone = Some(placement.zone).filter(|zone| !zone.is_empty());
     site.is_draining = placement.is_draining;

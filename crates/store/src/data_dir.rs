@@ -26,6 +26,8 @@ const STATE: &str = "state.bin";
 const CLUSTER: &str = "cluster";
 /// A copy of the cluster's identity. The released format of `cluster` has no room for a checksum.
 const CLUSTER_MARK: &str = "cluster.mark";
+/// The first generation that had the folder.
+const CREATED: &str = "created.mark";
 
 /// Writes are refused when the disk has fewer free bytes than this. That is before it is really full, so that a write
 /// is refused as a whole.
@@ -40,6 +42,7 @@ pub struct DataDir {
     folder: PathBuf,
     /// The generation in the identity file.
     generation: AtomicU64,
+    first_generation: u64,
     /// The cluster's identity in its file, or 0 if there is no such file.
     cluster: AtomicU64,
     presence: Presence,
@@ -73,11 +76,12 @@ impl DataDir {
     ) -> Result<(Self, Start), Error> {
         atomic::create_folder(folder).map_err(|error| Error::cannot("create the data directory", folder, &error))?;
         close_to_others(folder)?;
-        let dir = Self {
+        let mut dir = Self {
             _lock: lock(folder)?,
             presence: Presence::of(folder)?,
             folder: folder.to_path_buf(),
             generation: AtomicU64::new(0),
+            first_generation: 0,
             cluster: AtomicU64::new(0),
         };
         let (identity, has_state, cluster) = (dir.read(IDENTITY)?, dir.snapshot()?.is_some(), dir.cluster()?);
@@ -87,11 +91,13 @@ impl DataDir {
         }
         let last = identity.map(|bytes| dir.last_life(&bytes, name)).transpose()?;
         let (journal, newest) = Journal::open(folder)?;
+        let last_generation = last.as_ref().map(|last| last.generation);
         let record = match last {
             Some(last) => dir.next_life(last, newest, now_ms)?,
             None if newest.is_some() => return Err(dir.identity_missing()),
             None => Record { name: name.map_or_else(otherwise, ToString::to_string), generation: now_ms.max(1) },
         };
+        dir.first_generation = dir.mark_creation(last_generation, record.generation)?;
         dir.write(IDENTITY, &record.encode())?;
         cluster.map(|cluster| dir.mark_cluster(cluster)).transpose()?;
         dir.generation.store(record.generation, Ordering::Relaxed);
@@ -99,6 +105,21 @@ impl DataDir {
         let state_missing = !has_state && journal.numbers().0 > 1;
         let identity = Identity::new(NodeId::from_name(&record.name), record.generation);
         Ok((dir, Start { name: record.name, identity, cluster, state_missing, journal }))
+    }
+
+    /// The first generation that is known to have had this folder.
+    pub fn first_generation(&self) -> u64 {
+        self.first_generation
+    }
+
+    /// Reads the first generation, or writes it. Without a valid mark the folder only counts as younger than it is.
+    fn mark_creation(&self, last: Option<u64>, present: u64) -> Result<u64, Error> {
+        if let (Some(_), Ok(Some(first))) = (last, mark::read(&self.folder.join(CREATED))) {
+            return Ok(u64::from_be_bytes(first));
+        }
+        let first = last.unwrap_or(present);
+        self.write(CREATED, &mark::encode(&first.to_be_bytes()))?;
+        Ok(first)
     }
 
     /// Reads the newest snapshot in pieces, if there is one.
@@ -320,6 +341,16 @@ mod tests {
             last = start.identity.generation;
         }
         assert_eq!(last, 7000);
+    }
+
+    #[test]
+    fn the_first_generation_outlasts_restarts() {
+        let folder = tempfile::tempdir().unwrap();
+        let first_at =
+            |now_ms| DataDir::open(folder.path(), Some("a"), String::new, now_ms).unwrap().0.first_generation();
+        assert_eq!([10, 20, 30].map(first_at), [10; 3]);
+        fs::remove_file(folder.path().join(CREATED)).unwrap();
+        assert_eq!([40, 50].map(first_at), [30; 2]);
     }
 
     #[test]

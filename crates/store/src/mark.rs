@@ -55,7 +55,7 @@ fn decode<const LEN: usize>(bytes: &[u8]) -> Option<[u8; LEN]> {
     bytes.first_chunk().copied().filter(|content| encode(content) == bytes)
 }
 
-fn encode(content: &[u8]) -> Vec<u8> {
+pub(crate) fn encode(content: &[u8]) -> Vec<u8> {
     content.iter().copied().chain(content.iter().map(|byte| !byte)).collect()
 }
 

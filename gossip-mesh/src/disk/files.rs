@@ -59,7 +59,13 @@ impl Files {
         };
         let (keys, tasks, committee) = (Mutex::new(start.journal), Mutex::new(tasks), Mutex::new(committee));
         let files = Self { dir, folder: folder.into(), name: start.name.clone(), keys, tasks, committee, seen };
-        Ok(Opened { name: start.name, generation: start.identity.generation, files, stored })
+        Ok(Opened {
+            name: start.name,
+            generation: start.identity.generation,
+            first_generation: files.dir.first_generation(),
+            files,
+            stored,
+        })
     }
 
     /// Lets `restore` read the node's snapshot and journal. If a read fails, they end early, and the result is that error.

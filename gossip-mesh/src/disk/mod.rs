@@ -21,6 +21,7 @@ pub(crate) use files::{Files, SeenFile};
 pub(crate) struct Opened {
     pub(crate) name: String,
     pub(crate) generation: u64,
+    pub(crate) first_generation: u64,
     pub(crate) files: Files,
     pub(crate) stored: Stored,
 }

@@ -140,6 +140,11 @@ impl<P: Address> Queue<P> {
         })
     }
 
+    /// Notes that a task was submitted again as `retry`.
+    pub fn set_retried_as(&self, id: TaskId, retry: TaskId) {
+        self.with(|tasks, node, now| tasks.set_retried_as(node, now, id, retry));
+    }
+
     fn now(&self) -> Instant {
         self.0.handle.inspect(|_, now| now)
     }

@@ -238,6 +238,12 @@ impl<P: Address> Submitted<P> {
 
     /// Returns the error for an unknown task, with a hint if the lookup was inconclusive.
     fn not_found(&self) -> Error {
+        let id = self.id();
+        if self.mesh.task_queue().inspect(|view| view.tasks().receipt(id).is_some()) {
+            return Error::new(ErrorKind::NotFound, format!("the task {id} has ended, but its result is gone")).hint(
+                "it was dropped for lack of memory: take large results sooner, or raise `TasksConfig::max_bytes`",
+            );
+        }
         let error = unknown_task_error(&self.id.to_string());
         if self.mesh.task_queue().inspect(|view| view.is_in_doubt(self.id)) {
             return error.hint("it may exist: this member is still joining, or others have not answered");

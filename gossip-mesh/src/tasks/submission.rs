@@ -103,6 +103,13 @@ impl Submission {
         self
     }
 
+    /// See [`Extras::mark_key_as_generated`].
+    #[doc(hidden)]
+    pub fn with_generated_key(mut self) -> Self {
+        self.extras.mark_key_as_generated();
+        self
+    }
+
     /// Compares some free workers, and gives the task to the best one. Otherwise the first one gets it.
     pub fn choose_best(self) -> Self {
         self.change(|task| task.choose_best = true)

@@ -110,6 +110,7 @@ kinds! {
     Horizon = "horizon": "This member was away for so long that it may have brought back deleted keys.",
     Reload = "reload": "The last reload of the configuration was refused.",
     PartialView = "partial_view": "This member has refused keys of others for one of its limits, and still lacks them.",
+    ResultsDropped = "results_dropped": "Results or ended tasks were dropped early, for lack of memory.",
 }
 
 impl Problem {
@@ -170,7 +171,11 @@ pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool, obstacle: Opti
     let next = match obstacle {
         Some(obstacle) if is_silent => obstacle.to_owned(),
         None if is_silent && *alone => {
-            format!("{}; if it is this machine's outer address, name that with --advertise", reason.hint())
+            format!(
+                "{}; if it is this machine's outer address, name that with --advertise; \
+                 a contact that has reached membership.max_members does not answer either",
+                reason.hint()
+            )
         }
         _ => reason.hint().to_owned(),
     };
@@ -217,6 +222,15 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
         let message = "tasks wait that no live worker can take";
         let next = "`gossip tasks` says what they need: start such a worker, or cancel them";
         return Problem::warning(Kind::NoWorker, since, message, next).with_extent(*tasks);
+    }
+    if let gossip_tasks::Trouble::Dropped { results, tasks, .. } = trouble {
+        let message = if *tasks == 0 {
+            "results were dropped early for lack of memory; their tasks keep their states and idempotency keys"
+        } else {
+            "ended tasks were forgotten early for lack of memory, with their idempotency keys"
+        };
+        let next = "raise tasks.max_bytes on all members, or store large results elsewhere";
+        return Problem::warning(Kind::ResultsDropped, since, message, next).with_extent(results + tasks);
     }
     // A member that is forgotten cannot be removed any more.
     let next = if node.hears_all() {

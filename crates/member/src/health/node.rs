@@ -86,7 +86,7 @@ fn retirement<P: Peer>(node: &Node<P>, now: Instant) -> impl Iterator<Item = Pro
 fn minority<P: Peer>(node: &Node<P>) -> Option<Problem> {
     let members = node.members();
     let heard = members.live() - members.suspects();
-    let known = members.iter().filter(|member| member.status != Status::Left).count();
+    let known = members.iter().filter(|member| member.status != Status::Left).count().min(node.counted_members());
     // Right after a restart the missing members are not listed yet, and most likely turn up.
     (node.is_in_minority() && 2 * heard < known).then(|| {
         Problem::warning(

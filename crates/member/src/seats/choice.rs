@@ -35,7 +35,7 @@ impl Candidate {
         };
         let in_zone = seats.iter().filter(|seat| seat.zone == own.zone).count();
         let on_host = seats.iter().filter(|seat| own.host.is_some() && seat.host == own.host).count();
-        (disk, in_zone, on_host, self.generation, self.id)
+        (disk, in_zone, on_host, own.first_generation.unwrap_or(self.generation), self.id)
     }
 }
 

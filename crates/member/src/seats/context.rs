@@ -8,6 +8,7 @@ pub(crate) struct Cx<'a, P: Peer> {
     pub(crate) node: &'a mut Node<P>,
     pub(crate) now: Instant,
     pub(crate) client: &'a mut Client,
+    /// Whether the member has a disk, and is expected to return with it after a stop.
     pub(crate) has_disk: bool,
     /// Whether any contact is configured, even this member itself.
     pub(crate) has_contacts: bool,

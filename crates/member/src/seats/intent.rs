@@ -37,7 +37,7 @@ impl Growth {
     }
 
     /// Fills a committee up. Members that have left give way, and those that are down keep their seats. New ones are
-    /// chosen by their disk, then by the fewest seats in their zone and on their host, and then by their age.
+    /// chosen by their disk, then by the fewest seats in their zone and on their host, and then by the age of their disk.
     pub fn fill<P: Peer>(&self, seats: &[NodeId], members: &Members<'_, P>) -> Vec<NodeId> {
         let has_left = |id| members.get(id).is_some_and(|member| member.status == Status::Left);
         let mut chosen: Vec<NodeId> = seats.iter().copied().filter(|id| !has_left(*id)).collect();

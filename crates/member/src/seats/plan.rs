@@ -16,7 +16,7 @@ use crate::placement::Placement;
 pub(super) enum Goal {
     /// Fills vacant seats, and gives named members their seats back.
     Fill,
-    /// Also replaces seats that have stopped or died, and could come back with their disks. Moves seats to disks.
+    /// Also replaces seats whose grace time is over, and moves seats to lasting members.
     Replace,
     /// Carries out the operator's wish. Only this goal removes running seats because they are too many.
     Resize,
@@ -101,6 +101,7 @@ impl<'a, P: Peer> Plan<'a, P> {
         }
         if self.goal == Goal::Replace && self.intent.named().is_empty() {
             self.move_to_disks(&mut list);
+            self.move_to_older_disk(&mut list);
         }
 
         let sound = list.iter().filter(|id| self.standing(**id) == Standing::Sound).count();
@@ -171,6 +172,28 @@ impl<'a, P: Peer> Plan<'a, P> {
         }
     }
 
+    /// Gives the seat with the newest disk to a better member with an older one, such as one that is back from a long reboot.
+    fn move_to_older_disk(&self, list: &mut Vec<NodeId>) {
+        let is_steady =
+            super::are_same(list, &self.committee.seats()) && super::are_same(list, self.committee.wanted());
+        if !is_steady || list.iter().any(|id| self.standing(*id) != Standing::Sound) {
+            return;
+        }
+        let with_age = |id: &NodeId| Some((Placement::of(&self.members.get(*id)?).first_generation?, *id));
+        let Some((newest, seat)) = list.iter().filter_map(with_age).max() else { return };
+
+        let mut candidates = Candidate::all(&self.members, self.tags());
+        candidates.retain(|it| {
+            let is_older = it.placement.first_generation.is_some_and(|first| first < newest);
+            it.id == seat || is_older && self.standing(it.id) == Standing::Sound
+        });
+        let mut moved: Vec<NodeId> = list.iter().copied().filter(|id| *id != seat).collect();
+        choose(&self.members, &mut moved, &candidates, list.len());
+        if moved.len() == list.len() {
+            *list = moved;
+        }
+    }
+
     fn standing(&self, id: NodeId) -> Standing {
         let member = self.members.since_start().get(id);
         let is_live = member.as_ref().is_some_and(|member| member.status.is_live());
@@ -182,20 +205,22 @@ impl<'a, P: Peer> Plan<'a, P> {
         }
 
         let is_named = self.intent.named().contains(&id);
+        let is_overdue = self.dead.contains(&id);
+        let is_awaited = matches!(self.goal, Goal::Fill | Goal::Replace) && !is_overdue;
         if is_stopping {
             return match self.has_disk(id) {
                 // Fewer seats would tolerate fewer liars.
                 Some(false) if self.committee.faults() == Faults::Crashes => Standing::Out,
-                Some(true) if self.goal == Goal::Fill => Standing::Away,
+                Some(true) if is_awaited => Standing::Away,
                 _ if is_named => Standing::Away,
                 _ => Standing::Replaceable,
             };
         }
         // A member does not hear of those that left before it joined. Released seats do not replace them in time.
-        if member.is_none() && !is_named && (self.goal != Goal::Fill || self.has_released_seat()) {
+        if member.is_none() && !is_named && (!is_awaited || self.has_released_seat()) {
             return Standing::Replaceable;
         }
-        if self.goal == Goal::Replace && !is_named && self.dead.contains(&id) {
+        if is_overdue && !is_named {
             return Standing::Replaceable;
         }
         let votes = self.retiring.is_none() || self.committee.presence(id) == Presence::Voting;

@@ -14,12 +14,10 @@ use crate::placement::Placement;
 
 /// Time for which a vacancy is left to the members that hand over.
 const VACANCY_TIME: Duration = Duration::from_secs(1);
-/// Time for a stopped seat to come back with its disk.
-const RESTART_TIME: Duration = Duration::from_secs(5);
-/// Time after which a seat that is down, or whose disk fails, is treated like a stopped one.
-const GRACE_TIME: Duration = Duration::from_secs(25);
+/// Time for a seat to come back after a stop, a crash or a fault of its disk.
+const GRACE_TIME: Duration = Duration::from_secs(30);
 /// Time after which all seats act on such a seat. The first one may restart again and again, or have an older version.
-const TAKEOVER_TIME: Duration = Duration::from_secs(35);
+const TAKEOVER_TIME: Duration = Duration::from_secs(40);
 
 #[derive(Debug, Default)]
 pub(super) struct Upkeep {
@@ -42,8 +40,7 @@ impl Upkeep {
         staying.retain(|id| cx.committee().wanted().contains(id));
         self.vacancy.take_if(|(before, _)| *before != staying);
         let waited = cx.now.since(self.vacancy.get_or_insert((staying, cx.now)).1);
-        let goal = if waited < RESTART_TIME { Goal::Fill } else { Goal::Replace };
-        waited >= VACANCY_TIME && !review.pursue_replacing(cx, goal, &dead)
+        waited >= VACANCY_TIME && !review.pursue_replacing(cx, Goal::Replace, &dead)
     }
 }
 

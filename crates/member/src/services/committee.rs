@@ -115,7 +115,7 @@ impl<P: Peer> Services<P> {
         now: Instant,
         f: impl FnOnce(&mut Seats, &mut Cx<'_, P>) -> R,
     ) -> R {
-        let has_disk = self.disk.is_some();
+        let has_disk = self.placement.has_disk == Some(true);
         let has_contacts = self.contacts.names().next().is_some();
         let awaits_contact = self.awaits_contact();
         let is_finishing_work = self.phase() == Phase::Draining && self.has_work(node);

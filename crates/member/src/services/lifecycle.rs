@@ -90,6 +90,16 @@ impl<P: Peer> Services<P> {
         self.advance(node, now);
     }
 
+    /// As [`Self::leave`], for a member that will not return. It gives its seat in the committee up, even if it has a disk.
+    pub fn leave_for_good(&mut self, node: &mut Node<P>, now: Instant) {
+        if self.phase() < Phase::Draining {
+            self.placement.has_disk = Some(false);
+            self.placement.is_draining = true;
+            self.announce_placement(node, now);
+        }
+        self.leave(node, now);
+    }
+
     /// Encodes name and tags for [`Node::set_metadata`], with this member's [`Placement`](crate::Placement).
     ///
     /// # Errors
@@ -185,6 +195,7 @@ impl<P: Peer> Services<P> {
     pub(super) fn announce_placement(&self, node: &mut Node<P>, now: Instant) {
         let me = node.members().get(node.identity().id);
         if let Some(mut metadata) = me.and_then(|me| Metadata::decode(me.metadata)) {
+            metadata.has_disk = metadata.has_disk.and(self.placement.has_disk);
             metadata.is_draining = self.placement.is_draining;
             metadata.awaits_contact = self.placement.awaits_contact;
             // It may not fit. The parts also refuse new work by themselves.

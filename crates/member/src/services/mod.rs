@@ -52,6 +52,9 @@ pub struct Services<P: Peer> {
     started: Instant,
     step: Step,
     drain_time: Duration,
+    /// Whether the member has started without a cluster, at an address that nobody knows.
+    #[cfg_attr(not(feature = "tasks"), allow(dead_code))]
+    pub(crate) is_unknown: bool,
     /// When the parts are asked again whether the member may take the next step.
     check_at: Option<Instant>,
     placement: Placement,
@@ -103,6 +106,7 @@ impl<P: Peer> Services<P> {
             started: now,
             step: Step::Joining,
             drain_time: lifecycle::DRAIN_TIME,
+            is_unknown: false,
             check_at: None,
             placement,
             readiness,

@@ -20,9 +20,13 @@ const RETURN_TIME: Duration = Duration::from_secs(6);
 impl<P: Peer> Services<P> {
     /// Whether a task can be submitted now without the risk of a duplicate. A member that has just started may not have
     /// its earlier tasks back yet. So a task with an idempotency key waits until the member knows one with that key, or
-    /// is six seconds old.
+    /// is six seconds old. It does not wait at a lone member that knows nobody, and that nobody can find.
     pub fn may_submit(&self, now: Instant, extras: &Extras) -> bool {
         now >= self.started + RETURN_TIME
+            || self.is_unknown
+                && self.contacts.names().next().is_none()
+                && self.knows_cluster()
+                && self.tasks.is_alone()
             || self.tasks.duplicate_of(extras).is_some()
             || extras.without_idempotency_key() == *extras
     }
@@ -134,6 +138,7 @@ impl<P: Peer> Part<P> for TaskPart<'_, P> {
 
     fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
         let troubles = self.0.tasks.troubles(node, now).into_iter().chain(self.0.tasks.lack_of_workers(now));
-        troubles.chain(self.0.tasks.held_tasks(now)).map(|trouble| health::tasks(node, &trouble)).collect()
+        let troubles = troubles.chain(self.0.tasks.held_tasks(now)).chain(self.0.tasks.dropped_results(now));
+        troubles.map(|trouble| health::tasks(node, &trouble)).collect()
     }
 }
