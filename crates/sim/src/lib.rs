@@ -29,6 +29,8 @@
 //! trace. A run also fails with a [`RunError`] if a node breaks a promise that always holds, such as never to deliver a
 //! message that nobody sent.
 
+#[doc(hidden)]
+pub mod autoscaler;
 mod builtin;
 pub mod config;
 mod engine;

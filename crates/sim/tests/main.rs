@@ -7,6 +7,7 @@ mod a_slow_sender_loses_no_message;
 mod ablation;
 mod addresses_in_hints_arrive;
 mod aggregates;
+mod autoscaler;
 mod counters_and_sets;
 mod estimates_of_paths_do_not_slow_down;
 mod every_member_is_reached;

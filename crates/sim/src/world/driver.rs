@@ -30,12 +30,14 @@ impl<A> World<A> {
     ///
     /// # Panics
     /// If the member cannot start.
-    pub fn start(&mut self, member: usize, settings: Settings<u64>, contacts: impl IntoIterator<Item = usize>) {
+    pub fn start(&mut self, member: usize, mut settings: Settings<u64>, contacts: impl IntoIterator<Item = usize>) {
         self.crash(member);
         self.generations.insert(member, settings.generation);
         self.machines.hung_writes.entry(member).and_modify(Vec::clear);
 
         let now = self.lab.now();
+        let disk = self.machines.disks.get_mut(&member);
+        settings.first_generation = disk.map(|disk| *disk.first_generation.get_or_insert(settings.generation));
         let stored = self.machines.disks.get(&member).map(|disk| disk.stored.clone());
         let opened = Member::open(settings, stored, self.lab.node_seed(), now);
         let Member { mut node, services } = opened.unwrap_or_else(|error| panic!("n{member} cannot start: {error}"));

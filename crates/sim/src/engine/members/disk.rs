@@ -11,6 +11,8 @@ use crate::random::Random;
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
     pub(crate) stored: Stored,
+    /// The first generation that had this disk.
+    pub(crate) first_generation: Option<u64>,
     /// The end of the time in which the disk is full.
     pub(crate) full_until: Instant,
     /// The time of each write, and the end of the time in which the disk is that slow.
@@ -43,7 +45,12 @@ impl Disk {
     }
 
     pub(super) fn backup(&self) -> Self {
-        Self { stored: self.stored.clone(), last: self.last, ..Self::default() }
+        Self {
+            stored: self.stored.clone(),
+            last: self.last,
+            first_generation: self.first_generation,
+            ..Self::default()
+        }
     }
 
     /// The length of all files.

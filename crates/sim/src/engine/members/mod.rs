@@ -173,6 +173,7 @@ impl World<'_> {
         host.clock.renew(self.stage.now, spec.drift, &mut facts.random);
         let (now, unix_ms) = (host.clock.now(self.stage.now), host.clock.wall(self.stage.wall_clock()));
         machine.generation = unix_ms.max(machine.generation + 1);
+        machine.disk.first_generation.get_or_insert(machine.generation);
         let stored = has_disk.then(|| machine.disk.stored.clone());
         let seed = facts.random.seed();
 

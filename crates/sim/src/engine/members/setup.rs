@@ -27,6 +27,7 @@ impl World<'_> {
             settings.horizons = member.horizons;
             settings.tasks.max_bytes = member.task_memory.unwrap_or(settings.tasks.max_bytes);
         }
+        settings.first_generation = machine.disk.first_generation;
         settings.keyring = self.hosts[node].keyring()?;
         settings.signing = machine.key.clone().map(|key| (key, Roster::default()));
 
