@@ -46,3 +46,8 @@ struct Tasks;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/committee.md")]
 struct Committee;
+
+/// Compiles the code on the page about the adapters.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/adapters.md")]
+struct Adapters;

@@ -36,7 +36,16 @@ pub(super) fn row_with(view: &mut View<'_>, id: TaskId, workloads: &Workloads) -
     let why = view.why(id).and_then(|why| rest(why, id, view, workloads, name).or_else(|| reason(why, id, view, name)));
     let tasks = view.tasks();
     let copies = tasks.copies(view.node, id);
-    let record = tasks.get(id)?;
+    let record = tasks.get(id).or_else(|| tasks.receipt(id))?;
+    let result_gone = tasks.receipt(id).is_some();
+    let retried_as = record.retried_as().map(|retry| retry.to_string());
+    let ending =
+        if result_gone { Some("its result was dropped for lack of memory".to_owned()) } else { complaint(record) };
+    let ending = match (ending, &retried_as) {
+        (Some(ending), Some(retry)) => Some(format!("{ending}; retried as {retry}")),
+        (None, Some(retry)) => Some(format!("retried as {retry}")),
+        (ending, None) => ending,
+    };
     let delay = delay(record, now);
     let pause =
         tasks.retry_at(id).map(|at| format!("it failed, and starts again in {:.1} s", at.since(now).as_secs_f64()));
@@ -67,7 +76,9 @@ pub(super) fn row_with(view: &mut View<'_>, id: TaskId, workloads: &Workloads) -
         age_ms: millis(now.since(record.submitted)),
         state_ms: millis(now.since(record.since)),
         progress: record.progress.clone(),
-        why: held.or(delay).or(why).or(pause).or_else(|| complaint(record)),
+        why: held.or(delay).or(why).or(pause).or(ending),
+        retried_as,
+        result_gone,
     }))
 }
 

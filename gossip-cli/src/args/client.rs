@@ -160,7 +160,11 @@ pub(crate) enum ClientCommand {
     Join(JoinArgs),
     /// Make the agent leave the cluster gracefully and stop
     #[command(after_help = LEAVE_EXAMPLES)]
-    Leave,
+    Leave {
+        /// Give up the seat in the committee, because this agent will not start again
+        #[arg(long)]
+        for_good: bool,
+    },
     /// Make the agent read its configuration and key files again, as SIGHUP does
     #[command(after_help = "Examples:\n  gossip reload\n\nA file with a mistake changes nothing.")]
     Reload,

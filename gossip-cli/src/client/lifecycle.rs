@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gossip_api::current::{Drain, GetConfig, GetReadiness, Leave, Reload, Request as _};
+use gossip_api::current::{Drain, DrainForGood, GetConfig, GetReadiness, Leave, Reload, Request as _};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -59,10 +59,14 @@ pub(super) async fn reload(client: &Client, json: bool) -> Result<(), Failure> {
     })
 }
 
-pub(super) async fn leave(client: &Client, json: bool) -> Result<(), Failure> {
+pub(super) async fn leave(client: &Client, for_good: bool, json: bool) -> Result<(), Failure> {
     const LEFT: &str = "left the cluster; the agent stops";
     let drain_seconds = client.call(&GetConfig).await?.number("agent", "drain_seconds").unwrap_or_default();
-    match client.waiting_longer(Duration::from_secs(drain_seconds)).call(&Drain).await {
+    let patient = client.waiting_longer(Duration::from_secs(drain_seconds));
+    match if for_good { patient.call(&DrainForGood).await } else { patient.call(&Drain).await } {
+        Err(failure) if is_unknown_request(&failure) && for_good => {
+            Err(failure.hint("the agent is too old: name other seats by `gossip committee`, then run `gossip leave`"))
+        }
         Err(failure) if is_unknown_request(&failure) => client.call(&Leave).await?.show(json, |_| output::line(LEFT)),
         answer => answer?.show(json, |drained| {
             for owed in &drained.owed {

@@ -64,7 +64,7 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Keyring => status::keyring(&client, json).await,
         ClientCommand::Info => status::info(&client, json).await,
         ClientCommand::Join(args) => members::join(&client, args, json).await,
-        ClientCommand::Leave => lifecycle::leave(&client, json).await,
+        ClientCommand::Leave { for_good } => lifecycle::leave(&client, for_good, json).await,
         ClientCommand::Reload => lifecycle::reload(&client, json).await,
         ClientCommand::ForceLeave(args) => members::force_leave(&client, args, json).await,
         ClientCommand::Set(args) if args.agreed => committee::agreed::set(&client, args, json).await,

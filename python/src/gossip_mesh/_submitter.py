@@ -170,8 +170,8 @@ class Submitter:
             if ticket.outcome is None and ticket.id and not ticket.may_run_twice:
                 try:
                     await self.client.call("GET /v1/tasks/show", task=ticket.id)
-                except NotFound:
-                    ticket.end({"state": "lost", "result": "the agent has restarted, and does not know it"})
+                except NotFound as error:
+                    await self._recover(ticket, error)
 
     async def _exchange(self, tickets: list[Ticket], is_awaited: bool, waits: bool) -> None:
         request = self.client.stream(
@@ -276,6 +276,8 @@ class Submitter:
         has_restarted = f".{(await self.client.call('GET /v1/info'))['generation']}." not in ticket.id
         if ticket.may_run_twice and not ticket.is_cancelled and (has_restarted or ticket.is_awaited):
             await self._exchange([ticket], is_awaited=False, waits=False)
+        elif "its result is gone" in str(error):
+            ticket.end({"state": "lost", "result": f"the cluster has forgotten its result: {error}"})
         elif has_restarted:
             ticket.end({"state": "lost", "result": "the agent has restarted, and does not know it"})
         else:

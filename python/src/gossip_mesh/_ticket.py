@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import time
 from collections.abc import Callable
 
@@ -45,7 +46,8 @@ class Ticket:
         request = self.fields | to_field("data", self._data)
         given = self.fields.get("idempotency_key")
         request["idempotency_key"] = self._key if given is None else given
-        if self.was_sent or (given is not None and has_past):
+        # The agent takes a new key of that form for a generated one, unless it is marked as repeated.
+        if self.was_sent or (given is not None and (has_past or re.fullmatch("[0-9a-fA-F]{24}", str(given)))):
             request["repeated"] = True
         return request
 

@@ -208,14 +208,17 @@ class Mesh:
     def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
         self._close(waits_for_executors=not error_type)
 
-    def close(self) -> None:
-        """Ends workers, streams and locks, and the agent if `join` started it. In a fork it does nothing."""
-        self._close(waits_for_executors=True)
+    def close(self, *, for_good: bool = False) -> None:
+        """Ends workers, streams and locks, and the agent if `join` started it. In a fork it does nothing.
 
-    def _close(self, *, waits_for_executors: bool) -> None:
+        With `for_good`, that agent gives up its seat in the committee, even if it has a data directory.
+        """
+        self._close(waits_for_executors=True, for_good=for_good)
+
+    def _close(self, *, waits_for_executors: bool, for_good: bool = False) -> None:
         atexit.unregister(self.close)
         if self._inner.api.pid == os.getpid():
-            _wait(lambda: self._inner._close(waits_for_executors=waits_for_executors))
+            _wait(lambda: self._inner._close(waits_for_executors=waits_for_executors, for_good=for_good))
 
     def serve(self, *, grace: float = mesh.GRACE_SECONDS) -> None:
         """Lets workers and handlers run until the mesh is closed, or until a signal stops them gently."""

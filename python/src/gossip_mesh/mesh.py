@@ -206,14 +206,15 @@ class Mesh(Keys, Messages, Tasks, Committee):
             kinds |= {"contact", "keyring"}
         return next((problem["problem"] for problem in status["problems"] if problem.get("kind") in kinds), None)
 
-    async def close(self) -> None:
+    async def close(self, *, for_good: bool = False) -> None:
         """Ends workers, streams and locks, and the agent if `join` started it. In a fork it does nothing.
 
         It first waits for the calls of executors. Running tasks and handlers then get 5 s to end.
+        With `for_good`, the agent of `join` gives up its seat in the committee, even if it has a data directory.
         """
-        await self._close(waits_for_executors=True)
+        await self._close(waits_for_executors=True, for_good=for_good)
 
-    async def _close(self, *, waits_for_executors: bool) -> None:
+    async def _close(self, *, waits_for_executors: bool, for_good: bool = False) -> None:
         if self.api.is_closed or self.api.pid != os.getpid():
             return
         try:
@@ -232,7 +233,18 @@ class Mesh(Keys, Messages, Tasks, Committee):
                 self._ended.set_result(None)
             await asyncio.gather(*self._background, return_exceptions=True)
             if self._agent:
-                await self._agent.stop()
+                try:
+                    if for_good:
+                        await self._leave_for_good()
+                finally:
+                    await self._agent.stop()
+
+    async def _leave_for_good(self) -> None:
+        client = Client(self.api.address)
+        try:
+            await client.call("POST /v1/drain/for-good")
+        finally:
+            client.close()
 
     async def _finish_work(self, seconds: float, *, is_planned: bool = False) -> None:
         """Takes no more tasks, and waits for the running tasks and handlers. The caller may be one of them."""

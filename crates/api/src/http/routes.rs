@@ -239,6 +239,7 @@ routes! {
     POST "/v1/tasks/results" as "watchResults": WatchResults => Lines<ResultEvent>, LINES, like SubmitTasks;
     PUT "/v1/tasks/results" as "updateResults": UpdateResults => ResultStream, JSON, like SetSlots;
     GET "/v1/tasks/input" as "showInput": ShowInput => TaskInput, JSON, like ShowTask;
+    POST "/v1/drain/for-good" as "drainForGood": DrainForGood => Drained, JSON, like Leave;
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
 use super::status::{card, health, info, keyring, metrics, openapi, page};
-use super::{lifecycle, pools, results, runs, task_batches, task_list, tasks, trust};
+use super::{lifecycle, pools, results, runs, task_batches, task_list, task_retries, tasks, trust};
 
 /// Reads the request, passes it to its handler, and returns the response.
 pub(super) async fn answer(
@@ -122,6 +122,7 @@ handlers! {
         Leave(_) => api::Left { left: lifecycle::drain(state).await.left },
         ForceLeave(request) => list::force_leave(state, &request.member)?,
         SetCommittee(request) => seats::set(state, request).await?,
+        DrainForGood(_) => lifecycle::drain_for_good(state).await,
         Drain(_) => lifecycle::drain(state).await,
         Reload(_) => lifecycle::reload(state).await?,
         RestoreSnapshot(request) => {
@@ -216,7 +217,7 @@ handlers! {
         WatchResults(request) => results::watch(state, request),
         UpdateResults(request) => results::update(state, request).await?,
         CancelTask(request) => tasks::cancel(state, request.task).await?,
-        RetryTask(request) => tasks::retry(state, request.task).await?,
+        RetryTask(request) => task_retries::retry(state, request.task).await?,
         Work(request) => tasks::work(state, &request).await?,
         OpenPool(request) => pools::open(state, &request)?,
         UpdatePool(request) => pools::update(state, request).await?,

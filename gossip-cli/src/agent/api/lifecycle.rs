@@ -26,6 +26,7 @@ pub(super) async fn await_start(state: &State, operation: Operation) {
             | Operation::Join
             | Operation::Leave
             | Operation::Drain
+            | Operation::DrainForGood
             | Operation::Reload
             | Operation::GetLiveness
             | Operation::GetReadiness
@@ -87,6 +88,11 @@ pub(super) async fn drain(state: &State) -> Drained {
     drained.owed = state.mesh.drain().await.into_iter().map(describe).collect();
     drained.left = true;
     drained
+}
+
+pub(super) async fn drain_for_good(state: &State) -> Drained {
+    // The first call decides how the member leaves.
+    tokio::join!(biased; state.mesh.leave_for_good(), drain(state)).1
 }
 
 fn describe(owed: Owed) -> api::Owed {

@@ -19,6 +19,7 @@ mod state;
 mod status;
 mod task_batches;
 mod task_list;
+mod task_retries;
 mod tasks;
 mod trust;
 mod uploads;

@@ -50,7 +50,9 @@ pub(super) async fn submit(state: &State, place: &Place, request: SubmitTasks) -
     let mut invalid = request.wait.then(|| place.admit(Class::Wait, &state.http)).and_then(Result::err);
     let admitted = if invalid.is_none() { request.tasks } else { Vec::new() };
     for body in admitted {
+        let is_generated = !body.repeated && body.idempotency_key.as_deref().is_some_and(is_key_of_python);
         match tasks::submission_of(state, body) {
+            Ok(submission) if is_generated => all.push(submission.with_generated_key()),
             Ok(submission) => all.push(submission),
             Err(error) => {
                 invalid = Some(error);
@@ -70,6 +72,11 @@ pub(super) async fn submit(state: &State, place: &Place, request: SubmitTasks) -
     let answer = Answer { open, waits: request.wait, has_details: request.details };
     task::spawn(answer.write(state.tasks.clone(), batch, lines, to));
     Ok(stream)
+}
+
+/// Whether a key has the form of those that the Python package generates. Its releases mark them in no other way.
+fn is_key_of_python(key: &str) -> bool {
+    key.len() == 24 && key.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 pub(super) fn checked_count(count: usize) -> Result<usize, ApiError> {
@@ -159,7 +166,10 @@ impl Answer {
             let line = TaskPart { index: Some(index), attempt, offset, data: None, data_hex: None };
             cx.lines.push((BatchEvent::Part(line), Some(("data", data))));
         }
-        // A task whose result is already forgotten gets no last line.
+        // A task whose result is gone gets no last line. Its client may submit it again, and is then told.
+        if let Some(receipt) = cx.view.tasks().receipt(id).filter(|_| ends && open.is_duplicate) {
+            cx.lines.push(refused(&tasks::result_gone(id, receipt).into_failure(), (0, index)));
+        }
         if let Some(record) = cx.view.tasks().get(id).filter(|_| ends)
             && let gossip_tasks::State::Ended { by, result, .. } = &record.state
         {

@@ -23,8 +23,11 @@ pub(super) async fn list(state: &State, request: &ListTasks) -> Result<Tasks, Ap
     let workloads = if needs_workloads { state.workloads.get(&state.mesh).await } else { Arc::default() };
 
     Ok(state.tasks.inspect(|view| {
-        let of_skill =
-            view.tasks().iter().filter(|(_, record)| can.as_ref().is_none_or(|can| *can == record.task.skill));
+        let of_skill = view
+            .tasks()
+            .iter()
+            .chain(view.tasks().receipts())
+            .filter(|(_, record)| can.as_ref().is_none_or(|can| *can == record.task.skill));
         let mut selected: Vec<_> = of_skill
             .map(|(id, record)| {
                 let ended = record.has_ended().then_some(Reverse(record.since));

@@ -98,7 +98,7 @@ pub(super) fn needs(
     Ok(needs)
 }
 
-async fn enqueue(state: &State, submission: Submission) -> Result<api::Task, ApiError> {
+pub(super) async fn enqueue(state: &State, submission: Submission) -> Result<api::Task, ApiError> {
     let batch = state.tasks.enqueue_all(vec![submission]).await?.ok_or_else(stopping)?;
     let Some(&id) = batch.ids().first() else { return Err(batch.refusal().map_or_else(stopping, refused)) };
     let is_duplicate = batch.duplicates() == [true];
@@ -251,34 +251,6 @@ pub(super) async fn cancel(state: &State, task: String) -> Result<api::Task, Api
     }
 }
 
-/// Submits a task again that was not done. The new task belongs to this agent.
-pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiError> {
-    let id = known(&state.tasks, &task).await?;
-    let is_refused = |record: &gossip_tasks::Record| {
-        record.task.needs_permit && record.starts == 0 && record.outcome() == Some(gossip_tasks::Outcome::Failed)
-    };
-    if state.tasks.inspect(|view| view.tasks().get(id).is_some_and(is_refused)) {
-        return Err(ApiError::failed(format!("{task} repeats another task with the same idempotency key"))
-            .hint(format!("`gossip task result {task}` names that one")));
-    }
-    let again = state.tasks.inspect(|view| {
-        view.tasks()
-            .get(id)
-            .map(|record| (record.outcome(), (record.task.clone(), record.extras.without_idempotency_key())))
-    });
-    match again {
-        None => Err(unknown(&task)),
-        Some((None, _)) => Err(ApiError::failed(format!("{task} has not ended yet"))),
-        Some((Some(gossip_tasks::Outcome::Done), _)) => {
-            Err(ApiError::failed(format!("{task} is done")).hint("its input is no longer kept: submit it again"))
-        }
-        Some((Some(_), (task, mut extras))) => {
-            extras.set_delay(Duration::ZERO);
-            enqueue(state, Submission::from_parts(task, extras)).await
-        }
-    }
-}
-
 /// Streams tasks to a program that runs them, as long as it reads.
 pub(super) async fn work(state: &State, Work { can, slots, max_load }: &Work) -> Result<Stream<api::Order>, ApiError> {
     let skills = seat_skills(state, can, *slots)?;
@@ -390,7 +362,7 @@ pub(super) async fn locate(queue: &Queue, text: &str) -> Result<TaskId, ApiError
 }
 
 /// Finds a task, and gets its state from its owner.
-async fn known(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
+pub(super) async fn known(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
     let id = locate(queue, text).await?;
     queue.fetch(id).await;
     let is_known = queue.inspect(|view| view.tasks().get(id).is_some());
@@ -399,11 +371,22 @@ async fn known(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
 
 /// The error for a task that a look-up has not found.
 pub(super) fn not_found(queue: &Queue, id: TaskId) -> ApiError {
+    if let Some(error) = queue.inspect(|view| view.tasks().receipt(id).map(|receipt| result_gone(id, receipt))) {
+        return error;
+    }
     let error = unknown(&id.to_string());
     if queue.inspect(|view| view.is_in_doubt(id)) {
         return error.hint("it may exist: this agent is still joining, or other members have not answered");
     }
     error
+}
+
+/// The error for a task whose result was dropped.
+pub(super) fn result_gone(id: TaskId, receipt: &gossip_tasks::Record) -> ApiError {
+    let message = format!("{id} has ended as {}, but its result is gone", crate::agent::tasks::state(receipt));
+    // Clients submit a task again if it is not found. With a key of their caller they would do so for ever.
+    let error = if receipt.is_bound_by_key() { ApiError::failed(message) } else { ApiError::not_found(message) };
+    error.hint("it was dropped for lack of memory: take large results sooner, or raise tasks.max_bytes")
 }
 
 pub(super) fn unknown(text: &str) -> ApiError {
@@ -423,6 +406,6 @@ fn current(queue: &Queue, id: TaskId, workloads: &Workloads) -> Option<(api::Tas
     })
 }
 
-fn show_task(queue: &Queue, id: TaskId) -> Result<api::Task, ApiError> {
-    current(queue, id, &Workloads::new()).map(|(task, _)| task).ok_or_else(|| unknown(&id.to_string()))
+pub(super) fn show_task(queue: &Queue, id: TaskId) -> Result<api::Task, ApiError> {
+    queue.inspect(|view| row_with(view, id, &Workloads::new())).ok_or_else(|| unknown(&id.to_string()))
 }

@@ -365,6 +365,12 @@ grown! {
             /// Set if the idempotency key of a submission has returned this earlier task, and no new one was made.
             #[serde(skip_serializing_if = "std::ops::Not::not")]
             pub duplicate: bool,
+            /// The task that POST /v1/tasks/retry has submitted in place of this one.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub retried_as: Option<String>,
+            /// Set if the result and the input were dropped for lack of memory.
+            #[serde(skip_serializing_if = "std::ops::Not::not")]
+            pub result_gone: bool,
         }
     }
 }

@@ -50,6 +50,7 @@ impl Class {
             | Operation::GetReadiness
             | Operation::Leave
             | Operation::Drain
+            | Operation::DrainForGood
             | Operation::Reload => Self::Urgent,
             // Its handler asks again if the body says `wait`.
             Operation::SubmitTasks => Self::Call,

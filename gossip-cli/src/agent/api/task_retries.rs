@@ -1,0 +1,64 @@
+//! Submits a task again that was not done. Each task gets one retry, so the request is safe to repeat.
+
+use std::collections::BTreeSet;
+
+use gossip_api::current as api;
+use gossip_mesh::tasks::Submission;
+use gossip_tasks::{Outcome, Record, TaskId};
+
+use super::error::ApiError;
+use super::state::State;
+use super::tasks::{enqueue, find, known, not_found, show_task};
+
+/// Returns the task's latest retry. If that has failed too, or there is none, it submits a new one at this agent.
+pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiError> {
+    let mut id = known(&state.tasks, &task).await?;
+    match record(state, id)?.outcome() {
+        None => return Err(ApiError::failed(format!("{task} has not ended yet"))),
+        Some(Outcome::Done) => {
+            return Err(
+                ApiError::failed(format!("{task} is done")).hint("its input is no longer kept: submit it again")
+            );
+        }
+        Some(_) => {}
+    }
+
+    let mut seen = BTreeSet::new();
+    while let Some(retry) = record(state, id)?.retried_as().filter(|retry| seen.insert(*retry)) {
+        id = fetch_retry(state, id, retry).await?;
+        let mut shown = show_task(&state.tasks, id)?;
+        if !shown.state.has_ended() || shown.state == api::TaskState::Done {
+            shown.duplicate = true;
+            return Ok(shown);
+        }
+    }
+    submit_again(state, id).await
+}
+
+fn record(state: &State, id: TaskId) -> Result<Record, ApiError> {
+    state.tasks.inspect(|view| view.tasks().get(id).cloned()).ok_or_else(|| not_found(&state.tasks, id))
+}
+
+/// Gets the state of a retry from its owner, and returns its whole id.
+async fn fetch_retry(state: &State, task: TaskId, retry: TaskId) -> Result<TaskId, ApiError> {
+    if let Some(id) = state.tasks.locate(&retry.to_string()).await {
+        state.tasks.fetch(id).await;
+        if show_task(&state.tasks, id).is_ok() {
+            return Ok(id);
+        }
+    }
+    Err(ApiError::failed(format!("{task} was retried as {retry}, which is no longer known"))
+        .hint("most likely it is done, and was forgotten after an hour; to repeat the work, submit it again"))
+}
+
+async fn submit_again(state: &State, id: TaskId) -> Result<api::Task, ApiError> {
+    let failed = record(state, id)?;
+    if failed.task.needs_permit && failed.starts == 0 && failed.outcome() == Some(Outcome::Failed) {
+        return Err(ApiError::failed(format!("{id} repeats another task with the same idempotency key"))
+            .hint(format!("`gossip task result {id}` names that one")));
+    }
+    let extras = failed.extras.for_retry_of(id);
+    let shown = enqueue(state, Submission::from_parts(failed.task, extras).first_attempt()).await?;
+    state.tasks.set_retried_as(id, find(&state.tasks, &shown.task)?);
+    Ok(shown)
+}

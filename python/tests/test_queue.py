@@ -1,0 +1,73 @@
+"""Retries by hand, results that were dropped, and a stop for good."""
+
+import tempfile
+from pathlib import Path
+
+from gossip_mesh import Error, TaskFailed
+
+from .support import Case, eventually, soon
+
+
+class QueueTest(Case):
+    def new_folder(self) -> Path:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        return Path(folder.name)
+
+    async def test_a_second_retry_returns_the_first_unless_that_has_failed(self) -> None:
+        a, b = await self.pair()
+        runs = []
+
+        @a.worker("flaky")
+        async def flaky(text: str) -> str:
+            runs.append(text)
+            assert len(runs) > 2
+            return text
+
+        first = latest = (await a.submit("flaky", "x", retries=0)).id
+        for _ in range(2):
+            with self.assertRaises(TaskFailed):
+                await soon(a.task(latest).result())
+            retry = (await a.api.call("POST /v1/tasks/retry", task=first))["task"]
+            self.assertEqual((await b.api.call("GET /v1/tasks/show", task=latest))["retried_as"], retry)
+            latest = retry
+        await soon(a.task(latest).result())
+        again = await b.api.call("POST /v1/tasks/retry", task=first)
+        self.assertEqual((again["task"], again["duplicate"], len(runs)), (latest, True, 3))
+
+    async def test_a_key_of_the_caller_outlasts_its_result(self) -> None:
+        config = self.new_folder() / "gossip.toml"
+        config.write_text('tasks.max_bytes = "1MB"')
+        mesh = await self.member("a", args=["--config", str(config)])
+
+        @mesh.worker("fill")
+        async def fill(text: str) -> str:
+            return text * 50_000
+
+        # It has the form of a generated key.
+        key = "ab" * 12
+        task = await mesh.submit("fill", "x", idempotency_key=key)
+
+        async def is_dropped() -> bool:
+            await mesh.run("fill", "y")
+            return any(
+                it["task"] == task.id and it.get("result_gone")
+                for it in (await mesh.api.call("GET /v1/tasks"))["tasks"]
+            )
+
+        await eventually(is_dropped)
+        for result in (task.result(), mesh.run("fill", "x", idempotency_key=key)):
+            with self.assertRaisesRegex(Error, "its result is gone"):
+                await soon(result)
+
+    async def test_a_member_that_closes_for_good_leaves_the_locks_to_the_other(self) -> None:
+        folder = self.new_folder()
+        a, b = [await self.member(name, data_dir=folder / name) for name in "ab"]
+        await a.api.call("PUT /v1/committee", size=2)
+        await b.close(for_good=True)
+
+        async def lock() -> None:
+            async with a.lock("x"):
+                pass
+
+        await soon(lock())
