@@ -2,24 +2,37 @@
 
 use std::net::SocketAddr;
 
-use gossip_core::{Members, NodeId};
+use gossip_core::{Members, NodeId, Status};
 
 use super::error::ApiError;
 use super::state::State;
 use crate::profile::Profile;
 
-/// Finds the member with this name or id.
+/// Finds the member with this name or id. A member with a new key pair shares its name with its former id, so a live
+/// member comes first.
 pub(super) fn member_named(state: &State, named: &str) -> Result<(String, NodeId), ApiError> {
+    member_preferring(state, named, Status::is_live)
+}
+
+/// Finds the member with this name or id. Among members of one name, those with a preferred status come first.
+pub(super) fn member_preferring(
+    state: &State,
+    named: &str,
+    is_preferred: fn(Status) -> bool,
+) -> Result<(String, NodeId), ApiError> {
     let found = state.handle.inspect(|node, _| {
         let members = node.members();
-        let known = |id| members.get(id).map(|member| Profile::decode(id, member.metadata).name);
-        // An agent's id is the hash of its name. Other members are found by the name in their metadata.
-        let by_id = [named.parse().ok(), Some(NodeId::from_name(named))].into_iter().flatten();
-        let by_id = by_id.into_iter().find_map(|id| known(id).map(|name| (name, id)));
-        by_id.or_else(|| {
-            let mut rows = members.iter().map(|member| (Profile::decode(member.id, member.metadata).name, member.id));
-            rows.find(|(name, _)| name == named)
-        })
+        // The id of an agent without a key pair is the hash of its name. Others have the name only in their metadata.
+        let hash = NodeId::from_name(named);
+        let by_id = named.parse::<NodeId>().ok().and_then(|id| members.get(id));
+        let by_hash = || members.get(hash).filter(|member| is_preferred(member.status));
+        let by_name = || {
+            let namesakes =
+                members.iter().filter(|it| it.id == hash || Profile::decode(it.id, it.metadata).name == named);
+            namesakes.max_by_key(|it| (is_preferred(it.status), it.status != Status::Left, it.generation))
+        };
+        let id = by_id.or_else(by_hash).or_else(by_name)?.id;
+        Some((name_of(&members, id), id))
     });
     found.ok_or_else(|| {
         ApiError::not_found(format!("no member {named:?} is known")).hint("`gossip members --all` shows names and ids")

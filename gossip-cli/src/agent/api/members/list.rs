@@ -8,7 +8,7 @@ use gossip_core::{CommandError, Instant, Members, NodeId, Route, Status};
 use gossip_member::Placement;
 
 use crate::agent::api::error::ApiError;
-use crate::agent::api::names::{member_named, name_of};
+use crate::agent::api::names::{member_named, member_preferring, name_of};
 use crate::agent::api::state::State;
 use crate::agent::api::status::card;
 use crate::profile::{Profile, parse_tag};
@@ -91,7 +91,7 @@ fn why(members: &Members<'_, SocketAddr>, id: NodeId, now: Instant) -> Why {
 
 /// Marks a member that is down as left.
 pub(crate) fn force_leave(state: &State, member: &str) -> Result<MarkedLeft, ApiError> {
-    let (name, id) = member_named(state, member)?;
+    let (name, id) = member_preferring(state, member, |status| status == Status::Down)?;
     let refused = |error: CommandError| {
         let refusal = ApiError::failed(format!("{name}: {error}"));
         match error {
