@@ -232,3 +232,26 @@ fn a_deleted_key_stays_deleted_when_the_new_signature_of_an_earlier_life_arrives
     assert!(lab.nodes.keys().all(|at| value(&lab, *at, "k0").is_none() && value(&lab, *at, "k1").is_some()));
     assert!(lab.nodes.values().all(|node| node.kv().fingerprint() == lab.nodes[&1].kv().fingerprint()));
 }
+
+#[test]
+fn unsigned_keys_are_deleted_once_signatures_are_needed_and_their_owner_has_left() {
+    let nodes = (1..=3).map(|at| (at, node(at, 5, "unsigned", Instant::ZERO))).collect();
+    let mut lab = Lab { now: Instant::ZERO, nodes, outside: Vec::new(), heard: Vec::new() };
+    let held = |lab: &Lab| [2, 3].map(|owner| lab.nodes[&1].kv().get(Scope::Own(id(owner)), b"k").is_some());
+    lab.run(10);
+    let now = lab.now;
+    for at in [2, 3] {
+        lab.node(at).kv_mut(now).set(Scope::Own(id(at)), b"k", b"v").unwrap();
+    }
+    lab.run(5);
+
+    let now = lab.now;
+    lab.node(1).set_roster(now, Roster::default());
+    lab.run(15);
+    assert_eq!(held(&lab), [true, true]);
+
+    let now = lab.now;
+    lab.node(3).leave(now);
+    lab.run(20);
+    assert_eq!(held(&lab), [true, false]);
+}

@@ -46,6 +46,23 @@ impl<P: Peer> Node<P> {
             // If the node leaves, its keys need no defence any more.
             _ = self.kv_mut(now).set_with(own, &key, &value, &options);
         }
+        self.delete_unsigned_keys(now);
+    }
+
+    /// Deletes the unsigned own keys of members that are gone. New members refuse them, and would wait for them for ever.
+    #[cfg(feature = "kv")]
+    fn delete_unsigned_keys(&mut self, now: Instant) {
+        for (owner, key) in self.kv.poll_unsigned_keys(now, self.shared.me.id) {
+            let is_gone = match self.members().get(owner) {
+                Some(member) => member.status == crate::Status::Left,
+                // After a restart, an unknown owner may be a live member that this node has yet to meet.
+                None => self.members().live() > 1 && self.absent_members() == 0,
+            };
+            if is_gone {
+                // This fails only while the node leaves.
+                _ = self.kv_mut(now).delete(Scope::Own(owner), &key);
+            }
+        }
     }
 
     /// Whether members without a key pair are accepted, too; `None` if this node has no key pair itself.

@@ -22,6 +22,8 @@ use crate::wire::ClusterKey;
 const MAX_CHECKS: u32 = 4000;
 /// Maximum number of keys written anew in a minute, because others deleted them.
 const MAX_REPAIRS: u32 = 1000;
+/// Time before each search for unsigned keys of others. A member whose signature was late can return meanwhile.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state of own keys; without a key pair while members without one are accepted.
 #[derive(Debug, Default)]
@@ -37,6 +39,8 @@ pub(in crate::kv) struct OwnKeys {
     inherited: Vec<Key>,
     /// Whether `inherited` has to be listed again.
     relist: bool,
+    /// When to search for unsigned keys of others; `None` once there are none. The node's next timeout is soon enough.
+    review_at: Option<Instant>,
     /// When to write keys anew, and how many more may be written until `next`.
     due: Instant,
     left: u32,
@@ -109,6 +113,12 @@ fn message(hashes: &ClusterKey, name: &Key, dot: &Dot<Identity>, value: &[u8]) -
     [numbers.map(u64::to_be_bytes).as_flattened(), name.name(), value].concat()
 }
 
+/// Whether an item has only plain values, each with a signature.
+fn has_signatures(item: &Item) -> bool {
+    let register = item.content().as_register();
+    register.is_some_and(|register| register.values().all(|(_, _, value)| own::split(value).1.is_some()))
+}
+
 impl<P: Peer> KvState<P> {
     /// Sets the key pair by which this node signs its own keys. From now on it takes those of others only with a signature.
     /// `None` if members without a key pair are accepted. This node's keys that are unsigned or of an earlier life
@@ -140,6 +150,26 @@ impl<P: Peer> KvState<P> {
     fn relist_own_keys(&mut self, cx: &Cx<'_, P>) {
         self.own.relist = self.store.range(&Key::range(Scope::Own(cx.me.id), b"")).next().is_some();
         self.own.due = cx.now;
+        self.own.review_at = Some(cx.now + REVIEW_INTERVAL);
+    }
+
+    /// Returns the stored keys of others that [`Self::is_by_owner`] would refuse as unsigned, if a search is due.
+    pub(crate) fn poll_unsigned_keys(&mut self, now: Instant, me: NodeId) -> Vec<(NodeId, Vec<u8>)> {
+        let mut unsigned = Vec::new();
+        if !self.own.are_signed() || self.own.review_at.is_none_or(|at| now < at) {
+            return unsigned;
+        }
+
+        let mut owned = Key::range(Scope::Own(NodeId::from_bytes([0; 16])), b"");
+        owned.high = None;
+        for (key, _) in self.store.range(&owned) {
+            let Some(owner) = key.owner().filter(|owner| *owner != me) else { continue };
+            if self.store.open(key).is_some_and(|item| item.is_visible() && !has_signatures(&item)) {
+                unsigned.push((owner, key.name().to_vec()));
+            }
+        }
+        self.own.review_at = (!unsigned.is_empty()).then_some(now + REVIEW_INTERVAL);
+        unsigned
     }
 
     /// Takes a key of this node that has to be written anew: others have deleted it, or it was written before all own keys
