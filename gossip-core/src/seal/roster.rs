@@ -10,7 +10,7 @@ use crate::identity::NodeId;
 /// ```text
 /// allow 5f0c…      only members with such a line may take part
 /// admit 2b7e…      or with a pass by this key pair, see KeyPair::admit
-/// deny 91ab…       this member may not
+/// deny 91ab…       this member may not, and certificates by this key pair do not count
 /// unsigned         members without a key pair may, too: only while a running cluster changes over
 /// ```
 ///
@@ -63,7 +63,7 @@ impl Roster {
 
     /// Whether the member with this id may take part with a certificate by that key pair.
     pub fn takes_pass(&self, id: NodeId, by: NodeId) -> bool {
-        self.admitting.contains(&by) && !self.denied.contains(&id)
+        self.admitting.contains(&by) && !self.denied.contains(&by) && !self.denied.contains(&id)
     }
 }
 
@@ -105,6 +105,14 @@ mod tests {
         assert_eq!([a, b, c].map(|id| roster.takes_passes(id)), [true, false, true]);
         assert!(!Roster::parse(&format!("allow {a}")).unwrap().takes_passes(a));
         assert!(Roster::parse("unsigned").unwrap().takes_unsigned() && !Roster::default().takes_unsigned());
+    }
+
+    #[test]
+    fn a_denied_key_pair_admits_nobody() {
+        let [old, new, member] = ["old", "new", "member"].map(NodeId::from_name);
+        let roster = Roster::parse(&format!("admit {old}\nadmit {new}\ndeny {old}")).unwrap();
+        assert_eq!([old, new].map(|by| roster.takes_pass(member, by)), [false, true]);
+        assert!(!Roster::parse(&format!("admit {old}\ndeny {old}")).unwrap().admits(member));
     }
 
     #[test]
