@@ -20,6 +20,7 @@ mod repeats;
 mod report;
 mod settings;
 mod setup;
+mod signing;
 mod tasks;
 mod workloads;
 
@@ -59,7 +60,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     setup::warn_of_likely_mistakes(&args, &settings);
     setup::raise_limit_of_open_files();
     let socket = socket::path(socket);
-    let builder = setup::builder(&args, &settings)?;
+    let (builder, signing) = setup::builder(&args, &settings)?;
     // These signals are the agent's controls, so they also work after `nohup gossip agent &`.
     let mut signals = Signals::new(&[Signal::SIGTERM, Signal::SIGINT])?;
     let mut hangups = Signals::new(&[Signal::SIGHUP])?;
@@ -77,7 +78,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     let state = Arc::new(State::new(&mesh, socket, args.data_dir.clone(), reload_sender)?);
     task::spawn(state.recorder.clone().run());
     task::spawn(committee::report(mesh.committee(), state.feed.clone()));
-    let mut reloader = Reloader::start(args, Arc::clone(&state), settings, log, http);
+    let mut reloader = Reloader::start(args, Arc::clone(&state), settings, signing, log, http);
     let context = hooks::Context { name: state.name.clone(), socket: state.socket.clone() };
     let events = state.feed.subscribe(reloader.event_filter.clone(), on_history);
     let handlers = hooks::spawn(events, reloader.hooks(), context, Arc::clone(&state.hooks));

@@ -13,6 +13,7 @@ use super::api::{HttpListeners, HttpServers, State};
 use super::hooks::{Context, Hooks};
 use super::settings::Settings;
 use super::setup::read_keyring;
+use super::signing::Signing;
 use super::{feed, logs, query};
 use crate::args::AgentArgs;
 use crate::config::{self, Change};
@@ -25,6 +26,7 @@ pub(super) struct Reloader {
     args: AgentArgs,
     state: Arc<State>,
     current: Settings,
+    signing: Option<Signing>,
     log: logs::Control,
     hooks: watch::Sender<Hooks>,
     /// Selects the events that the handlers want.
@@ -38,6 +40,7 @@ impl Reloader {
         args: AgentArgs,
         state: Arc<State>,
         settings: Settings,
+        signing: Option<Signing>,
         log: logs::Control,
         http: HttpListeners,
     ) -> Self {
@@ -47,6 +50,7 @@ impl Reloader {
             args,
             state,
             current: settings,
+            signing,
             log,
             hooks,
             event_filter: EventFilter::default(),
@@ -92,7 +96,7 @@ impl Reloader {
         let keyring = read_keyring(&self.args, &new)?;
         let signing = identity::read(&self.args)?;
         let both = config::changes(&self.current.in_effect().config, &new.in_effect().config);
-        let (mut changed, left): (Vec<_>, Vec<_>) = both.into_iter().partition(Change::is_reloadable);
+        let (mut changed, mut left): (Vec<_>, Vec<_>) = both.into_iter().partition(Change::is_reloadable);
         // The node and the tasks keep the configuration that they were started with.
         new.file.node = self.current.file.node.clone();
         new.file.extra = self.current.file.extra.clone();
@@ -110,8 +114,12 @@ impl Reloader {
                 changed.push(Change { key: "keyring".into(), from: former.into(), to: new.into() });
             }
         }
-        if let Some((_, roster)) = signing {
-            self.state.mesh.set_roster(roster);
+        if let Some((current, (key, roster))) = self.signing.as_mut().zip(signing) {
+            current.reload(Signing { key, roster }, &self.state.mesh, &mut changed, &mut left);
+        }
+        let is_same_file = new.file.agent.http_token_file == self.current.file.agent.http_token_file;
+        if is_same_file && new.http.token != self.current.http.token {
+            changed.push(Change::of_file("http_token"));
         }
         self.http.apply(http, &self.state);
         self.log.set(new.file.agent.log);

@@ -6,6 +6,7 @@ use gossip_mesh::{Builder, Cause, Error, ErrorKind, Mesh, secrets};
 
 use super::address;
 use super::settings::Settings;
+use super::signing::Signing;
 
 use crate::args::AgentArgs;
 use crate::exit::Failure;
@@ -13,7 +14,7 @@ use crate::mesh_error::failure;
 use crate::{identity, profile};
 
 /// Checks addresses and key files, before anything is opened.
-pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, Failure> {
+pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<(Builder, Option<Signing>), Failure> {
     let file = &settings.file;
     let bind_text = chosen((args.bind.as_deref(), "--bind"), (&file.agent.bind, "agent.bind"));
     let bind = bind_text.map(|(text, flag)| address::resolve(text, flag, DEFAULT_PORT)).transpose()?;
@@ -53,11 +54,12 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
     if let Some(keyring) = read_keyring(args, settings)? {
         builder = builder.keyring(keyring);
     }
-    if let Some((key, roster)) = identity::read(args)? {
-        builder = builder.identity(key, roster);
+    let signing = identity::read(args)?.map(|(key, roster)| Signing { key, roster });
+    if let Some(Signing { key, roster }) = &signing {
+        builder = builder.identity(key.clone(), roster.clone());
     }
     builder = args.data_dir.iter().fold(builder, Builder::data_dir);
-    Ok(if args.name.is_none() { builder.prefer_stored_name() } else { builder })
+    Ok((if args.name.is_none() { builder.prefer_stored_name() } else { builder }, signing))
 }
 
 /// The text of an option, or else of the file's field, each with its name.

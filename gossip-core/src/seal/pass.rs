@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::key_pair::{KeyPair, is_signed};
+use super::key_pair::{KeyPair, id_of, is_signed};
 use super::keyring::{read_secret, write_secret};
 use crate::identity::NodeId;
 use crate::wire::{ClusterKey, Signature};
@@ -19,6 +19,11 @@ impl KeyPair {
         let Signature { by, bytes } = self.sign(&message(&ClusterKey::new(cluster), member));
         let parts = [bytes.first_chunk(), bytes.last_chunk(), Some(&by)];
         parts.into_iter().flatten().fold(format!("{WORD} "), write_secret)
+    }
+
+    /// The id of the key pair that this member's certificate names as its signer. [`Self::is_admitted`] checks it.
+    pub fn admitted_by(&self) -> Option<NodeId> {
+        self.pass.map(|pass| id_of(&pass.by))
     }
 
     /// Whether the file of this key pair had a certificate, and whether that is for this member and the cluster with

@@ -1,0 +1,48 @@
+//! The key pair and the members file in effect. Only the members file can change without a restart.
+
+use gossip_core::{KeyPair, Roster};
+use gossip_mesh::Mesh;
+
+use crate::config::Change;
+
+pub(super) struct Signing {
+    pub(super) key: KeyPair,
+    pub(super) roster: Roster,
+}
+
+impl Signing {
+    /// Takes the files of a reload. Adds to the changes that took effect, and to those that are `left` for a restart.
+    pub(super) fn reload(&mut self, new: Self, mesh: &Mesh, changed: &mut Vec<Change>, left: &mut Vec<Change>) {
+        let from = describe(&self.key);
+        let to = describe(&new.key);
+        if from != to {
+            left.push(Change { key: "identity".into(), from: from.into(), to: to.into() });
+        }
+        if new.roster == self.roster {
+            return;
+        }
+
+        if !accepts(&new.roster, &self.key) {
+            if accepts(&new.roster, &new.key) {
+                // The other members have not shown their new certificates either, so each would put out all others.
+                left.push(Change::of_file("members"));
+                return;
+            }
+            tracing::warn!("the members file does not accept this member, so others with that file put it out");
+        }
+        mesh.set_roster(new.roster.clone());
+        self.roster = new.roster;
+        changed.push(Change::of_file("members"));
+    }
+}
+
+fn accepts(roster: &Roster, key: &KeyPair) -> bool {
+    roster.admits(key.id()) || key.admitted_by().is_some_and(|signer| roster.takes_pass(key.id(), signer))
+}
+
+fn describe(key: &KeyPair) -> String {
+    match key.admitted_by() {
+        Some(signer) => format!("{} with a certificate by {signer}", key.id()),
+        None => key.id().to_string(),
+    }
+}
