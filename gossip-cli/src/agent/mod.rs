@@ -4,6 +4,7 @@ mod address;
 mod api;
 mod committee;
 mod content;
+mod encryption;
 mod feed;
 mod hooks;
 #[cfg(all(test, target_os = "linux"))]

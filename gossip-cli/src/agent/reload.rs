@@ -14,7 +14,7 @@ use super::hooks::{Context, Hooks};
 use super::settings::Settings;
 use super::setup::read_keyring;
 use super::signing::Signing;
-use super::{feed, logs, query};
+use super::{encryption, feed, logs, query};
 use crate::args::AgentArgs;
 use crate::config::{self, Change};
 use crate::exit::Failure;
@@ -46,6 +46,7 @@ impl Reloader {
     ) -> Self {
         let hooks = watch::Sender::new(settings.hooks.clone());
         state.set_config(settings.in_effect());
+        encryption::check_data_dir(&state.mesh, args.data_dir.as_deref());
         let mut reloader = Self {
             args,
             state,
@@ -109,7 +110,11 @@ impl Reloader {
         self.state.mesh.set_tags(new.file.agent.tags.clone()).map_err(failure)?;
         if let Some(keyring) = keyring {
             let new = key_names(&keyring);
-            let former = self.state.mesh.set_keyring(keyring).as_ref().map(key_names).unwrap_or_default();
+            let former = self.state.mesh.set_keyring(keyring.clone());
+            if let Some(former) = &former {
+                encryption::warn_of_new_key_below(former, &keyring);
+            }
+            let former = former.as_ref().map(key_names).unwrap_or_default();
             if new != former {
                 changed.push(Change { key: "keyring".into(), from: former.into(), to: new.into() });
             }
@@ -121,6 +126,7 @@ impl Reloader {
         if is_same_file && new.http.token != self.current.http.token {
             changed.push(Change::of_file("http_token"));
         }
+        encryption::check_data_dir(&self.state.mesh, self.args.data_dir.as_deref());
         self.http.apply(http, &self.state);
         self.log.set(new.file.agent.log);
         self.state.changes.set_max(new.file.agent.watch_history);

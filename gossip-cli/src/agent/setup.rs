@@ -94,6 +94,9 @@ pub(super) fn refused(error: Error) -> Failure {
 /// Reads the keyring that the command line names, or else takes that of the invite.
 pub(super) fn read_keyring(args: &AgentArgs, settings: &Settings) -> Result<Option<Keyring>, Failure> {
     let keyring = args.keyring.as_deref().map(secrets::read_keyring).transpose().map_err(failure)?;
+    if let Some((file, invite)) = keyring.as_ref().zip(settings.invite.as_ref()) {
+        super::encryption::warn_of_ignored_invite(file, &invite.keyring);
+    }
     let keyring = keyring.or_else(|| settings.invite.as_ref().map(|invite| invite.keyring.clone()));
     if keyring.is_none() && args.identity.is_some() {
         return Err(Failure::input("--identity needs --keyring FILE").hint("`gossip keygen FILE` creates a keyring"));

@@ -111,6 +111,8 @@ kinds! {
     Reload = "reload": "The last reload of the configuration was refused.",
     PartialView = "partial_view": "This member has refused keys of others for one of its limits, and still lacks them.",
     ResultsDropped = "results_dropped": "Results or ended tasks were dropped early, for lack of memory.",
+    Unencrypted = "unencrypted": "This member has no key, but its data directory was used with one.",
+    KeyRotation = "key_rotation": "The keyring has several lines, so a change of the key is not finished.",
 }
 
 impl Problem {
@@ -145,6 +147,26 @@ pub(crate) fn joining(awaited: Awaited, since: Instant) -> Problem {
 fn refused_reload(since: Instant) -> Problem {
     let message = "the last reload was refused: this agent runs with its former settings, and may not start again";
     Problem::warning(Kind::Reload, Some(since), message, "`gossip reload` repeats the error: correct it, and reload")
+}
+
+fn unencrypted(since: Instant) -> Problem {
+    let message = "this data directory was used in an encrypted cluster, but this agent has no key: \
+                   anybody who reaches its port can read and change its data";
+    let next = "restart it with its invite or keyring, and --sealed-only; to do without encryption, \
+                remove the file `encrypted` from the data directory, and run `gossip reload`";
+    Problem::warning(Kind::Unencrypted, Some(since), message, next)
+}
+
+/// One member that misses the last step of a rotation lets all holders of the old key in.
+#[cfg(feature = "identities")]
+fn key_rotation<P: Peer>(node: &Node<P>) -> Option<Problem> {
+    let keyring = node.keyring().filter(|keyring| keyring.ids().count() > 1)?;
+    let message = if keyring.takes_unsealed() {
+        "the keyring has the line `unsealed`, so this agent accepts packets from anybody"
+    } else {
+        "a key rotation is not finished: this agent accepts more than one key"
+    };
+    Some(Problem::warning(Kind::KeyRotation, None, message, "`gossip keyring` names the next step"))
 }
 
 pub(crate) fn draining() -> Problem {

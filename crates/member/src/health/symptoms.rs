@@ -37,13 +37,22 @@ pub(crate) struct Symptoms<P> {
     partition: Option<Partition>,
     /// The time of the first refused reload since the last one that succeeded.
     pub(crate) reload_refused_at: Option<Instant>,
+    /// The time since which this member lacks the key that its data directory was used with.
+    pub(crate) unencrypted_since: Option<Instant>,
     /// The reasons why packets cannot reach contacts, by the contact's name.
     pub(crate) obstacles: BTreeMap<String, String>,
 }
 
 impl<P> Default for Symptoms<P> {
     fn default() -> Self {
-        Self { gaps: None, foreign_key: None, partition: None, reload_refused_at: None, obstacles: BTreeMap::new() }
+        Self {
+            gaps: None,
+            foreign_key: None,
+            partition: None,
+            reload_refused_at: None,
+            unencrypted_since: None,
+            obstacles: BTreeMap::new(),
+        }
     }
 }
 
@@ -87,6 +96,10 @@ impl<P: Peer> Symptoms<P> {
             )
         });
         let partition = self.partition.as_ref().and_then(|partition| partition.problem(node));
-        [partition, gaps, foreign_key, self.reload_refused_at.map(super::refused_reload)].into_iter().flatten()
+        let reload = self.reload_refused_at.map(super::refused_reload);
+        let encryption = self.unencrypted_since.map(super::unencrypted);
+        #[cfg(feature = "identities")]
+        let encryption = encryption.or_else(|| super::key_rotation(node));
+        [partition, gaps, foreign_key, reload, encryption].into_iter().flatten()
     }
 }

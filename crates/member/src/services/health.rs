@@ -63,6 +63,12 @@ impl<P: Peer> Services<P> {
         self.symptoms.reload_refused_at = (!has_succeeded).then_some(since);
     }
 
+    /// Tells whether this member has no key although its data directory was used with one. That is a problem.
+    pub fn handle_missing_key(&mut self, now: Instant, is_missing: bool) {
+        let since = self.symptoms.unencrypted_since.unwrap_or(now);
+        self.symptoms.unencrypted_since = is_missing.then_some(since);
+    }
+
     /// Tells why packets cannot reach a contact, if the driver knows a reason. It becomes the next step of that
     /// contact's problem.
     pub fn handle_obstacle(&mut self, contact: &str, obstacle: Option<String>) {
