@@ -61,6 +61,13 @@ impl<P: Peer> Node<P> {
         })
     }
 
+    /// Whether a member last used a line that has been removed from the keyring since. Such a member may be unable to
+    /// open packets by the key that [`Node::keys_in_use`] names.
+    pub fn has_dropped_key_of(&self, id: NodeId) -> bool {
+        let table = &self.shared.table;
+        self.seal.as_ref().zip(table.find(id)).is_some_and(|(seal, index)| seal.has_dropped_line_of(table, index))
+    }
+
     /// Opens and checks a packet.
     pub(super) fn open<'b>(
         &mut self,

@@ -139,6 +139,12 @@ impl<P: Peer> Seal<P> {
         }
     }
 
+    /// Whether the line that a member last used is no longer in the keyring.
+    pub(crate) fn has_dropped_line_of(&self, table: &Table<P>, index: MemberIndex) -> bool {
+        let pair = self.pairs.list.get(index.number()).filter(|pair| pair.peer == table.row(index).short());
+        pair.and_then(|pair| pair.line).is_some_and(|mark| self.keyring.find(mark).is_none())
+    }
+
     /// Notes that this node has another generation.
     fn follow(&mut self, now: Instant, key: &ClusterKey, me: Identity) {
         let own = &mut self.own;

@@ -1,7 +1,10 @@
 //! Shows which members use which line of the keyring, and passes the keyring on as an invite.
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
 use gossip_api::current::{Invite, Keyring, KeyringLine as Line};
-use gossip_core::{NodeId, Status};
+use gossip_core::{Members, NodeId};
 
 use crate::agent::api::error::ApiError;
 use crate::agent::api::names::{name_of, names_of};
@@ -12,8 +15,8 @@ pub(crate) fn show(state: &State) -> Result<Keyring, ApiError> {
     let lines = state.handle.inspect(|node, _| {
         let members = node.members();
         let line = |key| {
-            let users = node.keys_in_use().filter(|(_, used)| *used == key).map(|(id, _)| name_of(&members, id));
-            let mut members: Vec<String> = users.collect();
+            let users = node.keys_in_use().filter(|(id, used)| *used == key && !node.has_dropped_key_of(*id));
+            let mut members: Vec<String> = users.map(|(id, _)| name_of(&members, id)).collect();
             members.sort_unstable();
             Line { key: key.map_or_else(|| "unsealed".into(), |key| key.to_string()), members }
         };
@@ -23,12 +26,28 @@ pub(crate) fn show(state: &State) -> Result<Keyring, ApiError> {
         Failure::failed("this agent has no keyring, so its packets are not sealed")
             .hint("`gossip keygen FILE` creates a keyring, and `gossip agent --keyring FILE` uses it")
     })?;
-    let down = state.handle.inspect(|node, _| {
+    let next = state.handle.inspect(|node, _| {
         let members = node.members();
-        let down: Vec<NodeId> = members.iter().filter(|it| it.status == Status::Down).map(|it| it.id).collect();
-        names_of(&members, &down)
+        let outdated: Vec<NodeId> =
+            node.keys_in_use().map(|(id, _)| id).filter(|id| node.has_dropped_key_of(*id)).collect();
+        if outdated.is_empty() {
+            return next_step(&lines, &absent_names(&members));
+        }
+        format!(
+            "these members last used a key that this keyring lacks: {}; if they stay alive, another member may still \
+             accept that key: run `gossip keyring` at each",
+            names_of(&members, &outdated).join(", ")
+        )
     });
-    Ok(Keyring { next: next_step(&lines, &down), lines })
+    Ok(Keyring { next, lines })
+}
+
+/// The sorted names of members that are down or have left, and have not returned under another id.
+fn absent_names(members: &Members<'_, SocketAddr>) -> Vec<String> {
+    let names = |is_live: bool| -> BTreeSet<String> {
+        members.iter().filter(|it| it.status.is_live() == is_live).map(|it| name_of(members, it.id)).collect()
+    };
+    names(false).difference(&names(true)).cloned().collect()
 }
 
 pub(crate) fn invite(state: &State, contacts: Vec<String>) -> Result<Invite, ApiError> {
@@ -41,7 +60,7 @@ pub(crate) fn invite(state: &State, contacts: Vec<String>) -> Result<Invite, Api
 }
 
 /// The next step towards a keyring with one key, which all members hold.
-fn next_step(lines: &[Line], down: &[String]) -> String {
+fn next_step(lines: &[Line], absent: &[String]) -> String {
     let Some((top, lower)) = lines.split_first() else { return String::new() };
     let behind: Vec<&str> = lower.iter().flat_map(|line| &line.members).map(String::as_str).collect();
     let step = match (top.key.as_str(), lower) {
@@ -55,10 +74,10 @@ fn next_step(lines: &[Line], down: &[String]) -> String {
             behind.join(", ")
         ),
     };
-    if down.is_empty() || lower.is_empty() {
+    if absent.is_empty() || lower.is_empty() {
         return step;
     }
-    format!("{step}; those that are down need `{}` before they return: {}", top.key, down.join(", "))
+    format!("{step}; those that are down or have left need `{}` before they return: {}", top.key, absent.join(", "))
 }
 
 #[cfg(test)]
