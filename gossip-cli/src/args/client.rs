@@ -398,6 +398,12 @@ pub(crate) struct McpArgs {
     /// Tag of that member. Repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) tag: Vec<String>,
+    /// Key pair of that member, from `gossip keygen --identity`. Only one session at a time can use it
+    #[arg(long, value_name = "FILE", requires = "name")]
+    pub(crate) identity: Option<PathBuf>,
+    /// Members file of that member, as for `gossip agent`
+    #[arg(long, value_name = "FILE", requires = "identity")]
+    pub(crate) members: Option<PathBuf>,
     /// Offer only tools that change and send nothing: `members`, `read_keys` and `show_tasks`, or those of --allow
     #[arg(long)]
     pub(crate) read_only: bool,

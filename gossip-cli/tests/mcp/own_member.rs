@@ -135,3 +135,44 @@ fn a_committee_that_a_client_founds_outlives_all_clients_beside_a_lasting_member
         members.as_array().unwrap().iter().filter(|it| it["seat"] == true).map(|it| &it["name"]).collect();
     assert_eq!(seats, ["keep"]);
 }
+
+#[test]
+fn unread_mail_outlasts_a_new_key_in_the_file_or_in_the_variable() {
+    let site = Site::new();
+    let (seed, old) = inviting(&site, "seed");
+    let both = seed.run(&["invite", "--add-key"]).ok().stdout;
+    let file = site.arg("mesh.invite");
+    for args in [&["--name", "file", "--invite-file", &file][..], &["--name", "variable"]] {
+        let start = |invite: &str| {
+            site.file("mesh.invite", invite);
+            Session::start(command(&site, args).env("GOSSIP_INVITE", invite))
+        };
+        let mut session = start(&old);
+        seed.wait_for_alive(&[args[1]]);
+        seed.run(&["send", args[1], "--text", "unread"]).ok();
+        session.call("submit_task", &json!({ "skill": "echo", "text": "diff" }));
+        session.end();
+
+        let mut session = start(&both);
+        assert_eq!(session.event(&[], "direct")["data"], "unread");
+        session.end();
+    }
+}
+
+#[test]
+fn a_session_with_a_key_pair_joins_members_that_need_one() {
+    let site = Site::new();
+    let [ring, seed_pair, pair] = ["ring", "seed.pair", "coder.pair"].map(|name| site.arg(name));
+    support::gossip(&["keygen", &ring]).ok();
+    for file in [&seed_pair, &pair] {
+        support::gossip(&["keygen", "--identity", file]).ok();
+    }
+    let seed = site.start("seed", &["--keyring", &ring, "--identity", &seed_pair]);
+    let invite = seed.run(&["invite"]).ok().stdout;
+
+    let mut command = command(&site, &["--name", "coder", "--identity", &pair]);
+    let mut session = Session::start(command.env("GOSSIP_INVITE", invite));
+    assert_eq!(my_name(&mut session), "coder");
+    seed.wait_for_alive(&["coder"]);
+    session.end();
+}

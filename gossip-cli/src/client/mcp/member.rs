@@ -111,8 +111,12 @@ impl Drop for OwnMember {
 fn command(args: &McpArgs, name: Option<&Name>, socket: &Path) -> std::io::Result<Command> {
     let mut command = Command::new(std::env::current_exe()?);
     command.arg("--socket").arg(socket).args(["agent", "--end-with-parent"]);
-    if let Some(file) = &args.invite_file {
-        command.arg("--invite-file").arg(file);
+    for (flag, file) in
+        [("--invite-file", &args.invite_file), ("--identity", &args.identity), ("--members", &args.members)]
+    {
+        if let Some(file) = file {
+            command.arg(flag).arg(file);
+        }
     }
     command.args(name.map(|name| format!("--name={}", name.text)));
     command.args(args.tag.iter().map(String::as_str).chain([TAG]).map(|tag| format!("--tag={tag}")));

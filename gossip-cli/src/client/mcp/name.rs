@@ -11,7 +11,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use tokio::time::{Instant, sleep};
 
-use super::store::Store;
+use super::store::{LastKey, Store};
 use crate::args::McpArgs;
 use crate::exit::Failure;
 use crate::output;
@@ -43,6 +43,12 @@ impl Name {
             sleep(LOCK_INTERVAL).await;
         }
 
+        if args.identity.is_some() {
+            return Err(Failure::failed(format!(
+                "another session is called {wanted}, and two cannot share a key pair"
+            ))
+            .hint("give each client its own --name and --identity"));
+        }
         for number in 2..=MAX_SESSIONS {
             if let Some(name) = attempt(format!("{wanted}-{number}"))? {
                 output::warn(&format!("another session is called {wanted}, so this one is {}", name.text));
@@ -53,32 +59,64 @@ impl Name {
             .hint("close some, or change --name"))
     }
 
-    fn try_lock(text: String, cluster: &str, socket: &Path) -> Result<Option<Self>, Failure> {
-        let key = NodeId::from_name(&format!("{cluster} {text}")).to_string();
-        let path = socket.with_file_name(format!("name-{key}.lock"));
-        let failed = |error: std::io::Error| Failure::failed(format!("cannot lock {}: {error}", path.display()));
-        let lock = File::create(&path).map_err(failed)?;
-        // The member inherits the lock. It outlives a killed session by a second, and may have the port of the invite.
-        fcntl_setfd(&lock, FdFlags::empty()).map_err(|error| failed(error.into()))?;
-        match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) if cluster.is_empty() => {
-                output::warn("unread messages end with this session, because the invite is not in a regular file");
-                Ok(Some(Self { text, store: Store::default(), _lock: lock }))
-            }
-            Ok(()) => Ok(Some(Self { text, store: Store::of_member(&key), _lock: lock })),
-            Err(Errno::WOULDBLOCK) => Ok(None),
-            Err(error) => Err(failed(error.into())),
+    fn try_lock(text: String, cluster: &Cluster, socket: &Path) -> Result<Option<Self>, Failure> {
+        let key = NodeId::from_name(&format!("{} {text}", cluster.checksum)).to_string();
+        let Some(lock) = lock_file(&key, socket)? else { return Ok(None) };
+        if cluster.checksum.is_empty() {
+            output::warn("unread messages end with this session, because the invite is not in a regular file");
+            return Ok(Some(Self { text, store: Store::default(), _lock: lock }));
         }
+
+        let store = Store::of_member(&key);
+        if let Some(last_key) =
+            cluster.origin.as_ref().and_then(|origin| LastKey::of_client(&format!("{origin} {text}")))
+        {
+            if let Some(former) = last_key.get().filter(|former| *former != key) {
+                // A session that began before the key rotation may still have the name.
+                let Some(_former_lock) = lock_file(&former, socket)? else { return Ok(None) };
+                store.adopt(&former);
+            }
+            last_key.set(&key);
+        }
+        Ok(Some(Self { text, store, _lock: lock }))
     }
 }
 
-/// Tells clusters apart by the checksum at the end of the invite. The agent reports an invite that cannot be read.
-fn cluster_of(args: &McpArgs) -> String {
+/// Returns `None` if another session has the lock.
+fn lock_file(key: &str, socket: &Path) -> Result<Option<File>, Failure> {
+    let path = socket.with_file_name(format!("name-{key}.lock"));
+    let failed = |error: std::io::Error| Failure::failed(format!("cannot lock {}: {error}", path.display()));
+    let lock = File::create(&path).map_err(failed)?;
+    // The member inherits the lock. It outlives a killed session by a second, and may have the port of the invite.
+    fcntl_setfd(&lock, FdFlags::empty()).map_err(|error| failed(error.into()))?;
+    match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
+        Ok(()) => Ok(Some(lock)),
+        Err(Errno::WOULDBLOCK) => Ok(None),
+        Err(error) => Err(failed(error.into())),
+    }
+}
+
+/// Tells clusters apart.
+struct Cluster {
+    /// The end of the invite; empty if that cannot be read.
+    checksum: String,
+    /// The label with the invite's path, or else with its contacts. These outlast a key rotation.
+    origin: Option<String>,
+}
+
+/// The agent reports an invite that cannot be read.
+fn cluster_of(args: &McpArgs) -> Cluster {
     let invite = match &args.invite_file {
         // A pipe can be read only once, and that is for the agent.
         Some(file) if file.is_file() => std::fs::read_to_string(file).ok(),
         Some(_) => None,
         None => std::env::var(Invite::VARIABLE).ok(),
     };
-    invite.unwrap_or_default().trim().chars().rev().take(8).collect()
+    let text = invite.unwrap_or_default();
+    let origin = Invite::parse(&text).ok().map(|invite| {
+        let path = args.invite_file.as_ref().and_then(|file| std::path::absolute(file).ok());
+        let place = path.map_or_else(|| invite.contacts.join(" "), |path| path.display().to_string());
+        format!("{} {place}", invite.cluster)
+    });
+    Cluster { checksum: text.trim().chars().rev().take(8).collect(), origin }
 }

@@ -9,6 +9,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use gossip_core::NodeId;
 use serde_json::Value;
 
 use crate::output;
@@ -26,12 +27,18 @@ pub(super) struct Store {
 impl Store {
     /// The store of the member that `key` stands for.
     pub(super) fn of_member(key: &str) -> Self {
-        let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|folder| folder.is_absolute());
-        let state = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
+        let state = state_home();
         if state.is_none() {
             output::warn("unread messages end with this session: set HOME or XDG_STATE_HOME to keep them");
         }
         Self { folder: state.map(|state| state.join("gossip/mcp").join(key)), ..Self::default() }
+    }
+
+    /// Takes over the items of the member that `key` stands for.
+    pub(super) fn adopt(&self, key: &str) {
+        let Some(folder) = &self.folder else { return };
+        let former = folder.with_file_name(key);
+        checked("move", &former, fs::rename(&former, folder));
     }
 
     pub(super) fn part(&self, name: &str) -> Self {
@@ -99,6 +106,32 @@ impl Store {
         }
         _ = fs::remove_dir(folder);
     }
+}
+
+/// A file with the key of the store that a client's last session had. That key changes with the invite.
+pub(super) struct LastKey(PathBuf);
+
+impl LastKey {
+    pub(super) fn of_client(client: &str) -> Option<Self> {
+        Some(Self(state_home()?.join("gossip/mcp-clients").join(NodeId::from_name(client).to_string())))
+    }
+
+    pub(super) fn get(&self) -> Option<String> {
+        let key: String = serde_json::from_slice(&fs::read(self.0.join("key")).ok()?).ok()?;
+        // The key becomes a part of paths.
+        key.parse::<NodeId>().is_ok().then_some(key)
+    }
+
+    pub(super) fn set(&self, key: &str) {
+        if let Err(error) = write(&self.0, &self.0.join("key"), &Value::from(key)) {
+            output::warn(&format!("a session with a new invite will lack the unread messages: {error}"));
+        }
+    }
+}
+
+fn state_home() -> Option<PathBuf> {
+    let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|folder| folder.is_absolute());
+    variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")))
 }
 
 /// Replaces a file of a folder atomically.
