@@ -1,12 +1,13 @@
 //! The procedures of the manual, each on a cluster with a committee and waiting tasks. Both outlast each of them.
 
+mod security;
+
 use std::collections::BTreeMap;
 use std::fs;
 
 use rustix::process::Signal;
-use serde_json::Value;
 
-use crate::support::{Agent, Site, gossip};
+use crate::support::{Agent, Ended, Site, gossip};
 
 const SEATS: [&str; 3] = ["a", "b", "c"];
 
@@ -21,12 +22,18 @@ struct Cluster {
 
 impl Cluster {
     fn new() -> Self {
+        Self::started_by(|cluster, name| {
+            cluster.write_keyring(name, &["old"]);
+            cluster.start(name, &[]);
+        })
+    }
+
+    fn started_by(start: fn(&mut Self, &'static str)) -> Self {
         let mut cluster = Self { agents: BTreeMap::new(), site: Site::new(), tasks: Vec::new(), token: 0 };
         gossip(&["keygen", &cluster.site.arg("old")]).ok();
         crate::sealed::key_beside(&cluster.site, "new", &fs::read_to_string(cluster.site.path("old")).unwrap());
         for name in SEATS {
-            cluster.write_keyring(name, &["old"]);
-            cluster.start(name, &[]);
+            start(&mut cluster, name);
         }
         cluster.name_seats("a", &SEATS);
         cluster.agents["a"].run(&["set", "--agreed", "config", "v1"]).ok();
@@ -60,7 +67,10 @@ impl Cluster {
     fn start(&mut self, name: &'static str, more: &[&str]) {
         let ring = self.site.arg(&format!("{name}.ring"));
         let data = self.site.arg(&format!("{name}.data"));
-        let mut args = [&["--keyring", &ring, "--data-dir", &data], more].concat();
+        let mut args = [&["--data-dir", &data], more].concat();
+        if fs::exists(&ring).unwrap() {
+            args.extend(["--keyring", &ring]);
+        }
         args.extend(self.agents.values().flat_map(|other| ["--join", other.addr()]));
         let agent = self.site.start(name, &args);
         agent.poll("readiness", |agent| (agent.run(&["status", "--ready"]).code == 0).then_some(()));
@@ -89,8 +99,9 @@ impl Cluster {
     /// Waits until `gossip keyring` at these members has these words.
     fn await_keyring(&self, names: &[&str], words: &str) {
         for name in names {
-            let has_words = |answer: Value| answer["next"].as_str().unwrap().contains(words);
-            self.agents[name].poll(words, |agent| has_words(agent.ask(&["keyring"])).then_some(()));
+            // With the line `unsealed` the command fails, and the next step is its hint.
+            let has_words = |ended: Ended| ended.stdout.contains(words) || ended.stderr.contains(words);
+            self.agents[name].poll(words, |agent| has_words(agent.run(&["keyring"])).then_some(()));
         }
     }
 
@@ -118,33 +129,6 @@ impl Cluster {
 
 fn token(agent: &Agent) -> u64 {
     agent.run(&["lock", "l", "--", "sh", "-c", "echo $GOSSIP_LOCK_TOKEN"]).ok().stdout.trim().parse().unwrap()
-}
-
-#[test]
-fn adding_key_pairs() {
-    let mut cluster = Cluster::new();
-    let members = cluster.site.file("members", "unsigned\n");
-    for name in SEATS {
-        let pair = cluster.site.arg(&format!("{name}.pair"));
-        gossip(&["keygen", "--identity", &pair]).ok();
-        cluster.stop(name);
-        cluster.start(name, &["--identity", &pair, "--members", &members]);
-        cluster.name_seats(name, &SEATS);
-    }
-    cluster.site.file("members", "");
-    for agent in cluster.agents.values() {
-        agent.run(&["reload"]).ok();
-    }
-    cluster.assert_works(&SEATS);
-}
-
-#[test]
-fn changing_the_key() {
-    let cluster = Cluster::new();
-    cluster.change_keyring(&SEATS, &["new", "old"]);
-    cluster.await_keyring(&SEATS, "all live members use");
-    cluster.change_keyring(&SEATS, &["new"]);
-    cluster.assert_works(&SEATS);
 }
 
 #[test]
