@@ -164,7 +164,8 @@ fn roll_out(has_disks: bool, renames: bool) {
             members.push(start(if renames { format!("m{index}") } else { old.name().into() }).await?);
             timeout(2 * S, user.agreed().set("k", "started")).await??;
         }
-        net.sleep(8 * S).await;
+        // A seat with a disk gets its grace time.
+        net.sleep(if has_disks && renames { 33 * S } else { 8 * S }).await;
         assert!(lock.is_held());
         assert_eq!(members.iter().filter(|mesh| votes(mesh)).count(), 3);
         assert!(!has_disks || renames || seats(&user) == before, "seats with disks have moved");
@@ -404,4 +405,20 @@ fn members_that_leave_for_good_give_their_seats_up() {
             Ok(())
         });
     }
+}
+
+#[test]
+fn a_seat_that_the_majority_needs_is_not_given_up() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(1, async |net| {
+        let start = |name: &str| ready(net.member(name).data_dir(folder.path().join(name)));
+        let [a, b, c] = [start("a").await?, start("b").await?, start("c").await?];
+        resize(&a, 3).await?;
+        net.crash(&c).await;
+        net.sleep(15 * S).await;
+        assert!(b.leave_for_good().await.iter().any(|owed| owed.name() == "seat"));
+        let _b = start("b").await?;
+        let _lock = timeout(10 * S, a.lock("x")).await??;
+        Ok(())
+    });
 }

@@ -484,7 +484,11 @@ mod tests {
             start: 1,
             task: task.clone(),
         };
-        let give = Message::Give { skill: task.skill.clone(), more: true, tasks: (0..9).map(given).collect() };
+        let give = Message::Give {
+            skill: task.skill.clone(),
+            more: crate::wire::Offer::Available(0),
+            tasks: (0..9).map(given).collect(),
+        };
         receive(&mut node, &mut tasks, member(2), &give.encode(NOW));
         let runs = core::iter::from_fn(|| tasks.poll_news()).count();
         assert_eq!(runs, 2);

@@ -44,7 +44,7 @@ impl Client {
     }
 
     /// Returns a client that waits this much longer for each answer.
-    pub(super) fn waiting_longer(&self, time: Duration) -> Self {
+    pub(crate) fn waiting_longer(&self, time: Duration) -> Self {
         Self { socket: self.socket.clone(), timeout: self.timeout.saturating_add(time) }
     }
 
@@ -265,6 +265,11 @@ pub(super) fn is_unknown_field(failure: &Failure, name: &str) -> bool {
 pub(super) fn unreadable(what: &str) -> Failure {
     Failure::failed(format!("cannot read the agent's answer: {what}"))
         .hint("the agent and this command may have different versions")
+}
+
+/// Whether the agent has dropped a task's result. The error has no kind of its own, because released clients act on those.
+pub(super) fn is_result_gone(failure: &Failure) -> bool {
+    failure.message.ends_with("its result is gone")
 }
 
 #[cfg(test)]

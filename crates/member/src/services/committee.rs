@@ -173,3 +173,27 @@ impl<P: Peer> Part<P> for CommitteePart<'_, P> {
         problems
     }
 }
+
+impl<P: Peer> Services<P> {
+    /// Whether a committee of the other seats would lack a live majority.
+    pub(super) fn is_seat_needed(&self, node: &Node<P>) -> bool {
+        let committee = self.committee.committee();
+        let mut others = committee.seats();
+        others.retain(|id| *id != node.identity().id);
+        let live = others.iter().filter(|id| node.members().get(**id).is_some_and(|it| it.status.is_live()));
+        committee.has_vote() && live.count() < committee.faults().quorum(others.len())
+    }
+
+    /// Asks a committee of named members to drop those that the last change has expelled. One with a size replaces them.
+    #[cfg(feature = "access")]
+    #[doc(hidden)]
+    pub fn drop_expelled_seats(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), Refused> {
+        let intent = crate::seats::Intent::of(self.committee.committee());
+        let mut staying = intent.named().to_vec();
+        staying.retain(|id| node.expelled().iter().all(|expelled| expelled.id != *id));
+        if staying.len() == intent.named().len() {
+            return Ok(());
+        }
+        self.committee.change_members(node, now, &staying).map(drop)
+    }
+}

@@ -91,7 +91,12 @@ impl<P: Peer> Services<P> {
     }
 
     /// As [`Self::leave`], for a member that will not return. It gives its seat in the committee up, even if it has a disk.
+    /// It keeps a seat without which the live ones would be no majority, so that its disk can still restore that.
     pub fn leave_for_good(&mut self, node: &mut Node<P>, now: Instant) {
+        #[cfg(feature = "committee")]
+        if self.is_seat_needed(node) {
+            return self.leave(node, now);
+        }
         if self.phase() < Phase::Draining {
             self.placement.has_disk = Some(false);
             self.placement.is_draining = true;

@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 
 use super::result::seconds;
 use crate::client::http::Client;
-use crate::client::http::is_unknown_field;
+use crate::client::http::{is_result_gone, is_unknown_field};
 use crate::client::reply::Reply;
 use crate::exit::{Code, Failure};
 use crate::output;
@@ -74,6 +74,9 @@ impl Link {
                 // An agent that has just started may not know the task yet, so every refusal may pass.
                 Err(failure) => failure,
             };
+            if is_result_gone(&failure) {
+                return Err(failure);
+            }
             self.pause(&mut since, failure).await?;
         }
     }

@@ -35,6 +35,8 @@ pub(super) fn failure(task: &Task) -> Option<Failure> {
     let message = format!("{id}: {}{reason}", task.state);
     let hint = if task.state == TaskState::Failed && task.attempt == 0 {
         "`gossip task result` with the other id shows how the job has ended".to_owned()
+    } else if let Some(retry) = &task.retried_as {
+        format!("it was retried as {retry}")
     } else {
         format!("`gossip task retry {id}` submits it again")
     };

@@ -12,6 +12,7 @@ use super::result::{show_result, warn_of_copies};
 use super::sender::{Sender, Sent};
 use crate::args::{Choice, SubmitArgs};
 use crate::client::http::Client;
+use crate::client::http::is_result_gone;
 use crate::client::input::{Kind, file_or_stdin, text_or_hex};
 use crate::client::reply::Reply;
 use crate::exit::Failure;
@@ -65,8 +66,8 @@ pub(super) async fn wait(client: Client, id: &str, reconnect: Duration, json: bo
     };
     link.bar.finish_and_clear();
     let hint = format!("the task goes on: `gossip task result {id} --wait` works at any agent");
-    interrupt
-        .finish(ended.map_err(|failure| failure.hint(hint)).and_then(|task| show_rest(&task, &printed, json)), json)
+    let ended = ended.map_err(|failure| if is_result_gone(&failure) { failure } else { failure.hint(hint) });
+    interrupt.finish(ended.and_then(|task| show_rest(&task, &printed, json)), json)
 }
 
 /// Prints the output of a task behind its parts.
