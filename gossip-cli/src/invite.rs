@@ -16,7 +16,9 @@ use crate::mesh_error::failure;
 use crate::{output, socket};
 
 pub(crate) async fn run(args: InviteArgs, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
-    let invite = if args.new {
+    let invite = if let Some(admin) = &args.admin {
+        exposed(crate::access::invite(admin, &args, socket).await?)?
+    } else if args.new {
         exposed(Invite::new(keyring([Some(&*new_key(&Keyring::default())?)].into_iter())?, args.contacts))?
     } else {
         let client = Client::new(socket::find(socket)?);
@@ -45,6 +47,9 @@ pub(crate) async fn run(args: InviteArgs, socket: Option<PathBuf>, json: bool) -
 /// Names the members that an invite with only the first key would cut off.
 async fn warn_of_members_behind(client: &Client) -> Result<(), Failure> {
     let keyring = client.call(&GetKeyring).await?;
+    if keyring.lines.len() == 1 {
+        output::warn("this agent has only one key, so this invite changes nothing: reload it with the new key first");
+    }
     let lower_lines = keyring.lines.iter().skip(1);
     let behind: Vec<&str> = lower_lines.flat_map(|line| &line.members).map(String::as_str).collect();
     if !behind.is_empty() {
@@ -73,7 +78,7 @@ pub(crate) fn exposed(invite: Invite) -> Result<gossip_api::current::Invite, Fai
 }
 
 /// Draws a key that packets can tell from those of a keyring.
-fn new_key(beside: &Keyring) -> Result<Zeroizing<[u8; 32]>, Failure> {
+pub(crate) fn new_key(beside: &Keyring) -> Result<Zeroizing<[u8; 32]>, Failure> {
     let mut key = Zeroizing::new([0; 32]);
     loop {
         getrandom::fill(&mut *key).map_err(|error| Failure::failed(format!("cannot create a key: {error}")))?;
@@ -88,7 +93,7 @@ fn keyring<'a>(keys: impl Iterator<Item = Option<&'a [u8; 32]>>) -> Result<Keyri
 }
 
 /// The shell creates the file of `gossip invite > FILE` for all users to read.
-fn close_output_to_others() -> Result<(), Failure> {
+pub(crate) fn close_output_to_others() -> Result<(), Failure> {
     let output = std::io::stdout();
     match fstat(&output) {
         Ok(file) if FileType::from_raw_mode(file.st_mode).is_file() && file.st_mode & 0o077 != 0 => {

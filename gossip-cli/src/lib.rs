@@ -8,6 +8,7 @@
 #[macro_use]
 mod filled;
 
+mod access;
 mod agent;
 mod args;
 mod client;
@@ -101,6 +102,10 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Config(ConfigCommand::Check { file }) => block_on(client::check(file, cli.socket, cli.json)),
         Command::Keygen { identity: true, file } => identity::generate(&file, cli.json),
         Command::Keygen { identity: false, file } => keyring::generate(&file, cli.json),
+        Command::Invites => block_on(access::list(cli.socket, cli.json)),
+        Command::Expel(args) => block_on(access::expel(args, cli.socket, cli.json)),
+        Command::Revoke(args) => block_on(access::revoke(args, cli.socket, cli.json)),
+        Command::Rotate(args) => block_on(access::rotate(args, cli.socket, cli.json)),
         Command::Invite(args) => block_on(invite::run(args, cli.socket, cli.json)),
         Command::Admit { cluster, file, id } => identity::admit(&file, &cluster, id, cli.json),
         Command::Demo(demo) => block_on(demo::run(demo, cli.socket, cli.json)),

@@ -166,6 +166,9 @@ pub enum Event<P> {
     /// that member has missed none for five minutes. [`crate::broadcast::Broadcasts::laggards`] has the count.
     #[cfg(feature = "broadcast")]
     LeftBehind(NodeId),
+    /// [`crate::Node::access_status`] has changed. Store [`crate::Node::saved_access`] now.
+    #[cfg(feature = "access")]
+    Access,
 }
 
 /// One of two nodes that claim the same id.

@@ -26,7 +26,8 @@
 //! Default features: `broadcast`, `direct` and `kv` are the protocols above membership. `values` and `reports` extend
 //! `kv`, `coordinates` extends membership, and `fast` speeds up large nodes at the cost of code size.
 //!
-//! Optional features: `sealed` encrypts packets with a `Keyring`, and `identities` gives each member a `KeyPair`. `serde`
+//! Optional features: `sealed` encrypts packets with a `Keyring`, and `identities` gives each member a `KeyPair`. `access`
+//! adds invites that expire, and expelling. `serde`
 //! reads and writes [`Config`] and ids. `std` adds the `Clock`; without it the crate needs only `alloc`. `tracing` logs
 //! why the node suspects a member, drops a packet or refuses a join.
 #![no_std]
@@ -49,6 +50,8 @@ pub mod error;
 pub mod event;
 mod explain;
 // Public for the queues of the drivers.
+#[cfg(feature = "access")]
+pub mod access;
 #[doc(hidden)]
 pub mod event_queue;
 #[cfg(any(feature = "broadcast", feature = "kv"))]

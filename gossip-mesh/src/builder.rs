@@ -231,11 +231,14 @@ impl<T: Transport> Builder<T> {
     #[cfg(feature = "encryption")]
     pub fn invite(mut self, invite: crate::Invite) -> Self {
         let Wishes { plan, cluster, secrets, .. } = &mut self.wishes;
+        secrets.invite = invite.ticket.is_some().then(|| invite.to_core());
         plan.contacts.retain(|contact| !invite.contacts.contains(contact));
         plan.contacts.splice(..0, invite.contacts);
         plan.binds_like_contact = true;
         cluster.get_or_insert(invite.cluster);
-        secrets.keyring.get_or_insert(Ok(invite.keyring));
+        if invite.ticket.is_none() {
+            secrets.keyring.get_or_insert(Ok(invite.keyring));
+        }
         self
     }
 

@@ -1,28 +1,22 @@
 //! Invites: one secret string with the contacts, the label and the keyring of a cluster.
-//!
-//! The string is `gossip1:` and hexadecimal digits. They stand for fields, and then for 4 bytes of FNV-1a over those.
-//! A field is its kind, its length and its bytes. A reader skips kinds that it does not know.
 
-use std::fmt::Write as _;
 use std::path::Path;
 
+use gossip_core::access::{self, Ticket};
 use gossip_core::{Keyring, Node, Status};
 use zeroize::Zeroizing;
 
+use crate::access::access_error;
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::{Address, Contact};
 
-const PREFIX: &str = crate::secrets::INVITE_PREFIX;
-/// A line of the keyring: a key, or no bytes for `unsealed`.
-const KEY: u8 = 1;
-const CLUSTER: u8 = 2;
-const CONTACT: u8 = 3;
 /// Number of members that [`Mesh::invite`] names.
 const CONTACTS: usize = 3;
-const HINT: &str = "`gossip invite` prints one";
+pub(crate) const HINT: &str = "`gossip invite` prints one";
 
 /// Everything that a new member needs. It is as secret as the keyring, and works until the cluster's key changes.
+/// An invite of an [admin](crate::access) works until it expires or is revoked.
 ///
 /// `Debug` shows no key.
 #[derive(Clone, Debug)]
@@ -34,6 +28,8 @@ pub struct Invite {
     pub cluster: String,
     /// The keys of the cluster.
     pub keyring: Keyring,
+    /// The admin's part, if the cluster has an admin. The keyring is then empty, except in the founding invite.
+    pub ticket: Option<Ticket>,
 }
 
 impl Invite {
@@ -44,7 +40,12 @@ impl Invite {
 
     /// Creates an invite to a cluster without a label.
     pub fn new(keyring: Keyring, contacts: impl IntoIterator<Item: ToString>) -> Self {
-        Self { contacts: contacts.into_iter().map(|it| it.to_string()).collect(), cluster: String::new(), keyring }
+        Self {
+            contacts: contacts.into_iter().map(|it| it.to_string()).collect(),
+            cluster: String::new(),
+            keyring,
+            ticket: None,
+        }
     }
 
     /// Reads the variable `GOSSIP_INVITE`. `None` if it is unset or empty. An empty one logs a warning.
@@ -89,31 +90,7 @@ impl Invite {
     /// # Errors
     /// If the text is no invite, or a part of it is missing or changed. The error never quotes it.
     pub fn parse(text: &str) -> Result<Self> {
-        let text = text.trim_matches(|c: char| c.is_whitespace() || "\u{feff}\"'`".contains(c));
-        let Some(digits) = text.strip_prefix(PREFIX) else {
-            return Err(Error::invalid(format!("this is no invite: it does not begin with `{PREFIX}`")).hint(HINT));
-        };
-        let damaged = || Error::invalid("the invite is incomplete or changed").hint("copy the whole line again");
-        let bytes = decode(digits).ok_or_else(damaged)?;
-        let (fields, sum) = bytes.split_last_chunk().ok_or_else(damaged)?;
-        Self::of_fields(fields).filter(|_| checksum(fields) == *sum).ok_or_else(damaged)
-    }
-
-    fn of_fields(mut rest: &[u8]) -> Option<Self> {
-        let (mut contacts, mut cluster, mut keys) = (Vec::new(), String::new(), Vec::new());
-        while !rest.is_empty() {
-            let ([kind, len], tail) = rest.split_first_chunk()?;
-            let (field, tail) = tail.split_at_checked(usize::from(*len))?;
-            match *kind {
-                KEY if field.is_empty() => keys.push(None),
-                KEY => keys.push(Some(field.try_into().ok()?)),
-                CLUSTER => cluster = String::from_utf8(field.to_vec()).ok()?,
-                CONTACT => contacts.push(String::from_utf8(field.to_vec()).ok()?),
-                _ => {}
-            }
-            rest = tail;
-        }
-        Some(Self { contacts, cluster, keyring: Keyring::from_keys(keys).ok()? })
+        access::Invite::parse(text).map(Self::from).map_err(access_error)
     }
 
     /// Returns the secret string.
@@ -121,36 +98,23 @@ impl Invite {
     /// # Errors
     /// If a contact or the label is longer than 255 bytes.
     pub fn expose(&self) -> Result<Zeroizing<String>> {
-        let contacts = self.contacts.iter().map(|contact| (CONTACT, contact.as_bytes()));
-        let cluster = (!self.cluster.is_empty()).then_some((CLUSTER, self.cluster.as_bytes()));
-        let keys = self.keyring.expose().map(|key| (KEY, key.map_or(&[][..], |key| key)));
-        let fields = contacts.chain(cluster).chain(keys).collect::<Vec<_>>();
-        // One allocation each: a shorter one would stay behind in memory.
-        let len = fields.iter().map(|(_, field)| 2 + field.len()).sum::<usize>() + 4;
-        let mut bytes = Zeroizing::new(Vec::with_capacity(len));
-        for (kind, field) in fields {
-            let too_long = |_| Error::invalid("a contact or label in an invite cannot be longer than 255 bytes");
-            bytes.extend([kind, u8::try_from(field.len()).map_err(too_long)?]);
-            bytes.extend(field);
-        }
-        let mut text = Zeroizing::new(String::with_capacity(PREFIX.len() + 2 * len));
-        text.push_str(PREFIX);
-        bytes.iter().chain(&checksum(&bytes)).for_each(|byte| _ = write!(text, "{byte:02x}"));
-        Ok(text)
+        self.to_core().expose().map_err(access_error)
+    }
+
+    pub(crate) fn to_core(&self) -> access::Invite {
+        let mut invite = access::Invite::default();
+        invite.contacts.clone_from(&self.contacts);
+        invite.cluster.clone_from(&self.cluster);
+        invite.keyring = self.keyring.clone();
+        invite.ticket.clone_from(&self.ticket);
+        invite
     }
 }
 
-fn decode(text: &str) -> Option<Zeroizing<Vec<u8>>> {
-    let mut digits = text.chars().filter(|c| !c.is_whitespace()).map(|c| c.to_digit(16));
-    let mut bytes = Zeroizing::new(Vec::with_capacity(text.len() / 2));
-    while let Some(high) = digits.next() {
-        bytes.push((high? << 4 | digits.next()??) as u8);
+impl From<access::Invite> for Invite {
+    fn from(access::Invite { contacts, cluster, keyring, ticket, .. }: access::Invite) -> Self {
+        Self { contacts, cluster, keyring, ticket }
     }
-    Some(bytes)
-}
-
-fn checksum(bytes: &[u8]) -> [u8; 4] {
-    bytes.iter().fold(0x811c_9dc5_u32, |sum, byte| (sum ^ u32::from(*byte)).wrapping_mul(0x0100_0193)).to_be_bytes()
 }
 
 impl<P: Address> Mesh<P> {
@@ -159,8 +123,18 @@ impl<P: Address> Mesh<P> {
     /// others. It has loopback addresses only if there is no other contact.
     ///
     /// # Errors
-    /// If the member has no keyring with a key.
+    /// If the member has no keyring with a key. Also if the cluster has an [admin](crate::access), who alone can invite.
     pub fn invite(&self) -> Result<Invite> {
+        if self.access_status().is_some() {
+            return Err(Error::invalid("this cluster has an admin, who alone can invite")
+                .hint("run `gossip invite --admin FILE`"));
+        }
+        self.invite_with_key()
+    }
+
+    /// As [`Mesh::invite`], with the present key even if the cluster has an admin. A new admin needs that key.
+    #[doc(hidden)]
+    pub fn invite_with_key(&self) -> Result<Invite> {
         let configured = self.contacts();
         self.handle().with(|node, _| {
             let keyring = node.keyring().filter(|keyring| keyring.ids().any(|id| id.is_some())).ok_or_else(|| {

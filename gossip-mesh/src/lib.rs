@@ -4,6 +4,8 @@
 #[cfg(feature = "libp2p")]
 extern crate self as gossip_mesh;
 
+#[cfg(feature = "encryption")]
+pub mod access;
 mod aggregates;
 pub mod blocking;
 mod builder;

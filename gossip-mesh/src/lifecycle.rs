@@ -6,7 +6,7 @@ use gossip_core::{Instant, Node};
 use gossip_member::Services;
 pub use gossip_member::{Awaited, Owed, Phase};
 
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::lock;
 use crate::mesh::{Mesh, Phase as Progress};
 use crate::transport::Address;
@@ -39,10 +39,14 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// If the member is draining or has stopped.
+    /// If the member is draining or has stopped. [`ErrorKind::Invalid`] if its invite was refused.
     pub async fn ready(&self) -> Result<()> {
         self.shared.reached(Progress::Running).await;
-        if *self.shared.phase.borrow() == Progress::Running { Ok(()) } else { Err(Error::stopped()) }
+        if *self.shared.phase.borrow() == Progress::Running {
+            return Ok(());
+        }
+        let refusal = lock(&self.shared.fault).clone().filter(|fault| fault.kind == ErrorKind::Invalid);
+        Err(refusal.unwrap_or_else(Error::stopped))
     }
 
     /// Changes the [drain time](crate::Builder::drain_time). Call it before [`Mesh::drain`].

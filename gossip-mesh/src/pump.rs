@@ -103,6 +103,8 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
     // The channel closes when both readers have handled the node's last event.
     let (events_done_tx, mut events_done_rx) = mpsc::channel(1);
     runtime.spawn(Box::pin(forward_messages(Arc::clone(shared), events_done_tx.clone())));
+    #[cfg(feature = "encryption")]
+    runtime.spawn(Box::pin(keep_access(Arc::clone(shared), events_done_tx.clone())));
     runtime.spawn(Box::pin(log_events(Arc::clone(shared), mesh.local_addr(), events, events_done_tx)));
 
     let (result_tx, result_rx) = mpsc::unbounded_channel();
@@ -183,6 +185,11 @@ async fn log_events<P: Address>(
             future::yield_now().await;
         }
     }
+}
+
+#[cfg(feature = "encryption")]
+async fn keep_access<P: Address>(shared: Arc<Shared<P>>, _done_tx: mpsc::Sender<()>) {
+    crate::access::keep(&shared).await;
 }
 
 impl<P: Address> Pump<P> {

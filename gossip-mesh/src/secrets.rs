@@ -17,7 +17,7 @@ use crate::transport::Address;
 /// Maximum length of a file with a secret, in bytes.
 const LONGEST: usize = 16 << 10;
 /// The beginning of each invite.
-pub(crate) const INVITE_PREFIX: &str = "gossip1:";
+const INVITE_PREFIX: &str = gossip_core::access::Invite::PREFIX;
 const INVITE_HINT: &str = "this is an invite: pass it by --invite-file FILE, or in the variable GOSSIP_INVITE";
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -26,13 +26,15 @@ const HOUR: Duration = Duration::from_secs(3600);
 pub(crate) struct Secrets {
     pub(crate) keyring: Option<Result<Keyring>>,
     pub(crate) signing: Option<(KeyPair, Roster)>,
+    /// An invite of an admin. It takes the place of the keyring.
+    pub(crate) invite: Option<gossip_core::access::Invite>,
 }
 
 impl Secrets {
     pub(crate) fn check(&self) -> Result<()> {
         match (&self.keyring, &self.signing) {
             (Some(Err(error)), _) => Err(error.clone()),
-            (None, Some(_)) => {
+            (None, Some(_)) if self.invite.is_none() => {
                 Err(Error::invalid("a key pair needs a keyring").hint("`gossip keygen FILE` creates one"))
             }
             _ => Ok(()),

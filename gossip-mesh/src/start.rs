@@ -102,6 +102,13 @@ impl Start {
         #[cfg(feature = "encryption")]
         {
             (settings.keyring, settings.signing) = (wishes.secrets.keyring.transpose()?, wishes.secrets.signing);
+            let saved = files.as_ref().map(Files::read_access).transpose()?;
+            if wishes.secrets.invite.is_none() && saved.as_ref().is_some_and(|saved| !saved.is_empty()) {
+                tracing::warn!(
+                    "this data directory was used with an admin's invite, and its key is ignored without one"
+                );
+            }
+            settings.access = wishes.secrets.invite.map(|invite| gossip_member::AccessSettings::new(invite, saved));
         }
         #[cfg(feature = "tasks")]
         {
@@ -134,6 +141,11 @@ fn refused(error: OpenError, files: Option<&Files>) -> Error {
             .hint("`KeyPair::admit` makes a new one")
             .caused_by(Cause::ForeignPass),
         (_, error @ (OpenError::Config(_) | OpenError::OtherId)) => Error::of(ErrorKind::Invalid, error),
+        #[cfg(feature = "encryption")]
+        (_, OpenError::Access(crate::access::AccessError::Damaged)) => {
+            Error::new(ErrorKind::Disk, "the file `access` in the data directory is damaged")
+                .hint("remove it, and start with an invite that is open")
+        }
         (_, error) => Error::of(ErrorKind::Other, error),
     }
 }

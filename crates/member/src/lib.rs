@@ -39,6 +39,8 @@ pub use health::{Kind, Problem};
 pub use inbox::{Inbox, Letter};
 pub use internal::{is_internal_agreed, is_internal_key, is_overwritten_key};
 pub use lifecycle::{Awaited, Owed, Phase};
+#[cfg(feature = "access")]
+pub use member::AccessSettings;
 pub use member::{Member, OpenError, Settings};
 pub use output::Output;
 pub use placement::Placement;

@@ -59,6 +59,9 @@ pub struct Settings<P> {
     /// The member's key pair, and the members that it accepts.
     #[cfg(feature = "identities")]
     pub signing: Option<(KeyPair, Roster)>,
+    /// An invite of an admin, and the saved bytes: see [`Node::set_access`]. It takes the place of the keyring.
+    #[cfg(feature = "access")]
+    pub access: Option<AccessSettings>,
     /// Members to join through. The driver resolves these names: see [`Output::Lookup`].
     pub contacts: Vec<String>,
     /// Gives the member an [`Inbox`], with the messages of the last [`Output::WriteInbox`]. Without one, the driver
@@ -78,6 +81,30 @@ pub struct Settings<P> {
     pub committee: Option<Declared>,
 }
 
+/// The arguments of [`Node::set_access`]. `Debug` shows no secret.
+#[cfg(feature = "access")]
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct AccessSettings {
+    invite: gossip_core::access::Invite,
+    saved: Option<Vec<u8>>,
+}
+
+#[cfg(feature = "access")]
+impl AccessSettings {
+    /// `saved` is `None` for a member without a disk.
+    pub fn new(invite: gossip_core::access::Invite, saved: Option<Vec<u8>>) -> Self {
+        Self { invite, saved }
+    }
+}
+
+#[cfg(feature = "access")]
+impl fmt::Debug for AccessSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.invite, f)
+    }
+}
+
 impl<P> Settings<P> {
     /// Settings without keys and contacts.
     pub fn new(profile: Profile, generation: u64, addr: P, config: Config, unix_ms: u64) -> Self {
@@ -95,6 +122,8 @@ impl<P> Settings<P> {
             keyring: None,
             #[cfg(feature = "identities")]
             signing: None,
+            #[cfg(feature = "access")]
+            access: None,
             contacts: Vec::new(),
             inbox: None,
             #[cfg(feature = "tasks")]
@@ -126,6 +155,9 @@ pub enum OpenError {
     Journal(SnapshotError),
     /// The stored tasks are damaged.
     Tasks,
+    /// The invite or the saved access is damaged.
+    #[cfg(feature = "access")]
+    Access(gossip_core::access::AccessError),
 }
 
 impl fmt::Display for OpenError {
@@ -137,6 +169,8 @@ impl fmt::Display for OpenError {
             Self::OtherId => f.write_str("this transport gives the member its id, so it cannot have a key pair"),
             Self::Snapshot(error) => write!(f, "cannot restore the snapshot: {error}"),
             Self::Journal(error) => write!(f, "cannot restore the journal: {error}"),
+            #[cfg(feature = "access")]
+            Self::Access(error) => error.fmt(f),
             Self::Tasks => f.write_str("the stored tasks are damaged"),
         }
     }
@@ -191,14 +225,7 @@ impl<P: Peer> Member<P> {
         let metadata = settings.profile.encode_with(&placement, max_metadata).map_err(OpenError::Profile)?;
 
         // Create the node, and restore its keys and member list.
-        let identity = Identity::new(member_id(&settings), settings.generation);
-        let mut node = new_node(identity, settings.addr, settings.config, seed, now)?;
-        node.set_extra(&settings.extra).map_err(OpenError::Config)?;
-        node.handle_wall_clock(now, settings.unix_ms);
-        #[cfg(feature = "identities")]
-        if let Some(keyring) = settings.keyring {
-            node.set_keyring(now, keyring);
-        }
+        let mut node = new_node(&settings, seed, now)?;
         #[allow(unused_mut, reason = "only tasks change it")]
         let mut disk = restore_node(&mut node, now, stored.as_ref(), pieces)?;
 
@@ -315,17 +342,24 @@ fn local_placement<P>(settings: &Settings<P>, stored: Option<&Stored>) -> Placem
     }
 }
 
-/// Creates a node that accepts the services' broadcast topics, and has the default limit for relaying.
-fn new_node<P: Peer>(
-    identity: Identity,
-    addr: P,
-    mut config: Config,
-    seed: [u8; 32],
-    now: Instant,
-) -> Result<Node<P>, OpenError> {
+/// Creates a node that has its keys, accepts the services' broadcast topics, and has the default limit for relaying.
+fn new_node<P: Peer>(settings: &Settings<P>, seed: [u8; 32], now: Instant) -> Result<Node<P>, OpenError> {
+    let identity = Identity::new(member_id(settings), settings.generation);
+    let mut config = settings.config.clone();
     add_reserved_topics(&mut config.broadcast.topics);
-    let mut node = Node::new(identity, addr, config, seed, now).map_err(OpenError::Config)?;
+    let mut node = Node::new(identity, settings.addr.clone(), config, seed, now).map_err(OpenError::Config)?;
     node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
+    node.set_extra(&settings.extra).map_err(OpenError::Config)?;
+    node.handle_wall_clock(now, settings.unix_ms);
+
+    #[cfg(feature = "access")]
+    if let Some(AccessSettings { invite, saved }) = &settings.access {
+        node.set_access(now, invite, saved.as_deref()).map_err(OpenError::Access)?;
+    }
+    #[cfg(feature = "identities")]
+    if let Some(keyring) = &settings.keyring {
+        node.set_keyring(now, keyring.clone());
+    }
     Ok(node)
 }
 

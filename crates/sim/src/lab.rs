@@ -141,7 +141,18 @@ impl<L> fmt::Debug for Lab<L> {
 impl<L: Layer<u64>> Lab<L> {
     /// Creates a cluster without members.
     pub fn new(seed: u64) -> Self {
-        let spec = Scenario::parse(SCENARIO, "lab").expect("the scenario is valid").spec;
+        Self::with_settings(seed, &[])
+    }
+
+    /// As [`Lab::new`], with settings of a scenario, such as `network.thin`.
+    ///
+    /// # Panics
+    /// If one is invalid.
+    #[doc(hidden)]
+    pub fn with_settings(seed: u64, settings: &[(&str, &str)]) -> Self {
+        let mut scenario = Scenario::parse(SCENARIO, "lab").expect("the scenario is valid");
+        scenario.set_all(settings.iter().copied()).expect("the settings are valid");
+        let spec = scenario.spec;
         Self {
             network: Network::default(),
             ids: |member| NodeId::from_name(&format!("n{member}")),

@@ -5,6 +5,7 @@ mod a_run_repeats;
 mod a_scenario_is_read_strictly;
 mod a_slow_sender_loses_no_message;
 mod ablation;
+mod access;
 mod addresses_in_hints_arrive;
 mod aggregates;
 mod autoscaler;

@@ -27,6 +27,10 @@ pub(crate) fn create_node(
     if let Some(keyring) = options.keyring {
         node.set_keyring(now, keyring);
     }
+    #[cfg(feature = "access")]
+    if let Some(invite) = options.invite.filter(|invite| invite.ticket.is_some()) {
+        node.set_access(now, &invite, options.saved_access.as_deref()).map_err(BindError::Access)?;
+    }
     if let Some(id) = options.cluster_id {
         node.resume_cluster(id);
     }
@@ -53,7 +57,13 @@ pub(crate) fn create_node(
 pub(crate) fn preparation(options: &Options) -> impl FnOnce(&Handle<SocketAddr>) + use<> {
     let skips_history = options.skip_history;
     let is_named = options.name.is_some();
+    #[cfg(feature = "access")]
+    let contacts = options.invite.as_ref().map(|invite| invite.contacts.clone());
     move |handle| {
+        #[cfg(feature = "access")]
+        if let Some(contacts) = contacts {
+            handle.set_contacts(contacts);
+        }
         if skips_history {
             handle.skip_history();
         }

@@ -22,6 +22,9 @@ pub enum BindError {
     },
     /// The key pair is for another id, or its certificate is for another member or cluster.
     KeyPair,
+    /// The invite or the saved access is damaged.
+    #[cfg(feature = "access")]
+    Access(gossip_core::access::AccessError),
     /// The name is invalid, or too long for `membership.max_metadata`.
     Name {
         /// The name.
@@ -64,6 +67,8 @@ impl fmt::Display for BindError {
             Self::Config(error) => error.fmt(f),
             Self::Snapshot(error) => write!(f, "cannot restore the snapshot: {error}"),
             Self::Journal { batch, source } => write!(f, "cannot restore batch {batch} of the journal: {source}"),
+            #[cfg(feature = "access")]
+            Self::Access(error) => write!(f, "{error}"),
             Self::KeyPair => f.write_str("the key pair or its certificate is for another member or cluster"),
             Self::Name { name } => write!(
                 f,
@@ -113,6 +118,8 @@ impl error::Error for BindError {
             Self::Config(error) => Some(error),
             Self::Snapshot(source) | Self::Journal { source, .. } => Some(source),
             Self::Socket { source, .. } | Self::Listener { source, .. } | Self::NoRuntime { source } => Some(source),
+            #[cfg(feature = "access")]
+            Self::Access(_) => None,
             Self::KeyPair | Self::Name { .. } | Self::AdvertiseNeeded { .. } | Self::AdvertiseInvalid { .. } => None,
         }
     }

@@ -84,6 +84,8 @@ pub mod exports {
     pub use gossip_core;
     #[cfg(feature = "sealed")]
     pub use gossip_core::Keyring;
+    #[cfg(feature = "access")]
+    pub use gossip_core::access;
     pub use gossip_core::broadcast::{Class, Message, SendOptions};
     pub use gossip_core::kv::{Scope, WriteOptions};
     pub use gossip_core::lifecycle::{ContactFault, ContactTrouble};

@@ -59,6 +59,12 @@ pub struct Options {
     pub keyring: Option<gossip_core::Keyring>,
     #[cfg(feature = "identities")]
     pub(crate) signing: Option<(gossip_core::KeyPair, gossip_core::Roster)>,
+    /// The last bytes of [`Node::saved_access`](gossip_core::Node::saved_access), or none at the first start. Leave it
+    /// `None` if the program does not store them.
+    #[cfg(feature = "access")]
+    pub saved_access: Option<Vec<u8>>,
+    #[cfg(feature = "access")]
+    pub(crate) invite: Option<gossip_core::access::Invite>,
     pub(crate) starts: Starts,
     pub(crate) follow: Option<Follow>,
 }
@@ -108,6 +114,10 @@ impl Options {
             keyring: None,
             #[cfg(feature = "identities")]
             signing: None,
+            #[cfg(feature = "access")]
+            saved_access: None,
+            #[cfg(feature = "access")]
+            invite: None,
             starts: Starts::new(seed, None),
             follow: None,
         }
@@ -132,6 +142,14 @@ impl Options {
     pub fn set_key_pair(&mut self, key: gossip_core::KeyPair, roster: gossip_core::Roster) {
         self.identity.id = key.id();
         self.signing = Some((key, roster));
+    }
+
+    /// Takes the label, the contacts and the access of an invite. With an admin, the seed must be secret.
+    #[cfg(feature = "access")]
+    pub fn set_invite(&mut self, invite: gossip_core::access::Invite) {
+        self.config.cluster.clone_from(&invite.cluster);
+        self.keyring = invite.ticket.is_none().then(|| invite.keyring.clone());
+        self.invite = Some(invite);
     }
 }
 

@@ -2,6 +2,7 @@
 //! `fuzz/targets`, the inputs that `cargo test` replays in `fuzz/corpus`. See `fuzz/README.md` for how to run them.
 #![warn(missing_docs)]
 
+mod access;
 mod aggregates;
 mod apart;
 mod choices;
@@ -39,6 +40,7 @@ mod sections;
 mod snapshot;
 mod tasks;
 
+pub use access::access;
 pub use aggregates::aggregates;
 pub use committee::committee;
 #[cfg(all(unix, feature = "agent"))]

@@ -12,6 +12,11 @@ fn replay(target: &str, body: fn(&[u8])) {
 }
 
 #[test]
+fn access_stands_its_corpus() {
+    replay("access", gossip_fuzz_bodies::access);
+}
+
+#[test]
 fn aggregates_stands_its_corpus() {
     replay("aggregates", gossip_fuzz_bodies::aggregates);
 }

@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use gossip_core::Keyring;
-use gossip_mesh::Mesh;
+use gossip_mesh::{Invite, Mesh};
+
+use crate::config::Change;
+use crate::exit::Failure;
 
 /// An empty file in the data directory of an agent that encrypts.
 const MARK: &str = "encrypted";
@@ -43,4 +46,18 @@ pub(super) fn warn_of_ignored_invite(file: &Keyring, invite: &Keyring) {
 
 fn has_further_key(keyring: &Keyring, other: &Keyring) -> bool {
     keyring.ids().flatten().any(|id| other.ids().all(|known| known != Some(id)))
+}
+
+/// Takes an invite of an admin. Returns the change, if it is a new one.
+pub(super) async fn reload_invite(mesh: &Mesh, invite: Option<&Invite>) -> Result<Option<Change>, Failure> {
+    let present = mesh.access_status().map(|status| status.invite);
+    match invite.and_then(|invite| Some((invite, invite.ticket.as_ref()?.id()))) {
+        Some((invite, id)) if present != Some(id) => {
+            mesh.set_invite(invite).await.map_err(crate::mesh_error::failure)?;
+            return Ok(Some(Change::of_file("invite")));
+        }
+        None if present.is_some() => tracing::warn!("the invite has no admin, so it takes effect only at a restart"),
+        _ => {}
+    }
+    Ok(None)
 }

@@ -62,10 +62,12 @@ impl Shown {
     }
 }
 
-/// Number of keys without the opinions of the known members, which lists leave out.
+/// Number of keys without the internal own keys of the known members, which lists leave out.
 pub(crate) fn count_shown(node: &gossip_core::Node<std::net::SocketAddr>) -> usize {
-    let has_opinions = |id| node.kv().key(Scope::Own(id), gossip_core::reserved::key::OPINIONS).is_some();
-    node.kv().len().saturating_sub(node.members().iter().filter(|member| has_opinions(member.id)).count())
+    use gossip_core::reserved::key::{ACCESS, OPINIONS};
+    let internal_keys =
+        |id| [OPINIONS, ACCESS].into_iter().filter(move |key| node.kv().key(Scope::Own(id), key).is_some());
+    node.kv().len().saturating_sub(node.members().iter().flat_map(|member| internal_keys(member.id)).count())
 }
 
 #[cfg(test)]

@@ -108,7 +108,8 @@ impl Reloader {
         new.check_profile(&self.state.name)?;
         let http = new.http.bind(&self.current.http)?;
         self.state.mesh.set_tags(new.file.agent.tags.clone()).map_err(failure)?;
-        if let Some(keyring) = keyring {
+        changed.extend(encryption::reload_invite(&self.state.mesh, new.invite.as_ref()).await?);
+        if let Some(keyring) = keyring.filter(|_| self.state.mesh.access_status().is_none()) {
             let new = key_names(&keyring);
             let former = self.state.mesh.set_keyring(keyring.clone());
             if let Some(former) = &former {

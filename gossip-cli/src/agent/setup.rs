@@ -93,6 +93,12 @@ pub(super) fn refused(error: Error) -> Failure {
 
 /// Reads the keyring that the command line names, or else takes that of the invite.
 pub(super) fn read_keyring(args: &AgentArgs, settings: &Settings) -> Result<Option<Keyring>, Failure> {
+    if settings.invite.as_ref().is_some_and(|invite| invite.ticket.is_some()) {
+        if args.keyring.is_some() {
+            tracing::warn!("--keyring has no effect, because the invite's admin decides on the key");
+        }
+        return Ok(None);
+    }
     let keyring = args.keyring.as_deref().map(secrets::read_keyring).transpose().map_err(failure)?;
     if let Some((file, invite)) = keyring.as_ref().zip(settings.invite.as_ref()) {
         super::encryption::warn_of_ignored_invite(file, &invite.keyring);

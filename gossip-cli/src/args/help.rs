@@ -15,7 +15,7 @@ const GROUPS: [(&str, &str); 9] = [
     ("Tasks", "submit work tasks task workers trust owners card"),
     ("Locks and consensus", "committee lock locks elect propose vote decisions"),
     ("Operating", "join leave force-leave config reload snapshot info report rtt reachability"),
-    ("Security", "invite keygen keyring admit"),
+    ("Security", "invite invites expel revoke rotate keygen keyring admit"),
     ("Simulation", "demo sim tune maelstrom"),
     ("Tools", "mcp completions man help"),
 ];

@@ -32,7 +32,7 @@ pub(crate) use client::{
 };
 pub(crate) use committee::{Ballot, CommitteeArgs, ElectArgs, HoldArgs, LockArgs, ProposeArgs, Share, VoteArgs};
 pub(crate) use direct::{InboxArgs, QueryArgs, ReachabilityArgs, SendArgs};
-pub(crate) use invite::InviteArgs;
+pub(crate) use invite::{AdminArgs, ExpelArgs, InviteArgs, RevokeArgs};
 pub(crate) use keys::{
     DeleteArgs, DiffArgs, ElementsArgs, ExportArgs, GetArgs, HowArgs, ImportArgs, IncrArgs, ListArgs, ResolveArgs,
     SetArgs, SetType, SiblingsArgs, WatchArgs,
@@ -100,6 +100,16 @@ pub(crate) enum Command {
     },
     /// Print the secret string with which a new member joins
     Invite(InviteArgs),
+    /// List the admin's invites, and the members that came by each
+    #[command(after_help = "Examples:\n  gossip invites")]
+    Invites,
+    /// Shut a member out of the cluster
+    Expel(ExpelArgs),
+    /// Close an invite
+    Revoke(RevokeArgs),
+    /// Change the key of a cluster that has an admin
+    #[command(after_help = "Examples:\n  gossip rotate --admin admin.key")]
+    Rotate(AdminArgs),
     /// Sign a certificate that lets a member join
     #[command(after_help = ADMIT_EXAMPLES)]
     Admit {

@@ -105,6 +105,9 @@ pub(crate) struct Membership<P> {
     responders: Responders,
     roll_call: RollCall,
     minority: Minority,
+    /// Until then this node declares no member down.
+    #[cfg(feature = "access")]
+    key_changes_until: Instant,
     /// Counts recent reports of failures that proved false.
     false_verdicts: FalseVerdicts,
     /// When a section last arrived from the address of a known member.
@@ -151,6 +154,8 @@ impl<P: Peer> Membership<P> {
             responders: Responders::default(),
             roll_call: RollCall::default(),
             minority: Minority::default(),
+            #[cfg(feature = "access")]
+            key_changes_until: Instant::ZERO,
             false_verdicts: FalseVerdicts::default(),
             last_heard_at: now,
             recent_failures: VecDeque::new(),

@@ -7,6 +7,8 @@
 //! The node is generic, so an optimised build compiles it again in each crate that calls it. Only functions marked
 //! `#[inline(never)]` are taken from a dependency that has them already. So those that reach much code have that mark.
 
+#[cfg(feature = "access")]
+mod access;
 #[cfg(feature = "kv")]
 mod averages;
 mod commands;
@@ -113,6 +115,8 @@ pub struct Node<P: Peer> {
     shared: Shared<P>,
     #[cfg(feature = "sealed")]
     seal: Option<alloc::boxed::Box<Seal<P>>>,
+    #[cfg(feature = "access")]
+    access: Option<alloc::boxed::Box<access::AccessLayer<P>>>,
     membership: Part<Membership<P>>,
     relay: Relay<P>,
     relay_hooks: Option<&'static RelayHooks<P>>,
@@ -232,6 +236,8 @@ impl<P: Peer> Node<P> {
         let mut node = Self {
             #[cfg(feature = "sealed")]
             seal: None,
+            #[cfg(feature = "access")]
+            access: None,
             membership: part(|| Membership::new(now, &config.membership, &mut rng)),
             relay: Relay::new(),
             relay_hooks: None,
@@ -372,6 +378,8 @@ impl<P: Peer> Node<P> {
         if let Some(hand_over) = &self.hand_over {
             (hand_over.handle_timeout)(self, now);
         }
+        #[cfg(feature = "access")]
+        self.advance_access();
         self.finish_input(now, None);
         self.run_relay(now);
     }
@@ -499,6 +507,8 @@ impl<P: Peer> Node<P> {
             self.aggregate_hooks.and(self.averages.poll_timeout()),
             #[cfg(any(feature = "broadcast", feature = "kv"))]
             self.hand_over.as_ref().and_then(|hand_over| hand_over.round_at),
+            #[cfg(feature = "access")]
+            self.access.as_ref().and_then(|access| access.state.poll_timeout()),
             self.next_transmit_at(),
         ])
     }

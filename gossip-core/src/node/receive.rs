@@ -66,6 +66,11 @@ impl<P: Peer> Node<P> {
         stats.packets_received += 1;
         stats.bytes_received += packet.len() as u64;
 
+        #[cfg(feature = "access")]
+        if let Some(result) = self.receive_access(now, lane, from, packet) {
+            self.count_dropped(from, result);
+            return result;
+        }
         let result = self.process_packet(now, lane, from, packet, None);
         self.count_dropped(from, result);
         if let (Some(_), Some(hooks)) = (self.relay.delivery, self.relay_hooks) {

@@ -31,9 +31,17 @@ impl<P: Peer> Node<P> {
     /// not open, and does not answer them. See [`Keyring`] for how to change keys without an interruption.
     ///
     /// Set the first keyring before [`Node::join`]. Keyrings are not for transports that seal packets themselves, such
-    /// as libp2p.
+    /// as libp2p. After `Node::set_access` this call does nothing, because the admin decides on the key.
     pub fn set_keyring(&mut self, now: Instant, keyring: Keyring) {
         self.shared.advance(now);
+        #[cfg(feature = "access")]
+        if self.access.is_some() {
+            return;
+        }
+        self.replace_keyring(keyring);
+    }
+
+    pub(super) fn replace_keyring(&mut self, keyring: Keyring) {
         self.membership.address_book.has_keyring = true;
         match &mut self.seal {
             Some(seal) => seal.set_keyring(keyring),
@@ -94,6 +102,15 @@ impl<P: Peer> Node<P> {
             Ok(opened) => return Ok(opened),
             Err(dropped) => dropped,
         };
+        #[cfg(feature = "access")]
+        if let Some(access) =
+            self.access.as_mut().filter(|_| error == PacketError::Unopened && cx.table.find_addr(from).is_some())
+        {
+            access.state.ask(cx.now, from, lane);
+        }
+        // Under an admin, another key is part of each change.
+        #[cfg(feature = "access")]
+        let foreign = foreign.filter(|_| self.access.is_none());
         if let Some(mark) = foreign {
             cx.events.push(Event::ForeignKey { peer: from.clone(), mark });
         }

@@ -124,6 +124,10 @@ impl<P: Peer> Node<P> {
     pub fn poll_transmit(&mut self, now: Instant, lane: Lane, buf: &mut [u8]) -> Option<Transmit<P>> {
         loop {
             self.shared.advance(now);
+            #[cfg(feature = "access")]
+            if let Some(transmit) = self.poll_access(lane, buf) {
+                return Some(transmit);
+            }
             // The turns of a slow loop look like a queue, and a limit would hold its acks back for whole turns.
             let is_prompt = self.shared.table.paths.own_delay.turns.pace().is_zero();
             self.shared.pacing.limit(self.shared.uplink.limit(self.shared.now).filter(|_| is_prompt));
@@ -143,6 +147,13 @@ impl<P: Peer> Node<P> {
             let Some((mut target, purpose)) = self.poll_purpose(lane) else {
                 return (relay?.poll_queued)(self, lane, buf, true);
             };
+            #[cfg(feature = "access")]
+            if let Some(access) = self.access.as_mut().filter(|access| !access.state.is_running()) {
+                access.state.ask(self.shared.now, &target.addr, lane);
+                continue;
+            }
+            #[cfg(feature = "access")]
+            let is_question = matches!(purpose.seal_class(), SealClass::LivenessQuery | SealClass::FirstJoinRequest);
 
             let detour = relay.and_then(|hooks| {
                 (hooks.plan)(self, &mut target, purpose.is_for_address(), purpose.is_profile_request())
@@ -160,6 +171,10 @@ impl<P: Peer> Node<P> {
                 detour_addr = Some(addr);
             }
             self.count_sent(lane, len);
+            #[cfg(feature = "access")]
+            if is_question {
+                self.ask_if_silent(&target, detour_addr.as_ref().unwrap_or(&target.addr), lane);
+            }
 
             // If many bytes seem to be queued on the uplink, send a ping to measure that queue. After a packet of
             // failure detection, do so only if the uplink seems full: a wrong estimate would then block all other

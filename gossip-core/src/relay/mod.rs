@@ -288,6 +288,11 @@ impl<P: Peer> Relay<P> {
         self.joining.iter().any(|(other, ..)| other == addr)
     }
 
+    #[cfg(feature = "access")]
+    pub(crate) fn note_guest(&mut self, addr: &P) {
+        self.guest = Some(addr.clone());
+    }
+
     pub(crate) fn is_guest(&self, addr: &P) -> bool {
         self.guest.as_ref() == Some(addr)
     }

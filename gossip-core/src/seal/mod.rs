@@ -14,7 +14,7 @@
 //! pair_key  keys that two members have for each other alone
 //! ```
 
-mod cipher;
+pub(crate) mod cipher;
 mod cover;
 #[cfg(feature = "identities")]
 mod key_pair;
@@ -143,6 +143,21 @@ impl<P: Peer> Seal<P> {
     pub(crate) fn has_dropped_line_of(&self, table: &Table<P>, index: MemberIndex) -> bool {
         let pair = self.pairs.list.get(index.number()).filter(|pair| pair.peer == table.row(index).short());
         pair.and_then(|pair| pair.line).is_some_and(|mark| self.keyring.find(mark).is_none())
+    }
+
+    /// Forgets which lines the members have used.
+    #[cfg(feature = "access")]
+    pub(crate) fn forget_lines(&mut self) {
+        self.pairs.list.iter_mut().for_each(|pair| pair.line = None);
+    }
+
+    /// Whether a packet of a member has opened since then.
+    #[cfg(feature = "access")]
+    pub(crate) fn has_heard(&self, table: &Table<P>, index: MemberIndex) -> bool {
+        self.pairs
+            .list
+            .get(index.number())
+            .is_some_and(|pair| pair.peer == table.row(index).short() && pair.line.is_some())
     }
 
     /// Notes that this node has another generation.

@@ -21,6 +21,9 @@ use crate::lock;
 const PIECE: usize = 64 << 10;
 /// The folder of the tasks within the data directory.
 const TASKS: &str = "tasks";
+/// The file with the access list and the key of the cluster.
+#[cfg(feature = "encryption")]
+const ACCESS: &str = "access";
 
 /// The open files of a member. Each has a lock of its own, so that a slow one delays no other.
 #[derive(Debug)]
@@ -90,6 +93,23 @@ impl Files {
         self.check_present()?;
         let unread = unread.iter().map(|letter| (letter.from, &*letter.data));
         gossip_store::inbox::write(&self.folder, unread).map_err(|error| error.message)
+    }
+
+    /// Returns no bytes if there is no such file.
+    #[cfg(feature = "encryption")]
+    pub(crate) fn read_access(&self) -> Result<Vec<u8>> {
+        let path = self.folder.join(ACCESS);
+        match std::fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            read => {
+                read.map_err(|error| Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", path.display())))
+            }
+        }
+    }
+
+    #[cfg(feature = "encryption")]
+    pub(crate) fn write_access(&self, bytes: &[u8]) -> Result<()> {
+        gossip_store::atomic::write(&self.folder, ACCESS, bytes).map_err(|error| Error::of(ErrorKind::Disk, error))
     }
 
     pub(crate) fn take_seen(&mut self) -> Option<SeenFile> {

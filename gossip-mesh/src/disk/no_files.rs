@@ -33,6 +33,16 @@ impl Files {
         match *self {}
     }
 
+    #[cfg(feature = "encryption")]
+    pub(crate) fn read_access(&self) -> Result<Vec<u8>> {
+        match *self {}
+    }
+
+    #[cfg(feature = "encryption")]
+    pub(crate) fn write_access(&self, _: &[u8]) -> Result<()> {
+        match *self {}
+    }
+
     pub(crate) fn take_seen(&mut self) -> Option<SeenFile> {
         match *self {}
     }

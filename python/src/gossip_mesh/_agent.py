@@ -93,6 +93,8 @@ class Agent:
 
     def __init__(self, invite: str, options: dict[str, str], more: Sequence[str]) -> None:
         self.invite, self._options, self._more = invite, options, more
+        # The errors with which the agent has ended.
+        self.failures: list[Json] = []
         self._given = dict(options)
         self._temporary_socket = _new_socket()
         self.socket = _named_socket(more) or self._temporary_socket
@@ -112,7 +114,7 @@ class Agent:
         self._process = subprocess.Popen(  # noqa: ASYNC220
             command, bufsize=0, stdin=pipe, stdout=pipe, stderr=both, env=environment, start_new_session=True
         )
-        threading.Thread(target=_read, args=(self._process, ready, self._ended), daemon=True).start()
+        threading.Thread(target=_read, args=(self._process, ready, self._ended, self.failures), daemon=True).start()
         line = await ready
         if not line.get("ready"):
             raise from_agent(line)
@@ -133,6 +135,10 @@ class Agent:
                 self._options["bind"] = self._given["bind"]
                 await self.start()
         raise Error(f"the agent has ended with exit code {code}", "the logger gossip_mesh.agent has its last words")
+
+    async def await_end(self) -> None:
+        """Waits for an agent that stops by itself. A signal would hide its error."""
+        await asyncio.wait([self._ended], timeout=_LEAVE_SECONDS)
 
     async def stop(self) -> None:
         if process := self._process:
@@ -156,7 +162,12 @@ def _outcome(line: str) -> "Json | None":
     return None
 
 
-def _read(process: "subprocess.Popen[bytes]", ready: "asyncio.Future[Json]", ended: "asyncio.Future[int]") -> None:
+def _read(
+    process: "subprocess.Popen[bytes]",
+    ready: "asyncio.Future[Json]",
+    ended: "asyncio.Future[int]",
+    failures: list[Json],
+) -> None:
     """Passes the agent's output to the log, until the agent ends."""
 
     def settle(future: "asyncio.Future[Any]", result: object) -> None:
@@ -174,5 +185,7 @@ def _read(process: "subprocess.Popen[bytes]", ready: "asyncio.Future[Json]", end
             else:
                 log.warning("%s", last)
     code = process.wait()
+    if failure := code > 0 and _outcome(last):
+        failures.append(failure)
     settle(ready, {"error": f"the agent has ended with exit code {code}: {last}"})
     settle(ended, code)

@@ -16,17 +16,36 @@ log = logging.getLogger("gossip_mesh")
 
 _DEFAULT_PORT = 7946
 _CONTACT = 3
+_TICKET = 4
 # Addresses for documentation (RFC 5737, RFC 3849), used to find the default routes.
 _NOWHERE = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 
 
-def contacts_of(invite: str) -> list[str]:
+def _fields(invite: str, wanted: int) -> list[bytes]:
     """The digits of an invite are fields of a kind, a length and bytes, and then a checksum."""
-    rest, contacts = bytes.fromhex(re.sub("[^0-9a-fA-F]", "", invite.partition(":")[2]))[:-4], []
+    rest = bytes.fromhex(re.sub("[^0-9a-fA-F]", "", invite.partition(":")[2]))[:-4]
+    fields = []
     while rest:
-        kind, field, rest = rest[0], rest[2 : 2 + rest[1]], rest[2 + rest[1] :]
-        contacts += [field.decode()] if kind == _CONTACT else []
-    return contacts
+        end = 2 + rest[1]
+        if rest[0] == wanted:
+            fields.append(rest[2:end])
+        rest = rest[end:]
+    return fields
+
+
+def contacts_of(invite: str) -> list[str]:
+    return [field.decode() for field in _fields(invite, _CONTACT)]
+
+
+def environment_of_jobs() -> dict[str, str]:
+    """Withholds an admin's invite, as `gossip work` does. Released programs may rely on getting any other invite."""
+    environment = dict(os.environ)
+    is_wanted = environment.get("GOSSIP_PASS_INVITE") in ("1", "true")
+    with contextlib.suppress(ValueError, IndexError):
+        if _fields(environment.get("GOSSIP_INVITE", ""), _TICKET) and not is_wanted:
+            del environment["GOSSIP_INVITE"]
+            environment["GOSSIP_INVITE_WITHHELD"] = "1"
+    return environment
 
 
 def _own_address(bound: str | None) -> str:

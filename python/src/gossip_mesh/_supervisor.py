@@ -10,6 +10,7 @@ import subprocess
 import sys
 from typing import Any
 
+from ._invite import environment_of_jobs
 from ._stage import EXIT_SECONDS, RETIRE, Stage
 from .errors import Error
 
@@ -53,7 +54,7 @@ class Child:
                 *["-m", "gossip_mesh._process", str(theirs.fileno()), *arguments],
                 stdin=asyncio.subprocess.DEVNULL,
                 pass_fds=[theirs.fileno()],
-                env=os.environ | {"GOSSIP_SOCKET": address},
+                env=environment_of_jobs() | {"GOSSIP_SOCKET": address},
                 start_new_session=True,
             )
         return cls(process, ours)

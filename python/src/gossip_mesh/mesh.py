@@ -23,7 +23,7 @@ from ._signals import StopSignals
 from ._slots import check_slots
 from ._tasks import Tasks
 from ._values import Json
-from .errors import Error, InvalidInput, Unconfirmed
+from .errors import Error, InvalidInput, Unconfirmed, from_agent
 from .executor import Executor
 
 if TYPE_CHECKING:
@@ -168,8 +168,12 @@ class Mesh(Keys, Messages, Tasks, Committee):
             self._submitter.has_past = not is_new or bool(info.get("data_dir"))
             if invite:
                 await self._reach(contacts_of(invite))
-        except BaseException:
+        except BaseException as error:
             await self.close()
+            # An agent whose invite is refused ends after its start.
+            for failure in self._agent.failures if self._agent and isinstance(error, Error) else ():
+                if failure.get("exit") == 2:
+                    raise from_agent(failure) from None
             raise
         return self
 
@@ -177,6 +181,8 @@ class Mesh(Keys, Messages, Tasks, Committee):
         try:
             await self.api.call("POST /v1/join", contacts=contacts)
         except Error as error:
+            if self._agent and "has left or was stopped" in error.message:
+                await self._agent.await_end()
             # The first member of a cluster is its own contact.
             # Agents up to 0.1.2 say that in their text only.
             is_own = error.kind == "own_address" if error.kind else "this agent itself" in error.message

@@ -240,6 +240,9 @@ routes! {
     PUT "/v1/tasks/results" as "updateResults": UpdateResults => ResultStream, JSON, like SetSlots;
     GET "/v1/tasks/input" as "showInput": ShowInput => TaskInput, JSON, like ShowTask;
     POST "/v1/drain/for-good" as "drainForGood": DrainForGood => Drained, JSON, like Leave;
+    GET "/v1/invites" as "access": GetAccess => Access, JSON, like GetInvite;
+    POST "/v1/invites/change" as "changeAccess": ChangeAccess => AccessChanged, JSON, like Join;
+    GET "/v1/invites/key" as "keyInvite": GetKeyInvite => Invite, JSON, like GetInvite;
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Every part reports its health in one shape: the problem, its beginning, and the next step.
 
+#[cfg(feature = "access")]
+pub(crate) mod access;
 #[cfg(feature = "committee")]
 pub(crate) mod committee;
 mod flow;
@@ -113,6 +115,8 @@ kinds! {
     ResultsDropped = "results_dropped": "Results or ended tasks were dropped early, for lack of memory.",
     Unencrypted = "unencrypted": "This member has no key, but its data directory was used with one.",
     KeyRotation = "key_rotation": "The keyring has several lines, so a change of the key is not finished.",
+    Access = "access": "This member lacks the cluster's key, or two changes of access have split the cluster.",
+    Invite = "invite": "This member has no data directory, and its invite would not let it in again.",
 }
 
 impl Problem {

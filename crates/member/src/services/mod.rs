@@ -338,6 +338,10 @@ impl<P: Peer> Layer<P> for Services<P> {
         if self.reputation.handle_event(&mut self.tasks, node, now, event) {
             return true;
         }
+        #[cfg(all(feature = "access", feature = "tasks"))]
+        if let Event::Access | Event::Lagged(_) = event {
+            self.cancel_tasks_of_expelled(node, now);
+        }
         let is_taken = self.layers().any(|layer| layer.handle_event(node, now, event));
         #[cfg(all(feature = "tasks", feature = "committee"))]
         self.committee.committee().proofs().iter().for_each(|proof| self.tasks.trust_mut().convict(now, proof.by));

@@ -36,6 +36,15 @@ impl<P: Peer> Services<P> {
         self.cancels.begin(&mut self.tasks, node, now, id);
     }
 
+    #[cfg(feature = "access")]
+    pub(super) fn cancel_tasks_of_expelled(&mut self, node: &mut Node<P>, now: Instant) {
+        let is_expelled = |id: &TaskId| node.expelled().iter().any(|it| it.id == id.origin.id && id.origin <= *it);
+        let open = self.tasks.iter().filter(|(_, record)| !record.has_ended()).map(|(id, _)| id);
+        for id in open.filter(is_expelled).collect::<Vec<_>>() {
+            self.tasks.cancel(node, now, id);
+        }
+    }
+
     /// Tells the tasks whether the member knows its cluster.
     pub(super) fn advance_tasks(&mut self, node: &mut Node<P>, now: Instant) {
         match (self.knows_cluster(), self.tasks.is_joining()) {

@@ -15,7 +15,7 @@ use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
 use super::status::{card, health, info, keyring, metrics, openapi, page};
-use super::{lifecycle, pools, results, runs, task_batches, task_list, task_retries, tasks, trust};
+use super::{access, lifecycle, pools, results, runs, task_batches, task_list, task_retries, tasks, trust};
 
 /// Reads the request, passes it to its handler, and returns the response.
 pub(super) async fn answer(
@@ -117,6 +117,9 @@ handlers! {
     |state, guard, place, file|
 
     for Operators {
+        GetAccess(_) => access::show(state)?,
+        ChangeAccess(request) => access::change(state, request.grant_hex).await?,
+        GetKeyInvite(_) => access::key_invite(state)?,
         GetInvite(request) => keyring::invite(state, request.contact)?,
         Join(request) => join::join(state, request).await?,
         Leave(_) => api::Left { left: lifecycle::drain(state).await.left },

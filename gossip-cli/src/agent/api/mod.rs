@@ -2,6 +2,7 @@
 //!
 //! `gossip-api` declares the routes and their types, and `dispatch` names the handler of each.
 
+mod access;
 mod committee;
 mod dispatch;
 mod error;

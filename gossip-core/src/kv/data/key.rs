@@ -8,7 +8,7 @@ use gossip_reconcile::KeyRange;
 
 use crate::identity::NodeId;
 use crate::kv::Scope;
-use crate::reserved::key::{CARD, COMMITTEE, OPINIONS, WORK};
+use crate::reserved::key::{ACCESS, CARD, COMMITTEE, OPINIONS, WORK};
 
 const SHARED: u8 = 0;
 const OWN: u8 = 1;
@@ -64,7 +64,7 @@ impl Key {
     /// Whether the committee or the tasks depend on the key. Such keys have room of their own.
     pub(crate) fn is_reserved(&self) -> bool {
         match self.owner() {
-            Some(_) => matches!(self.name(), WORK | CARD | OPINIONS),
+            Some(_) => matches!(self.name(), WORK | CARD | OPINIONS | ACCESS),
             None => self.name() == COMMITTEE,
         }
     }

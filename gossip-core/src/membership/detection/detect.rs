@@ -38,7 +38,7 @@ const DIRECT_PINGS: u32 = 2;
 impl<P: Peer> Membership<P> {
     /// Pings a live member, and opens a check for it unless one is open. `promise` is the time until this node will
     /// ping that member again.
-    pub(in crate::membership) fn probe(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, promise: Option<Duration>) {
+    pub(crate) fn probe(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, promise: Option<Duration>) {
         if self.checks.get(cx.table, index).is_none() {
             let number = cx.rng.u32();
             if self.checks.open(cx.table, cx.now, index, number).is_none() {

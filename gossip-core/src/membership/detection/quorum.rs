@@ -131,6 +131,10 @@ impl<P: Peer> Membership<P> {
 
     /// Declares the member down if it has been silent for long enough towards enough observers. Returns whether it did.
     fn try_declare_down(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) -> bool {
+        #[cfg(feature = "access")]
+        if cx.now < self.key_changes_until {
+            return false;
+        }
         let config = &cx.config.membership.suspicion;
         let patience = timing::suspicion_timeout(cx, index);
         let Some(Check { stage: Stage::Suspected, silent_since, pings_sent, case: Some(case), .. }) =
@@ -156,6 +160,10 @@ impl<P: Peer> Membership<P> {
 
     /// Declares a suspect down without confirmations, if it has been silent for long enough. Returns whether it did.
     pub(super) fn try_declare_down_alone(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) -> bool {
+        #[cfg(feature = "access")]
+        if cx.now < self.key_changes_until {
+            return false;
+        }
         let Some(check) = self.checks.get(cx.table, index) else { return false };
         let witnesses = cx.table.live().len().saturating_sub(2).min(MAX_WITNESSES) as u32;
         let per_witness = timing::witness_timeout(cx);

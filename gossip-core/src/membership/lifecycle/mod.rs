@@ -6,5 +6,7 @@ pub(super) mod cookies;
 pub(super) mod former;
 pub(super) mod handshakes;
 pub(super) mod join;
+#[cfg(feature = "access")]
+mod key_change;
 pub(super) mod leave;
 pub(super) mod namesake;

@@ -1,5 +1,6 @@
 //! The types of all requests and answers, by topic.
 
+mod access;
 pub(super) mod agent;
 mod aggregates;
 pub(super) mod committee;
@@ -17,6 +18,7 @@ mod trust;
 mod values;
 pub(super) mod workers;
 
+pub use access::*;
 pub use agent::*;
 pub use aggregates::*;
 pub use committee::*;

@@ -23,7 +23,7 @@ use crate::agent::api::error::ApiError;
 
 /// Path of the inbox. Reading it takes messages out, so browsers never may.
 const INBOX: &str = "/v1/inbox";
-/// Path of the invite. It has the cluster's key, so no port serves it.
+/// The beginning of all paths about invites. They carry the cluster's key, so no port serves them.
 const INVITE: &str = "/v1/invite";
 /// Path of the agent card, which is meant to be published.
 pub(crate) const CARD: &str = "/.well-known/agent-card.json";
@@ -181,7 +181,7 @@ impl Guard {
             access.add(refusal);
             Err(refusal.error())
         })?;
-        if !self.is_socket() && head.uri.path() == INVITE {
+        if !self.is_socket() && head.uri.path().starts_with(INVITE) {
             let refused = ApiError::input("an invite has the cluster's key, so no HTTP port serves it");
             return Err(refused.with_status(StatusCode::FORBIDDEN).hint("use the agent's socket"));
         }

@@ -1,0 +1,92 @@
+//! The invariants of `gossip_core::access`. Its own tests have the bounds of the list.
+
+mod cluster;
+mod random;
+
+use gossip_core::access::Change;
+use gossip_core::{Event, Identity, Instant, Layer, MemberChange, Node};
+use gossip_sim::lab::{Filter, Lab, Nat, NatKind};
+
+use self::cluster::{Cluster, S};
+
+/// Counts the members that its node has declared down.
+#[derive(Default)]
+struct Verdicts(usize);
+
+impl Layer<u64> for Verdicts {
+    fn port(&self) -> u8 {
+        5
+    }
+
+    fn handle_event(&mut self, _: &mut Node<u64>, _: Instant, event: &Event<u64>) -> bool {
+        if let Event::Members(changes) = event {
+            self.0 += changes.iter().filter(|it| it.change == MemberChange::Down).count();
+        }
+        true
+    }
+
+    fn handle_timeout(&mut self, _: &mut Node<u64>, _: Instant) {}
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        None
+    }
+
+    fn has_news(&self) -> bool {
+        false
+    }
+}
+
+/// A tenth of the members is behind NAT, one is behind a thin link, and 5 % of the datagrams are lost.
+fn change_the_key(seed: u64, members: usize) {
+    let thin = ("network.thin", r#"{ node = "n3", rate = "256kbit/s", buffer = "1s" }"#);
+    let mut cluster = Cluster::new(Lab::with_settings(seed, &[("nodes", "4"), thin]));
+    let invite = cluster.founding.clone();
+    let open = members - members / 10;
+    for member in 0..members {
+        if member >= open {
+            cluster.lab.set_nat(&[member], Some(Nat { kind: NatKind::Strict, expires: 30 * S }));
+        }
+        cluster.start(member, &invite, (member >= open).then_some(0));
+    }
+    let known: Vec<_> = (0..open).map(|member| (Identity::new(cluster.lab.id(member), 1), member as u64)).collect();
+    (0..open).for_each(|member| cluster.with(member, |node, now| node.assume(now, known.iter().copied())));
+    let cards = |cluster: &mut Cluster| cluster.view(0).invites().values().map(|it| it.members.len()).sum::<usize>();
+    cluster.wait(120 * S, |cluster| cards(cluster) == members);
+    cluster.run(20 * S);
+
+    (0..members).for_each(|member| _ = cluster.lab.with(member, |verdicts, _, _| verdicts.0 = 0));
+    cluster.lab.network.loss = 0.05;
+    cluster.change(0, Change::Rotate);
+    let took = cluster.wait(15 * S, |cluster| cluster.keys(0..members).len() == 1);
+    cluster.run(20 * S);
+    let verdicts: usize = (0..members).filter_map(|member| cluster.lab.with(member, |verdicts, _, _| verdicts.0)).sum();
+    println!("{members} members have the key after {took:?}, with {verdicts} verdicts");
+    assert_eq!(verdicts, 0);
+}
+
+#[test]
+fn a_change_of_the_key_costs_no_verdict() {
+    (0..2).for_each(|seed| change_the_key(seed, 30));
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn figures_for_a_change_of_the_key_among_a_thousand() {
+    change_the_key(1, std::env::var("GOSSIP_MEMBERS").map_or(1000, |text| text.parse().unwrap()));
+}
+
+#[test]
+fn a_member_without_udp_joins_and_follows_a_change() {
+    let mut cluster = Cluster::new(Lab::new(1));
+    cluster.config.transport.stream = Some(32 << 10);
+    let founding = cluster.founding.clone();
+    (0..2).for_each(|member| cluster.start(member, &founding, [0]));
+    cluster.lab.set_filter(2, Some(Filter::TcpOnly { sends_udp: false }));
+    let invite = cluster.invite(0, None);
+    cluster.start(2, &invite, [0]);
+    cluster.wait(20 * S, |cluster| cluster.view(1).invites().len() == 2);
+    cluster.wait(20 * S, |cluster| cluster.with(1, |node, _| node.members().live()) == 3);
+    cluster.change(1, Change::Rotate);
+    cluster.wait(5 * S, |cluster| cluster.with(1, Node::members_without_key).is_empty());
+    assert_eq!(cluster.keys(0..3).len(), 1);
+}

@@ -1,0 +1,188 @@
+//! The admin signs invites and lists. It has no state but its key pair, and runs on no member.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use core::fmt;
+
+use super::card::{Entry, Terms};
+use super::crypto::{Purpose, Realm, Secret};
+use super::list::{Body, Grant, List, MAX_REMEMBERED};
+use super::{AccessError, Invite, InviteId, Ticket, View, unix_seconds};
+use crate::identity::{Identity, NodeId};
+use crate::seal::{KeyPair, Keyring};
+
+/// A change of access. Each one replaces the key, and merges the rival lists that the member has met.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Change {
+    /// Only replaces the key.
+    Rotate,
+    /// Closes an invite.
+    Revoke {
+        /// The invite.
+        invite: InviteId,
+        /// Whether its members are expelled.
+        all: bool,
+    },
+    /// Shuts a member out, and closes its invite. If that is not known, it closes all invites.
+    Expel {
+        /// The member.
+        member: NodeId,
+        /// Whether the other members of that invite are expelled too.
+        all: bool,
+    },
+}
+
+/// The key pair that decides who belongs to a cluster.
+///
+/// Each `key` and `random` must come from a secure source of randomness, and must be used only once.
+#[derive(Clone)]
+pub struct Admin {
+    key_pair: KeyPair,
+    realm: Realm,
+}
+
+impl Admin {
+    /// The admin of the cluster with this label. Use a key pair for one cluster only, and for no member.
+    pub fn new(key_pair: KeyPair, cluster: &str) -> Self {
+        Self { realm: Realm { admin: key_pair.id(), cluster: cluster.into() }, key_pair }
+    }
+
+    /// Makes the founding invite, without contacts. It has the first key, so it cannot expire. Pass the present key to adopt
+    /// a running cluster.
+    pub fn found(&self, key: &[u8; 32], random: &[u8; 32], unix_ms: u64) -> Invite {
+        let first = List::sign(&self.realm, &self.key_pair, 0, unix_seconds(unix_ms), key, Body::default());
+        let ticket = Ticket { first: Some(first.head), ..self.ticket(0, 0, random) };
+        // One key is always a valid keyring.
+        Invite { keyring: Keyring::from_keys([Some(key)]).unwrap_or_default(), ..self.invite_with(ticket) }
+    }
+
+    /// Makes an invite without contacts, which may expire at a Unix time. Nothing in the cluster changes.
+    ///
+    /// # Errors
+    /// [`AccessError::OtherAdmin`].
+    pub fn invite(&self, view: &View, expires_ms: Option<u64>, random: &[u8; 32]) -> Result<Invite, AccessError> {
+        self.check(view)?;
+        let expires = expires_ms.map_or(0, |ms| unix_seconds(ms.saturating_add(999)).max(1));
+        Ok(self.invite_with(self.ticket(view.number(), expires, random)))
+    }
+
+    fn ticket(&self, number: u32, expires: u32, secret: &[u8; 32]) -> Ticket {
+        let terms = Terms { id: KeyPair::new(secret).id(), number, expires };
+        let by_admin = self.realm.sign(&self.key_pair, Purpose::Invite, &terms.encode());
+        Ticket { secret: Secret::new(*secret), terms, by_admin, first: None }
+    }
+
+    fn invite_with(&self, ticket: Ticket) -> Invite {
+        Invite { cluster: self.realm.cluster.clone(), ticket: Some(ticket), ..Invite::default() }
+    }
+
+    fn check(&self, view: &View) -> Result<(), AccessError> {
+        view.lists().all(|list| list.head.is_valid(&self.realm)).then_some(()).ok_or(AccessError::OtherAdmin)
+    }
+
+    /// Signs the next list, for [`Node::change_access`](crate::Node::change_access) at the member of the view.
+    ///
+    /// # Errors
+    /// [`AccessError::OtherAdmin`] and [`AccessError::OwnMember`].
+    pub fn change(&self, view: &View, change: Change, key: &[u8; 32], unix_ms: u64) -> Result<Grant, AccessError> {
+        self.check(view)?;
+        let date = unix_seconds(unix_ms);
+        let number = view.lists().map(|list| list.head.number).max().unwrap_or(0).saturating_add(1);
+        let mut body = inherited(view);
+        body.kept = self.members(view, date);
+
+        for id in apply(&mut body, change, number) {
+            let known = view.members.iter().find(|member| member.id == id);
+            body.expelled.push(known.copied().unwrap_or(Identity::new(id, unix_ms)));
+        }
+        trim(&mut body, view);
+        if !body.keeps(&view.own.entry) {
+            return Err(AccessError::OwnMember);
+        }
+        Ok(Grant { list: List::sign(&self.realm, &self.key_pair, number, date, key, body), key: Secret::new(*key) })
+    }
+
+    /// The members that all lists admit, each with the date at which its card was last seen.
+    fn members(&self, view: &View, date: u32) -> Vec<(Entry, u32)> {
+        let cards: BTreeSet<Entry> =
+            view.all_cards().filter(|card| card.is_valid(&self.realm)).map(|card| card.entry).collect();
+        let mut members: BTreeMap<Entry, u32> = view.lists().flat_map(|list| list.body.kept.iter().copied()).collect();
+        // A kept member must not gain a place under an invite that is over.
+        let is_open =
+            |entry: &&Entry| view.lists().all(|list| list.check_invite(&entry.invite, list.head.date).is_ok());
+        members.extend(cards.iter().filter(is_open).map(|entry| (*entry, date)));
+
+        let seen_keys: BTreeSet<NodeId> = cards.iter().map(|entry| entry.key).collect();
+        let members =
+            members.into_iter().map(|(entry, seen)| (entry, if seen_keys.contains(&entry.key) { date } else { seen }));
+        let recent = members.filter(|(entry, seen)| date.saturating_sub(*seen) <= entry.lifetime());
+        recent.filter(|(entry, _)| view.lists().all(|list| list.admits(entry))).collect()
+    }
+}
+
+/// The keys and invites that any of the lists has ended.
+fn inherited(view: &View) -> Body {
+    let mut body = Body::default();
+    let earlier = (0..MAX_REMEMBERED).flat_map(|age| view.lists().filter_map(move |list| list.body.retired.get(age)));
+    for key in view.lists().map(|list| &list.head.key).chain(earlier) {
+        if !body.retired.contains(key) {
+            body.retired.push(*key);
+        }
+    }
+    for list in view.lists() {
+        body.closed.extend(&list.body.closed);
+        body.closed_below = body.closed_below.max(list.body.closed_below);
+        // Each side of a merge has seen only its own expulsions.
+        body.expelled.extend(list.body.expelled.iter().filter(|_| !view.rivals.is_empty()));
+    }
+    body
+}
+
+/// Closes invites and drops members. Returns those members.
+fn apply(body: &mut Body, change: Change, number: u32) -> BTreeSet<NodeId> {
+    let entries = || body.kept.iter().map(|(entry, _)| entry);
+    let invites_of = |members: &BTreeSet<NodeId>| -> BTreeSet<InviteId> {
+        entries().filter(|entry| members.contains(&entry.member)).map(|entry| entry.invite.id).collect()
+    };
+    let (mut expelled, mut closed, takes_all) = match change {
+        Change::Rotate => return BTreeSet::new(),
+        Change::Revoke { invite, all } => (BTreeSet::new(), [invite].into(), all),
+        Change::Expel { member, all } => ([member].into(), invites_of(&[member].into()), all),
+    };
+    expelled.extend(entries().filter(|entry| takes_all && closed.contains(&entry.invite.id)).map(|entry| entry.member));
+    closed.extend(invites_of(&expelled));
+
+    if closed.is_empty() {
+        body.closed_below = number;
+    }
+    body.closed.retain(|(_, id)| !closed.contains(id));
+    body.closed.extend(closed.into_iter().map(|id| (number, id)));
+    body.kept.retain(|(entry, _)| !expelled.contains(&entry.member));
+    expelled
+}
+
+/// Applies the bounds of a list.
+fn trim(body: &mut Body, view: &View) {
+    let max_members = view.max_members as usize;
+    body.retired.truncate(MAX_REMEMBERED);
+    body.expelled.drain(..body.expelled.len().saturating_sub(max_members));
+
+    body.closed.sort_unstable();
+    body.closed.dedup();
+    for (number, _) in body.closed.drain(..body.closed.len().saturating_sub(MAX_REMEMBERED)) {
+        body.closed_below = body.closed_below.max(number);
+    }
+
+    let known: BTreeSet<NodeId> = view.members.iter().map(|member| member.id).collect();
+    body.kept.sort_by_key(|(entry, seen)| Reverse((*seen, known.contains(&entry.member), entry.has_disk)));
+    body.kept.truncate(max_members);
+    body.kept.sort_unstable();
+}
+
+impl fmt::Debug for Admin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Admin").field("cluster", &self.realm.cluster).finish_non_exhaustive()
+    }
+}

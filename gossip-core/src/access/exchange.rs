@@ -1,0 +1,260 @@
+//! Asks for the key, and gives it. A giver keeps no state, and needs no trust: the head proves the key.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use rand_core::Rng as _;
+
+use super::crypto::{KeyHash, OneTimeKey, Purpose, key_hash, open_packet, seal_packet};
+use super::fetch::{Fetch, WINDOW};
+use super::message::{Answer, Ask, Message, PIECE_LEN};
+use super::state::{Access, Phase};
+use super::unix_seconds;
+use crate::lane::Lane;
+use crate::peer::Peer;
+use crate::seal::KeyPair;
+use crate::time::{Instant, earliest};
+
+/// Minimum time between two questions to one address.
+const ASK_PAUSE: Duration = Duration::from_millis(400);
+/// Maximum number of questions in that time, and of packets that wait for the transport.
+const MAX_PENDING: usize = 128;
+/// Maximum number of messages a second whose signatures are checked.
+pub(super) const MAX_CHECKS: u32 = 200;
+
+/// The circumstances of a packet.
+pub(crate) struct Arrival<'a, P> {
+    pub(crate) now: Instant,
+    /// It is 0 if the date is not known.
+    pub(crate) unix_ms: u64,
+    pub(crate) from: &'a P,
+    pub(crate) lane: Lane,
+    /// Whether the uplink has room for pieces.
+    pub(crate) has_room: bool,
+}
+
+/// The step that a packet asks of the node.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Effect {
+    None,
+    /// A new list is on its way.
+    Progress,
+    NewKey,
+}
+
+struct Question<P> {
+    to: P,
+    lane: Lane,
+    at: Instant,
+    is_answered: bool,
+}
+
+pub(super) struct Exchange<P> {
+    one_time: OneTimeKey,
+    /// The signed ASK, once it was needed.
+    ask: Option<Vec<u8>>,
+    /// The last questions, the oldest first.
+    questions: VecDeque<Question<P>>,
+    pub(super) fetch: Option<Fetch<P>>,
+    outbox: VecDeque<(P, Lane, Vec<u8>)>,
+    checks_left: u32,
+    checks_renew_at: Instant,
+}
+
+impl<P: Peer> Exchange<P> {
+    pub(super) fn new(one_time: OneTimeKey) -> Self {
+        Self {
+            one_time,
+            ask: None,
+            questions: VecDeque::new(),
+            fetch: None,
+            outbox: VecDeque::new(),
+            checks_left: 0,
+            checks_renew_at: Instant::ZERO,
+        }
+    }
+
+    pub(super) fn renew_question(&mut self, one_time: OneTimeKey) {
+        self.one_time = one_time;
+        self.ask = None;
+    }
+
+    /// At the limit the packet is dropped. Its request is repeated.
+    fn send(&mut self, to: &P, lane: Lane, packet: Vec<u8>) {
+        if self.outbox.len() < MAX_PENDING {
+            self.outbox.push_back((to.clone(), lane, packet));
+        }
+    }
+
+    fn may_check(&mut self, now: Instant) -> bool {
+        if self.checks_renew_at <= now {
+            self.checks_renew_at = now + Duration::from_secs(1);
+            self.checks_left = MAX_CHECKS;
+        }
+        let Some(left) = self.checks_left.checked_sub(1) else { return false };
+        self.checks_left = left;
+        true
+    }
+}
+
+impl<P: Peer> Access<P> {
+    /// Asks whether a peer has another key, unless it was asked just now.
+    pub(crate) fn ask(&mut self, now: Instant, to: &P, lane: Lane) {
+        let questions = &mut self.exchange.questions;
+        let same = questions.iter().position(|question| question.to == *to && question.lane == lane);
+        if let Some(replaced) = same.or((questions.len() == MAX_PENDING).then_some(0)) {
+            if now < questions[replaced].at + ASK_PAUSE {
+                return;
+            }
+            questions.remove(replaced);
+        }
+        questions.push_back(Question { to: to.clone(), lane, at: now, is_answered: false });
+
+        let message = self.exchange.ask.take().unwrap_or_else(|| Message::Ask(self.question()).encode());
+        self.exchange.send(to, lane, seal_packet(&self.door_key, &message, self.rng.next_u64()));
+        self.exchange.ask = Some(message);
+    }
+
+    pub(super) fn question(&self) -> Ask {
+        let held = self.list().map(|list| list.head.key).unwrap_or_default();
+        let mut ask =
+            Ask { held, one_time: self.exchange.one_time.public, card: self.card.clone(), signature: [0; 96] };
+        ask.signature = self.realm.sign(&KeyPair::new(&self.secret), Purpose::Ask, &ask.signed_part());
+        ask
+    }
+
+    /// The addresses that were asked last.
+    pub(crate) fn asked(&self) -> impl Iterator<Item = &P> {
+        self.exchange.questions.iter().map(|question| &question.to)
+    }
+
+    pub(crate) fn poll_transmit(&mut self, lane: Lane) -> Option<(P, Vec<u8>)> {
+        let at = self.exchange.outbox.iter().position(|(_, queued_for, _)| *queued_for == lane)?;
+        self.exchange.outbox.remove(at).map(|(to, _, packet)| (to, packet))
+    }
+
+    /// `None` means that the packet does not open or is invalid. A stranger's packet costs three decryptions at most.
+    pub(crate) fn handle_packet(&mut self, arrival: &Arrival<'_, P>, packet: &mut [u8]) -> Option<Effect> {
+        if let Some(message) = open_packet(&self.door_key, packet) {
+            return match Message::decode(message)? {
+                Message::Ask(ask) => self.handle_ask(arrival, &ask),
+                Message::Answer(to, answer) if to == self.exchange.one_time.public => {
+                    self.handle_answer(arrival, answer)
+                }
+                Message::Answer(..) => Some(Effect::None),
+                Message::Fetch(_) | Message::Piece(..) => None,
+            };
+        }
+        if let Some(message) = self.exchange.fetch.as_ref().and_then(|fetch| open_packet(&fetch.list_key, packet)) {
+            let Message::Piece(index, piece) = Message::decode(message)? else { return None };
+            return self.handle_piece(arrival, index, piece);
+        }
+
+        let (grant, list_key) = self.held.as_ref()?;
+        if let (Message::Fetch(index), true) = (Message::decode(open_packet(list_key, packet)?)?, arrival.has_room) {
+            let piece = Message::Piece(index, grant.list.bytes.chunks(PIECE_LEN).nth(index as usize)?);
+            self.exchange.send(arrival.from, arrival.lane, seal_packet(list_key, &piece.encode(), self.rng.next_u64()));
+        }
+        Some(Effect::None)
+    }
+
+    fn handle_ask(&mut self, arrival: &Arrival<'_, P>, ask: &Ask) -> Option<Effect> {
+        let mut lists = self.list().into_iter().chain(&self.rivals);
+        if ask.held != KeyHash::default() && !lists.any(|list| list.knows(&ask.held)) {
+            self.ask(arrival.now, arrival.from, arrival.lane);
+        }
+        let Some((grant, _)) = &self.held else { return Some(Effect::None) };
+
+        let head = grant.list.head.clone();
+        let answer = if ask.held == head.key {
+            Answer::Same
+        } else if let Err(refusal) = grant.list.check_member(&ask.card.entry, unix_seconds(arrival.unix_ms)) {
+            Answer::Refuse(head, refusal)
+        } else {
+            let is_proved = self.exchange.may_check(arrival.now)
+                && ask.card.is_valid(&self.realm)
+                && self.realm.is_signed(ask.card.entry.key, Purpose::Ask, &ask.signed_part(), &ask.signature);
+            Answer::Give(head, is_proved.then(|| self.realm.wrap(&grant.key, &ask.one_time, &mut self.rng))??)
+        };
+        let message = Message::Answer(ask.one_time, answer).encode();
+        self.exchange.send(arrival.from, arrival.lane, seal_packet(&self.door_key, &message, self.rng.next_u64()));
+        Some(Effect::None)
+    }
+
+    fn handle_answer(&mut self, arrival: &Arrival<'_, P>, answer: Answer) -> Option<Effect> {
+        for question in self.exchange.questions.iter_mut().filter(|question| question.to == *arrival.from) {
+            question.is_answered = true;
+        }
+        let (Answer::Refuse(head, _) | Answer::Give(head, _)) = &answer else { return Some(Effect::None) };
+        if self.list().into_iter().chain(&self.rivals).any(|list| list.covers(head)) {
+            return Some(Effect::None);
+        }
+        if !self.exchange.may_check(arrival.now) || !head.is_valid(&self.realm) {
+            return None;
+        }
+        if let Answer::Refuse(_, refusal) = answer {
+            self.refusal = Some(refusal);
+        }
+        let Answer::Give(head, wrapped) = answer else { return Some(Effect::None) };
+
+        let key = self.exchange.one_time.unwrap_key(&self.realm, &wrapped).filter(|key| key_hash(key) == head.key)?;
+        self.exchange.fetch.take_if(|fetch| fetch.head.number < head.number);
+        let fetch = self.exchange.fetch.get_or_insert_with(|| Fetch::new(&self.realm, arrival.now, head.clone(), key));
+        if fetch.head == head {
+            fetch.add_source((arrival.from.clone(), arrival.lane));
+        }
+        Some(Effect::Progress)
+    }
+
+    fn handle_piece(&mut self, arrival: &Arrival<'_, P>, index: u32, piece: &[u8]) -> Option<Effect> {
+        if !self.exchange.fetch.as_mut()?.insert(arrival.now, index as usize, piece) {
+            return Some(Effect::None);
+        }
+        let Some(fetch) = self.exchange.fetch.take_if(|fetch| fetch.is_complete()) else {
+            self.request_piece(arrival.from, arrival.lane);
+            return Some(Effect::Progress);
+        };
+        Some(if self.take(fetch.finish()?) { Effect::NewKey } else { Effect::None })
+    }
+
+    fn request_piece(&mut self, from: &P, lane: Lane) {
+        let Some(fetch) = &mut self.exchange.fetch else { return };
+        if let Some(index) = fetch.next_request() {
+            let packet = seal_packet(&fetch.list_key, &Message::Fetch(index).encode(), self.rng.next_u64());
+            self.exchange.send(from, lane, packet);
+        }
+    }
+
+    /// Repeats requests, and ends the start. Call it after each input.
+    pub(crate) fn advance(&mut self, now: Instant) {
+        if let Some(fetch) = self.exchange.fetch.as_mut().filter(|fetch| fetch.retry_at <= now) {
+            match fetch.begin_round(now) {
+                Some((giver, lane)) => (0..WINDOW).for_each(|_| self.request_piece(&giver, lane)),
+                None => self.exchange.fetch = None,
+            }
+        }
+        if let Phase::Starting(until) = self.phase {
+            let questions = &self.exchange.questions;
+            let is_answered = !questions.is_empty() && questions.iter().all(|question| question.is_answered);
+            // A contact whose name is not resolved yet may still give what another one has refused.
+            if until <= now || is_answered && self.refusal.is_none() {
+                self.phase = Phase::Waiting;
+            }
+        }
+        if self.phase == Phase::Waiting && self.has_key() && self.refusal.is_none() && self.exchange.fetch.is_none() {
+            self.phase = Phase::Running;
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        let start_ends = if let Phase::Starting(until) = self.phase { Some(until) } else { None };
+        earliest([start_ends, self.exchange.fetch.as_ref().map(|fetch| fetch.retry_at)])
+    }
+
+    /// Seals any message as a member would.
+    pub(crate) fn forge(&self, is_for_list: bool, message: &[u8]) -> Vec<u8> {
+        let key = self.held.as_ref().filter(|_| is_for_list).map_or(&self.door_key, |(_, key)| key);
+        seal_packet(key, message, 0)
+    }
+}

@@ -1,0 +1,184 @@
+//! Invites as text: `gossip1:` and hexadecimal digits.
+//!
+//! The digits stand for fields, and then for 4 bytes of FNV-1a over those. A field is its kind, its length and its bytes.
+//! A reader skips kinds that it does not know.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt::{self, Write as _};
+
+use gossip_collections::Cursor;
+use zeroize::Zeroizing;
+
+use super::card::{Card, Entry, Terms};
+use super::crypto::{Purpose, Realm, Secret, Signature, key_hash, signer};
+use super::list::{Body, Grant, Head, List};
+use super::{AccessError, InviteId};
+use crate::identity::NodeId;
+use crate::seal::{KeyPair, Keyring};
+
+/// A line of the keyring: a key, or no bytes for `unsealed`.
+const KEY: u8 = 1;
+const CLUSTER: u8 = 2;
+const CONTACT: u8 = 3;
+const TICKET: u8 = 4;
+const FIRST_HEAD: u8 = 5;
+
+/// The part of an invite that an admin has signed. `Debug` shows no secret.
+#[derive(Clone)]
+pub struct Ticket {
+    pub(super) secret: Secret,
+    pub(super) terms: Terms,
+    pub(super) by_admin: Signature,
+    /// The head of the first list, in a founding invite.
+    pub(super) first: Option<Head>,
+}
+
+impl Ticket {
+    /// The id of the invite.
+    pub fn id(&self) -> InviteId {
+        self.terms.id
+    }
+
+    /// The Unix time in milliseconds at which the invite expires.
+    pub fn expires_ms(&self) -> Option<u64> {
+        self.terms.expires_ms()
+    }
+
+    pub(super) fn card(&self, realm: &Realm, key: NodeId, member: NodeId, has_disk: bool) -> Card {
+        let entry = Entry { key, member, invite: self.terms, has_disk };
+        let by_invite = realm.sign(&KeyPair::new(&self.secret), Purpose::Card, &entry.encode());
+        Card { entry, by_admin: self.by_admin, by_invite }
+    }
+
+    fn read(rest: &mut Cursor<'_>) -> Option<Self> {
+        Some(Self {
+            secret: Secret::new(rest.array()?),
+            terms: Terms::read(rest)?,
+            by_admin: rest.array()?,
+            first: None,
+        })
+    }
+}
+
+impl fmt::Debug for Ticket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.terms, f)
+    }
+}
+
+/// Everything that a new member needs. It is a secret, and `Debug` shows no key.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Invite {
+    /// Members to join through.
+    pub contacts: Vec<String>,
+    /// The label of the cluster.
+    pub cluster: String,
+    /// The keys of the cluster. Among the invites of an admin, only the founding one has a key.
+    pub keyring: Keyring,
+    /// `None` if the cluster has no admin.
+    pub ticket: Option<Ticket>,
+}
+
+impl Invite {
+    /// The beginning of each invite.
+    pub const PREFIX: &'static str = "gossip1:";
+
+    /// Reads an invite. Quotes around it, white space and line breaks do not count.
+    ///
+    /// # Errors
+    /// If the text is no invite, or a part of it is missing or changed.
+    pub fn parse(text: &str) -> Result<Self, AccessError> {
+        let text = text.trim_matches(|c: char| c.is_whitespace() || "\u{feff}\"'`".contains(c));
+        let digits = text.strip_prefix(Self::PREFIX).ok_or(AccessError::NoInvite)?;
+        let bytes = decode(digits).ok_or(AccessError::DamagedInvite)?;
+        let fields = bytes.split_last_chunk().filter(|(fields, sum)| checksum(fields) == **sum);
+        let invite = fields.and_then(|(fields, _)| Self::of_fields(fields)).ok_or(AccessError::DamagedInvite)?;
+        if invite.ticket.is_some() {
+            invite.verify()?;
+        }
+        Ok(invite)
+    }
+
+    fn of_fields(mut rest: &[u8]) -> Option<Self> {
+        let mut invite = Self::default();
+        let mut keys = Vec::new();
+        while !rest.is_empty() {
+            let ([kind, len], tail) = rest.split_first_chunk()?;
+            let (field, tail) = tail.split_at_checked(usize::from(*len))?;
+            match *kind {
+                KEY if field.is_empty() => keys.push(None),
+                KEY => keys.push(Some(field.try_into().ok()?)),
+                CLUSTER => invite.cluster = String::from_utf8(field.to_vec()).ok()?,
+                CONTACT => invite.contacts.push(String::from_utf8(field.to_vec()).ok()?),
+                TICKET => invite.ticket = Some(Ticket::read(&mut Cursor::new(field))?),
+                FIRST_HEAD => invite.ticket.as_mut()?.first = Some(Head::read(&mut Cursor::new(field))?),
+                _ => {}
+            }
+            rest = tail;
+        }
+        if invite.ticket.is_none() || !keys.is_empty() {
+            invite.keyring = Keyring::from_keys(keys).ok()?;
+        }
+        Some(invite)
+    }
+
+    /// Checks the admin's signatures. Also returns the first list and key of a founding invite.
+    pub(super) fn verify(&self) -> Result<(Realm, &Ticket, Option<Grant>), AccessError> {
+        let ticket = self.ticket.as_ref().ok_or(AccessError::NoAdmin)?;
+        let realm = Realm { admin: signer(&ticket.by_admin), cluster: self.cluster.clone() };
+        let is_signed = realm.is_signed(realm.admin, Purpose::Invite, &ticket.terms.encode(), &ticket.by_admin);
+        if !is_signed || KeyPair::new(&ticket.secret).id() != ticket.id() {
+            return Err(AccessError::DamagedInvite);
+        }
+        let first_grant = |head: &Head| {
+            let key = self.keyring.expose().flatten().find(|key| key_hash(key) == head.key && head.is_valid(&realm))?;
+            Some(Grant { list: List::new(head.clone(), Body::default().encode())?, key: Secret::new(*key) })
+        };
+        let first =
+            ticket.first.as_ref().map(|head| first_grant(head).ok_or(AccessError::DamagedInvite)).transpose()?;
+        Ok((realm, ticket, first))
+    }
+
+    /// Returns the secret string.
+    ///
+    /// # Errors
+    /// If a contact or the label is longer than 255 bytes.
+    pub fn expose(&self) -> Result<Zeroizing<String>, AccessError> {
+        let encode = |it: &Ticket| Zeroizing::new([&it.secret[..], &it.terms.encode(), &it.by_admin].concat());
+        let ticket = self.ticket.as_ref().map(encode);
+        let first = self.ticket.as_ref().and_then(|ticket| ticket.first.as_ref()).map(Head::encode);
+
+        let mut fields: Vec<(u8, &[u8])> = self.contacts.iter().map(|contact| (CONTACT, contact.as_bytes())).collect();
+        fields.extend((!self.cluster.is_empty()).then_some((CLUSTER, self.cluster.as_bytes())));
+        fields.extend(self.keyring.expose().map(|key| (KEY, key.map_or(&[][..], |key| key))));
+        fields.extend(ticket.as_ref().map(|ticket| (TICKET, &ticket[..])));
+        fields.extend(first.as_deref().map(|head| (FIRST_HEAD, head)));
+
+        // One allocation each: a shorter one would stay behind in memory.
+        let len = fields.iter().map(|(_, field)| 2 + field.len()).sum::<usize>() + 4;
+        let mut bytes = Zeroizing::new(Vec::with_capacity(len));
+        for (kind, field) in fields {
+            bytes.extend([kind, u8::try_from(field.len()).map_err(|_| AccessError::TooLong)?]);
+            bytes.extend(field);
+        }
+        let mut text = Zeroizing::new(String::with_capacity(Self::PREFIX.len() + 2 * len));
+        text.push_str(Self::PREFIX);
+        bytes.iter().chain(&checksum(&bytes)).for_each(|byte| _ = write!(text, "{byte:02x}"));
+        Ok(text)
+    }
+}
+
+fn decode(text: &str) -> Option<Zeroizing<Vec<u8>>> {
+    let mut digits = text.chars().filter(|c| !c.is_whitespace()).map(|c| c.to_digit(16));
+    let mut bytes = Zeroizing::new(Vec::with_capacity(text.len() / 2));
+    while let Some(high) = digits.next() {
+        bytes.push((high? << 4 | digits.next()??) as u8);
+    }
+    Some(bytes)
+}
+
+fn checksum(bytes: &[u8]) -> [u8; 4] {
+    bytes.iter().fold(0x811c_9dc5_u32, |sum, byte| (sum ^ u32::from(*byte)).wrapping_mul(0x0100_0193)).to_be_bytes()
+}

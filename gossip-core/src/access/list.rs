@@ -1,0 +1,219 @@
+//! The list that says who is admitted. Its *head* is signed, and proves both its *body* and its key.
+
+use alloc::vec::Vec;
+use core::fmt;
+
+use gossip_collections::Cursor;
+use zeroize::Zeroizing;
+
+use super::card::{Entry, Terms, read_all, read_id, read_u32, write_all};
+use super::crypto::{KeyHash, Purpose, Realm, Secret, Signature, hash, key_hash};
+use super::{AccessError, InviteId, Refusal};
+use crate::identity::{Identity, NodeId};
+use crate::seal::KeyPair;
+
+/// Maximum number of retired keys in a list, and of closed invites.
+pub(super) const MAX_REMEMBERED: usize = 256;
+/// A clock that is so many seconds behind the list's date is wrong.
+const CLOCK_TOLERANCE: u32 = 3600;
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Head {
+    pub(super) number: u32,
+    /// The Unix time of its signing, in seconds.
+    pub(super) date: u32,
+    pub(super) key: KeyHash,
+    pub(super) body_len: u32,
+    body: [u8; 32],
+    signature: Signature,
+}
+
+impl Head {
+    fn signed_part(&self) -> Vec<u8> {
+        let numbers = [self.number, self.date, self.body_len].map(u32::to_be_bytes);
+        [numbers.as_flattened(), &self.key, &self.body].concat()
+    }
+
+    pub(super) fn is_valid(&self, realm: &Realm) -> bool {
+        realm.is_signed(realm.admin, Purpose::List, &self.signed_part(), &self.signature)
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        [&self.signed_part()[..], &self.signature].concat()
+    }
+
+    pub(super) fn read(rest: &mut Cursor<'_>) -> Option<Self> {
+        Some(Self {
+            number: read_u32(rest)?,
+            date: read_u32(rest)?,
+            body_len: read_u32(rest)?,
+            key: rest.array()?,
+            body: rest.array()?,
+            signature: rest.array()?,
+        })
+    }
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Body {
+    /// The keys that this list replaces, the newest first.
+    pub(super) retired: Vec<KeyHash>,
+    /// The closed invites, each behind the number of the list that has closed it.
+    pub(super) closed: Vec<(u32, InviteId)>,
+    /// All invites that were made under a list with a lower number are closed.
+    pub(super) closed_below: u32,
+    /// The members that stay although their invite ends, ascending. Each has the date at which its card was last seen.
+    pub(super) kept: Vec<(Entry, u32)>,
+    /// The members that this change has expelled, each with its last known generation.
+    pub(super) expelled: Vec<Identity>,
+}
+
+impl Body {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut out = self.closed_below.to_be_bytes().to_vec();
+        write_all(&mut out, &self.retired, |key| key.to_vec());
+        write_all(&mut out, &self.closed, |(number, id)| [&number.to_be_bytes()[..], id.as_bytes()].concat());
+        write_all(&mut out, &self.kept, |(entry, seen)| [&entry.encode()[..], &seen.to_be_bytes()].concat());
+        write_all(&mut out, &self.expelled, encode_identity);
+        out
+    }
+
+    fn read(rest: &mut Cursor<'_>) -> Option<Self> {
+        Some(Self {
+            closed_below: read_u32(rest)?,
+            retired: read_all(rest, Cursor::array)?,
+            closed: read_all(rest, |rest| Some((read_u32(rest)?, read_id(rest)?)))?,
+            kept: read_all(rest, |rest| Some((Entry::read(rest)?, read_u32(rest)?)))?,
+            expelled: read_all(rest, read_identity)?,
+        })
+    }
+
+    pub(super) fn keeps(&self, entry: &Entry) -> bool {
+        self.kept.binary_search_by_key(&(entry.key, entry.member), |(kept, _)| (kept.key, kept.member)).is_ok()
+    }
+
+    pub(super) fn has_closed(&self, invite: &Terms) -> bool {
+        invite.number < self.closed_below || self.closed.iter().any(|(_, id)| *id == invite.id)
+    }
+}
+
+pub(super) fn encode_identity(member: &Identity) -> Vec<u8> {
+    [&member.id.as_bytes()[..], &member.generation.to_be_bytes()].concat()
+}
+
+pub(super) fn read_identity(rest: &mut Cursor<'_>) -> Option<Identity> {
+    Some(Identity::new(read_id(rest)?, u64::from_be_bytes(rest.array()?)))
+}
+
+#[derive(Clone)]
+pub(super) struct List {
+    pub(super) head: Head,
+    pub(super) body: Body,
+    /// The encoded body.
+    pub(super) bytes: Vec<u8>,
+}
+
+impl List {
+    pub(super) fn sign(realm: &Realm, admin: &KeyPair, number: u32, date: u32, key: &[u8; 32], body: Body) -> Self {
+        let bytes = body.encode();
+        let body_len = bytes.len() as u32;
+        let mut head = Head { number, date, key: key_hash(key), body_len, body: hash(&[&bytes]), signature: [0; 96] };
+        head.signature = realm.sign(admin, Purpose::List, &head.signed_part());
+        Self { head, body, bytes }
+    }
+
+    /// `None` if the bytes are not the head's body. The caller checks the head's signature.
+    pub(super) fn new(head: Head, bytes: Vec<u8>) -> Option<Self> {
+        let body = (hash(&[&bytes]) == head.body).then(|| Body::read(&mut Cursor::new(&bytes)))??;
+        Some(Self { head, body, bytes })
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        [&self.head.encode()[..], &self.bytes].concat()
+    }
+
+    pub(super) fn read(rest: &mut Cursor<'_>) -> Option<Self> {
+        let head = Head::read(rest)?;
+        let bytes = rest.bytes(head.body_len as usize)?.to_vec();
+        Self::new(head, bytes)
+    }
+
+    /// Whether this list is the one with that head, or a later one in its line.
+    pub(super) fn covers(&self, head: &Head) -> bool {
+        self.knows(&head.key) || self.head.number.saturating_sub(head.number) as usize > MAX_REMEMBERED
+    }
+
+    pub(super) fn knows(&self, key: &KeyHash) -> bool {
+        self.head.key == *key || self.body.retired.contains(key)
+    }
+
+    /// Decides whether a new member may come by an invite. `today` is 0 if the date is not known.
+    pub(super) fn check_invite(&self, invite: &Terms, today: u32) -> Result<(), Refusal> {
+        match invite.expires {
+            _ if self.body.has_closed(invite) => Err(Refusal::Closed),
+            0 => Ok(()),
+            expires if expires <= today.max(self.head.date) => Err(Refusal::Expired),
+            _ if today == 0 || today.saturating_add(CLOCK_TOLERANCE) < self.head.date => Err(Refusal::NoDate),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn check_member(&self, entry: &Entry, today: u32) -> Result<(), Refusal> {
+        if self.body.keeps(entry) { Ok(()) } else { self.check_invite(&entry.invite, today) }
+    }
+
+    /// Whether a member may have been given this list's key.
+    pub(super) fn admits(&self, entry: &Entry) -> bool {
+        self.check_member(entry, self.head.date).is_ok()
+    }
+}
+
+/// A list and its key, from [`Admin::change`](super::Admin::change). It is as secret as a keyring.
+#[derive(Clone)]
+pub struct Grant {
+    pub(super) list: List,
+    pub(super) key: Secret,
+}
+
+impl Grant {
+    /// The number of the list.
+    pub fn number(&self) -> u32 {
+        self.list.head.number
+    }
+
+    /// The members that this change expels.
+    pub fn expelled(&self) -> impl Iterator<Item = NodeId> {
+        self.list.body.expelled.iter().map(|member| member.id)
+    }
+
+    /// The invites that this change closes.
+    pub fn closed(&self) -> impl Iterator<Item = InviteId> {
+        self.list.body.closed.iter().filter(|(number, _)| *number == self.number()).map(|(_, id)| *id)
+    }
+
+    /// Whether this change closes all invites so far.
+    pub fn closes_all(&self) -> bool {
+        self.list.body.closed_below == self.number()
+    }
+
+    /// Returns the secret bytes, for the way from the admin's process to a member.
+    pub fn expose(&self) -> Zeroizing<Vec<u8>> {
+        Zeroizing::new([&self.key[..], &self.list.encode()].concat())
+    }
+
+    /// Reads those bytes.
+    ///
+    /// # Errors
+    /// [`AccessError::Damaged`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, AccessError> {
+        let (key, list) = bytes.split_first_chunk().ok_or(AccessError::Damaged)?;
+        let list = List::read(&mut Cursor::new(list)).filter(|list| list.head.key == key_hash(key));
+        Ok(Self { list: list.ok_or(AccessError::Damaged)?, key: Secret::new(*key) })
+    }
+}
+
+impl fmt::Debug for Grant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Grant").field("number", &self.number()).finish_non_exhaustive()
+    }
+}

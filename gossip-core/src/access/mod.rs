@@ -1,0 +1,60 @@
+//! Access that can be taken back: invites that expire, and one command to expel a member.
+//!
+//! The members still share one key, but invites do not have it. An [`Admin`] signs a *list* that says who is admitted, and
+//! any member gives the key to whoever the list admits. Each change is a new list with a new key.
+//!
+//! No cryptographer has reviewed this protocol.
+//!
+//! ```
+//! use gossip_core::access::{Admin, Change};
+//! use gossip_core::{Config, Identity, Instant, KeyPair, Node, NodeId};
+//!
+//! // Each array stands for bytes from a secure source of randomness.
+//! let unix_ms = 1_800_000_000_000;
+//! let admin = Admin::new(KeyPair::new(&[1; 32]), "");
+//! let invite = admin.found(&[2; 32], &[3; 32], unix_ms);
+//!
+//! let now = Instant::ZERO;
+//! let mut node = Node::new(Identity::new(NodeId::from_name("a"), 1), 1_u64, Config::lan(), [4; 32], now)?;
+//! node.handle_wall_clock(now, unix_ms);
+//! node.set_access(now, &invite, None)?;
+//!
+//! let grant = admin.change(&node.access_view()?, Change::Rotate, &[5; 32], unix_ms)?;
+//! node.change_access(now, grant)?;
+//! assert_eq!(node.access_view()?.number(), 1);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod admin;
+mod card;
+mod crypto;
+mod error;
+mod exchange;
+mod fetch;
+mod invite;
+mod list;
+mod message;
+mod state;
+#[cfg(test)]
+mod tests;
+mod view;
+
+pub use self::admin::{Admin, Change};
+pub(crate) use self::card::Card;
+pub(crate) use self::crypto::FIRST_BYTE;
+pub use self::error::{AccessError, Refusal};
+pub(crate) use self::exchange::{Arrival, Effect};
+pub use self::invite::{Invite, Ticket};
+pub use self::list::Grant;
+pub(crate) use self::state::Access;
+pub use self::state::AccessStatus;
+pub use self::view::{InviteUse, View};
+
+/// The id of an invite: the hash of its public key. It is no secret.
+pub type InviteId = crate::NodeId;
+
+const DAY_SECONDS: u32 = 24 * 3600;
+
+fn unix_seconds(unix_ms: u64) -> u32 {
+    u32::try_from(unix_ms / 1000).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,241 @@
+//! Connects [`crate::access`] to the node's packets, keyring, members and keys.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::Cursor;
+use zeroize::Zeroizing;
+
+use super::{Node, Transmit};
+use crate::access::{Access, AccessError, AccessStatus, Arrival, Card, Effect, FIRST_BYTE, Grant, Invite, View};
+use crate::error::PacketError;
+use crate::event::Event;
+use crate::identity::{Identity, NodeId};
+use crate::kv::{Scope, WriteOptions};
+use crate::lane::Lane;
+use crate::membership::{ME, Status};
+use crate::peer::Peer;
+use crate::protocol::Target;
+use crate::reserved::key::ACCESS;
+use crate::time::Instant;
+
+/// Number of random members that are told of a new key.
+const FANOUT: usize = 4;
+/// Maximum number of pings for one call of [`Node::members_without_key`].
+const MAX_PINGS: usize = 32;
+/// Time between two checks of the own card.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
+const CARD_RENEWAL: Duration = Duration::from_secs(24 * 3600);
+
+#[derive(Debug)]
+pub(super) struct AccessLayer<P> {
+    pub(super) state: Access<P>,
+    /// The status of the last event.
+    reported: Option<AccessStatus>,
+    review_at: Instant,
+}
+
+impl<P: Peer> Node<P> {
+    /// Lets the admin of an invite decide on the cluster's key, in place of [`Node::set_keyring`]. Call it before
+    /// [`Node::join`]. A running node takes a new invite by the same call.
+    ///
+    /// `saved` is `None` for a node without storage. Otherwise it has the last bytes of [`Node::saved_access`], or none at
+    /// the first start. The node's secrets follow from its seed, which must be secret and new.
+    ///
+    /// # Errors
+    /// If the invite has no admin or is changed, or the saved bytes are damaged.
+    pub fn set_access(&mut self, now: Instant, invite: &Invite, saved: Option<&[u8]>) -> Result<(), AccessError> {
+        self.shared.advance(now);
+        let is_renewed = self.access.as_mut().map_or(Ok(false), |access| access.state.renew_invite(invite))?;
+        if !is_renewed {
+            let seed = core::array::from_fn(|_| self.shared.rng.u32() as u8);
+            let is_running = self.seal.is_some() && self.shared.table.len() > 1;
+            let mut state = Access::new(self.shared.now, self.shared.me.id, invite, saved, seed, is_running)?;
+            if state.has_key() || !is_running {
+                self.replace_keyring(state.keyring());
+            }
+            self.access = Some(Box::new(AccessLayer { state, reported: None, review_at: now }));
+        }
+        self.access.iter_mut().for_each(|access| access.review_at = now);
+        self.advance_access();
+        Ok(())
+    }
+
+    /// The secret bytes to store after each [`Event::Access`]. They have the cluster's key.
+    pub fn saved_access(&self) -> Option<Zeroizing<Vec<u8>>> {
+        self.access.as_ref()?.state.save()
+    }
+
+    /// `None` if the node's invite has no admin.
+    pub fn access_status(&self) -> Option<AccessStatus> {
+        Some(self.access.as_ref()?.state.status(self.date().unwrap_or(0)))
+    }
+
+    /// The members that the last change has expelled, each with its last known generation.
+    pub fn expelled(&self) -> &[Identity] {
+        self.access.as_ref().map_or(&[], |access| access.state.expelled())
+    }
+
+    /// Returns the state that an [`Admin`](crate::access::Admin) needs. It reads all own keys of all members.
+    ///
+    /// # Errors
+    /// [`AccessError::NoAdmin`] and [`AccessError::NoKey`].
+    pub fn access_view(&self) -> Result<View, AccessError> {
+        let access = self.access.as_ref().ok_or(AccessError::NoAdmin)?;
+        let own_keys = self.kv().keys_after(None, b"", (Scope::Own(NodeId::from_bytes([0; 16])), b""));
+        let cards = own_keys.filter(|held| held.key() == ACCESS).filter_map(|held| {
+            Card::read(&mut Cursor::new(held.entry()?.value)).filter(|card| Scope::Own(card.member()) == held.scope())
+        });
+        let members = self.shared.table.rows().map(|row| row.member).collect();
+        access.state.view(cards.collect(), members, self.shared.config.membership.max_members)
+    }
+
+    /// Takes the admin's next list and key, and spreads them.
+    ///
+    /// # Errors
+    /// After [`AccessError::Outdated`], make the change again from a new view.
+    pub fn change_access(&mut self, now: Instant, grant: Grant) -> Result<(), AccessError> {
+        self.shared.advance(now);
+        self.access.as_mut().ok_or(AccessError::NoAdmin)?.state.install(grant)?;
+        self.use_new_key();
+        self.advance_access();
+        Ok(())
+    }
+
+    /// Returns the live members that have not used the present key towards this node, and pings some of them. Call it
+    /// until none is left, to await the end of a change.
+    pub fn members_without_key(&mut self, now: Instant) -> Vec<NodeId> {
+        let cx = &mut self.shared.cx(now);
+        let Some(seal) = &self.seal else { return Vec::new() };
+        let live = cx.table.rows().filter(|row| row.status.is_live()).filter_map(|row| cx.table.find(row.member.id));
+        let mut rows: Vec<_> = live.filter(|row| *row != ME && !seal.has_heard(cx.table, *row)).collect();
+        cx.rng.shuffle(&mut rows);
+        rows.iter().take(MAX_PINGS).for_each(|row| self.membership.probe(cx, *row, None));
+        rows.into_iter().map(|row| cx.table.row(row).member.id).collect()
+    }
+
+    /// Seals any message of the access protocol, for fuzzing.
+    #[doc(hidden)]
+    pub fn forge_access_packet(&self, is_for_list: bool, message: &[u8]) -> Option<Vec<u8>> {
+        Some(self.access.as_ref()?.state.forge(is_for_list, message))
+    }
+
+    /// Handles a packet of the access protocol, or drops any other while the node may use no key. `None` leaves the packet
+    /// to the other protocols.
+    pub(super) fn receive_access(
+        &mut self,
+        now: Instant,
+        lane: Lane,
+        from: &P,
+        packet: &mut [u8],
+    ) -> Option<Result<(), PacketError>> {
+        let is_running = self.access.as_ref().filter(|_| !self.membership.has_left())?.state.is_running();
+        if packet.first() != Some(&FIRST_BYTE) {
+            return (!is_running).then_some(Err(PacketError::NotRunning));
+        }
+        self.shared.advance(now);
+        let now = self.shared.now;
+        let arrival =
+            Arrival { now, unix_ms: self.date().unwrap_or(0), from, lane, has_room: self.may_send_non_urgent() };
+        let effect = self.access.as_mut()?.state.handle_packet(&arrival, packet);
+        match effect {
+            Some(Effect::NewKey) => self.use_new_key(),
+            Some(Effect::Progress) => self.membership.note_key_change(now),
+            Some(Effect::None) | None => {}
+        }
+        if effect.is_some() && lane == Lane::Stream {
+            self.relay.note_guest(from);
+        }
+        self.advance_access();
+        Some(effect.map(drop).ok_or(PacketError::Unopened))
+    }
+
+    /// Asks the next hop of a join or a ping for its key, unless the receiver is known to be alive.
+    pub(super) fn ask_if_silent(&mut self, target: &Target<P>, next_hop: &P, lane: Lane) {
+        let Some(access) = &mut self.access else { return };
+        let table = &self.shared.table;
+        let row = target.row.or_else(|| table.find_addr(&target.addr)).and_then(|row| table.live_row(row));
+        if row.is_none_or(|row| row.status != Status::Alive) {
+            access.state.ask(self.shared.now, next_hop, lane);
+        }
+    }
+
+    pub(super) fn poll_access(&mut self, lane: Lane, buf: &mut [u8]) -> Option<Transmit<P>> {
+        let (to, packet) = self.access.as_mut()?.state.poll_transmit(lane)?;
+        buf.get_mut(..packet.len())?.copy_from_slice(&packet);
+        self.count_sent(lane, packet.len());
+        Some(Transmit { to, len: packet.len() })
+    }
+
+    fn use_new_key(&mut self) {
+        let Some(keyring) = self.access.as_mut().map(|access| access.state.keyring()) else { return };
+        self.replace_keyring(keyring);
+        self.seal.iter_mut().for_each(|seal| seal.forget_lines());
+
+        let now = self.shared.now;
+        if self.shared.table.len() > 1 {
+            self.membership.note_key_change(now);
+        }
+        for member in self.expelled().to_vec() {
+            self.membership.remove_expelled(&mut self.shared.cx(now), member);
+        }
+        self.finish_input(now, None);
+        self.ask_neighbours();
+    }
+
+    /// Asks a few random members, this node's relays, and the members behind NAT that it reaches directly. Those that have
+    /// another key ask back.
+    fn ask_neighbours(&mut self) {
+        let relays = self.route(self.shared.me.id).map(|route| route.relays).unwrap_or_default();
+        let table = &self.shared.table;
+        let random: Vec<NodeId> =
+            table.sample(&mut self.shared.rng, FANOUT, |_| true).iter().map(|row| table.row(*row).member.id).collect();
+
+        let mut neighbours = Vec::new();
+        for row in table.rows().skip(1).filter(|row| row.status.is_live()) {
+            let route = self.route(row.member.id);
+            let lane =
+                if route.as_ref().is_some_and(|route| route.is_stream_only) { Lane::Stream } else { Lane::Datagram };
+            let is_chosen = random.contains(&row.member.id) || relays.contains(&row.member.id);
+            let addr = route.and_then(|route| route.addr).or_else(|| is_chosen.then(|| row.addr.clone()));
+            neighbours.extend(addr.map(|addr| (addr, lane)));
+        }
+        if let Some(access) = &mut self.access {
+            neighbours.iter().for_each(|(addr, lane)| access.state.ask(self.shared.now, addr, *lane));
+        }
+    }
+
+    /// Runs the protocol's timers, and reports its changes.
+    pub(super) fn advance_access(&mut self) {
+        let now = self.shared.now;
+        let unix_ms = self.date().unwrap_or(0);
+        let Some(access) = &mut self.access else { return };
+        let was_running = access.state.is_running();
+        access.state.advance(now);
+        if access.state.is_running() && !was_running {
+            // Their joins were not sent.
+            access.state.asked().for_each(|contact| self.membership.retry_join(&mut self.shared.cx(now), contact));
+        }
+
+        let status = access.state.status(unix_ms);
+        if access.reported.replace(status) != Some(status) {
+            self.shared.events.push(Event::Access);
+        }
+        if access.state.is_running() && access.review_at <= now {
+            access.review_at = now + REVIEW_INTERVAL;
+            if access.state.has_key() { self.renew_card() } else { self.ask_neighbours() }
+        }
+    }
+
+    fn renew_card(&mut self) {
+        let Some((card, lifetime)) = self.access.as_ref().map(|access| access.state.card()) else { return };
+        let own = Scope::Own(self.shared.me.id);
+        let is_fresh = self.kv().expires_in(own, ACCESS).is_some_and(|left| left + CARD_RENEWAL > lifetime);
+        if !is_fresh || self.kv().get(own, ACCESS).is_none_or(|stored| stored.value != card) {
+            let options = WriteOptions { expires: Some(lifetime), ..WriteOptions::default() };
+            // The next review tries again. Meanwhile the admin's commands name this member as one without a card.
+            _ = self.kv_mut(self.shared.now).set_with(own, ACCESS, &card, &options);
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Invites that expire, and expelling members. [`gossip_core::access`] has the protocol.
+//!
+//! A member needs only an invite of the admin: see [`Builder::invite`](crate::Builder::invite). The calls here are for
+//! programs that do the work of `gossip expel`, `revoke` and `rotate`.
+
+use std::time::Duration;
+
+pub use gossip_core::access::{
+    AccessError, AccessStatus, Admin, Change, Grant, InviteId, InviteUse, Refusal, Ticket, View,
+};
+use gossip_core::event_queue::Kind;
+use gossip_core::{Event, NodeId};
+use gossip_handle::EventFilter;
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::mesh::{Mesh, Phase, Shared};
+use crate::transport::Address;
+use crate::{Invite, lock};
+
+/// Maximum wait for all live members to use a new key.
+const SPREAD_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl<P: Address> Mesh<P> {
+    /// `None` if this member's invite has no admin.
+    pub fn access_status(&self) -> Option<AccessStatus> {
+        self.handle().inspect(|node, _| node.access_status())
+    }
+
+    /// Takes a new invite of an admin while the member runs. Its contacts and its label have no effect.
+    ///
+    /// # Errors
+    /// If the invite has no admin, or the saved access is damaged.
+    pub async fn set_invite(&self, invite: &Invite) -> Result<()> {
+        let files = self.shared.disk.files();
+        let saved = self.shared.runtime.unblock(move || files.map(|files| files.read_access()).transpose()).await??;
+        self.handle().with(|node, now| node.set_access(now, &invite.to_core(), saved.as_deref())).map_err(access_error)
+    }
+
+    /// Returns the state that an [`Admin`] needs for an invite or a change.
+    ///
+    /// # Errors
+    /// If the cluster has no admin, or this member has no key yet.
+    pub fn access_view(&self) -> Result<View> {
+        self.handle().inspect(|node, _| node.access_view()).map_err(access_error)
+    }
+
+    /// Spreads a change, and waits until all live members use its key. Returns those that do not after 15 s.
+    ///
+    /// The wait ends early if a concurrent change is found: see [`AccessStatus::has_rival`].
+    ///
+    /// # Errors
+    /// [`ErrorKind::Conflict`] if another change has come first. Also if this member has not joined yet, because it may
+    /// lack the cards of others.
+    pub async fn change_access(&self, grant: Grant) -> Result<Vec<NodeId>> {
+        if !self.with(|services, _, _| services.knows_cluster()) {
+            return Err(
+                Error::new(ErrorKind::Busy, "this member has not joined yet").hint("wait, or use another member")
+            );
+        }
+        self.handle().with(|node, now| node.change_access(now, grant)).map_err(access_error)?;
+        #[cfg(feature = "committee")]
+        if let Err(refused) = self.with(gossip_member::Services::drop_expelled_seats) {
+            tracing::warn!("the expelled member keeps its seat in the committee: {refused}");
+        }
+        let deadline = self.shared.now() + SPREAD_TIMEOUT;
+        loop {
+            self.shared.runtime.sleep(POLL_INTERVAL).await;
+            if self.handle().is_closed() {
+                return Err(Error::interrupted());
+            }
+            let behind = self.handle().with(gossip_core::Node::members_without_key);
+            if behind.is_empty() || self.shared.now() >= deadline || self.access_status().is_some_and(|it| it.has_rival)
+            {
+                return Ok(behind);
+            }
+        }
+    }
+}
+
+/// Follows each change of the access until the node has ended, and repeats a save that has failed.
+pub(crate) async fn keep<P: Address>(shared: &Shared<P>) {
+    let mut events = shared.handle.filtered_events(EventFilter::only(&[Kind::Other]));
+    loop {
+        while !follow(shared).await
+            && shared.runtime.timeout(RETRY_PAUSE, shared.reached(Phase::Closed)).await.is_none()
+        {}
+        loop {
+            match events.recv().await {
+                Some(Event::Access | Event::Lagged(_)) => break,
+                Some(_) => {}
+                None => return,
+            }
+        }
+    }
+}
+
+/// Saves the access, or stops a member that was refused at its start. Returns false if the disk has failed.
+async fn follow<P: Address>(shared: &Shared<P>) -> bool {
+    let Some(status) = shared.handle.inspect(|node, _| node.access_status()) else { return true };
+    if let Some(refusal) = status.refusal.filter(|refusal| status.is_shut_out && *refusal != Refusal::NoDate) {
+        let error = Error::invalid(refusal).hint("`gossip invite --admin FILE` prints a new one, at any member");
+        lock(&shared.fault).get_or_insert(error);
+        shared.handle.with(gossip_core::Node::leave);
+        return true;
+    }
+
+    let saved = shared.handle.inspect(|node, _| node.saved_access());
+    let Some((files, saved)) = shared.disk.files().zip(saved) else { return true };
+    let written = shared.runtime.unblock(move || files.write_access(&saved)).await.and_then(|written| written);
+    written.inspect_err(|error| tracing::error!("cannot save the cluster's key: {error}")).is_ok()
+}
+
+/// Adds the next step to an error of the protocol.
+#[doc(hidden)]
+pub fn access_error(error: AccessError) -> Error {
+    match error {
+        AccessError::NoInvite => Error::invalid(error).hint(crate::invite::HINT),
+        AccessError::DamagedInvite => Error::invalid(error).hint("copy the whole line again"),
+        AccessError::NoAdmin => {
+            Error::invalid(error).hint("`gossip invite --adopt --admin FILE` gives a cluster an admin")
+        }
+        AccessError::OtherAdmin => Error::invalid(error).hint("use the file that the founding invite was made with"),
+        AccessError::OwnMember => Error::invalid(error).hint("run the command at a member that stays"),
+        AccessError::NoKey => Error::new(ErrorKind::Busy, error).hint("use another member"),
+        AccessError::Outdated => Error::new(ErrorKind::Conflict, error).hint("try again"),
+        _ => Error::invalid(error),
+    }
+}
