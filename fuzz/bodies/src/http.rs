@@ -3,7 +3,7 @@
 use gossip_api::current::{self as api, Request};
 
 /// The check of each request, in the order of [`api::ROUTES`].
-const CHECKS: [fn(&[u8]); 81] = [
+const CHECKS: [fn(&[u8]); 85] = [
     check::<api::GetPage>,
     check::<api::GetInfo>,
     check::<api::GetStatus>,
@@ -85,6 +85,10 @@ const CHECKS: [fn(&[u8]); 81] = [
     check::<api::WatchResults>,
     check::<api::UpdateResults>,
     check::<api::ShowInput>,
+    check::<api::DrainForGood>,
+    check::<api::GetAccess>,
+    check::<api::ChangeAccess>,
+    check::<api::GetKeyInvite>,
 ];
 
 /// Takes the first byte as the number of a route, and the others as its query and as its body. No agent runs.

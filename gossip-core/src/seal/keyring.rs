@@ -131,8 +131,13 @@ impl Keyring {
         Ok(())
     }
 
-    fn finish(self) -> Result<Self, KeyringError> {
-        if self.lines.is_empty() { Err(KeyringError { line: 0, mistake: Mistake::Empty }) } else { Ok(self) }
+    fn finish(&self) -> Result<Self, KeyringError> {
+        // The copy has no spare room. Shrinking the original could leave its keys behind in memory.
+        if self.lines.is_empty() {
+            Err(KeyringError { line: 0, mistake: Mistake::Empty })
+        } else {
+            Ok(Self { lines: self.lines.clone() })
+        }
     }
 
     /// The line of a keyring file for a key of 32 random bytes.
