@@ -306,6 +306,8 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
             // A damaged consent stays on the disk until there is a committee.
             Problem::CommitteeLog => cx.facts.committee.is_some() || !cx.facts.damaged[node],
             Problem::MessagesLost => !cx.facts.has_gaps,
+            // A dropped result does not come back, so the warning stays for an hour.
+            Problem::ResultsDropped => cx.spec.member.as_ref().is_none_or(|member| member.task_memory.is_none()),
             // The operator has removed members that the configuration still asks for.
             Problem::Contact => !lacks_contact || has_crashed,
             Problem::CommitteeSeats => !lacks_seats || is_lost,
