@@ -474,11 +474,11 @@ mod tests {
         };
         let (dir, start) = open(&data, Some("a")).unwrap();
         dir.save("a", start.identity.generation, Some(7), |file| file.write_all(b"state")).unwrap();
-        assert_eq!((fs::metadata(&data).unwrap().mode() & 0o777, modes()), (0o700, vec![0o600; 8]));
+        assert_eq!((fs::metadata(&data).unwrap().mode() & 0o777, modes()), (0o700, vec![0o600; 9]));
         drop((dir, start));
         fs::set_permissions(data.join(IDENTITY), fs::Permissions::from_mode(0o644)).unwrap();
         drop(open(&data, None).unwrap());
-        assert_eq!(modes(), [0o600; 8]);
+        assert_eq!(modes(), [0o600; 9]);
     }
 
     #[test]

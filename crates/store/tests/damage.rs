@@ -79,7 +79,7 @@ fn damage_to_any_file_is_named_or_changes_nothing() {
     let count = std::env::var("GOSSIP_DAMAGES").map_or(1, |count| count.parse().unwrap());
     let (files, mut random) = (files(), fastrand::Rng::with_seed(1));
     let good = read_with(&files, Path::new(""), &[]).unwrap();
-    assert_eq!((files.len(), good.map.1.len(), good.tasks.1.len()), (14, 6, 3));
+    assert_eq!((files.len(), good.map.1.len(), good.tasks.1.len()), (15, 6, 3));
     for (name, bytes) in &files {
         for round in 0..2 * count {
             let (mut bad, at) = (bytes.clone(), random.usize(..bytes.len()));
