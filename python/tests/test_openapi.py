@@ -119,7 +119,7 @@ class OpenApiTest(Case):
             with without_pools():
                 b.worker("w")(str)
                 await soon(a.run("w"))
-            await b.close()
+            await b.close(for_good=True)
             with self.assertRaisesRegex(TaskFailed, "was lost"):
                 await soon(use_everything(a))
         document, requests = await a.api.call("GET /openapi.json"), [call.args[1] for call in send.call_args_list]

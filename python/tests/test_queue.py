@@ -56,7 +56,7 @@ class QueueTest(Case):
             )
 
         await eventually(is_dropped)
-        for result in (task.result(), mesh.run("fill", "x", idempotency_key=key)):
+        for result in (mesh.task(task.id).result(), mesh.run("fill", "x", idempotency_key=key)):
             with self.assertRaisesRegex(Error, "its result is gone"):
                 await soon(result)
 
