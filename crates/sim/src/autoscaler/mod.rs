@@ -21,6 +21,7 @@ const MAX_REBOOT_SECONDS: usize = 60;
 const END_TIME: Duration = Duration::from_secs(300);
 
 /// The shape of a run.
+// Exhaustive: no field has a default, so each run states all of them.
 #[derive(Clone, Copy, Debug)]
 pub struct Autoscaler {
     /// Maximum number of passing members.

@@ -20,6 +20,7 @@ const RUN_TIME: Duration = Duration::from_secs(2);
 
 /// The results of a run.
 #[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
 pub struct Figures {
     /// Number of members that were killed.
     pub killed: usize,

@@ -4,10 +4,12 @@ plain! {
     /// List the invites that were used or closed, and the members that came by each.
     ///
     /// No HTTP port serves it.
+    // Exhaustive: the request has no body.
     pub struct GetAccess;
     /// Show an invite with the present key, by which an admin adopts the cluster.
     ///
     /// No HTTP port serves it.
+    // Exhaustive: the request has no body.
     pub struct GetKeyInvite;
 }
 

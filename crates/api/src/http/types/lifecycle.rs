@@ -15,6 +15,7 @@ plain! {
     /// Leave the cluster and stop, and tell what was not handed over.
     pub struct Drain;
     /// Give up the seat in the committee, then leave and stop as POST /v1/drain does.
+    // Exhaustive: the request has no body.
     pub struct DrainForGood;
     /// Read the configuration and the key files again, as SIGHUP does.
     pub struct Reload;
