@@ -61,6 +61,11 @@ fn a_returning_member_drops_a_deleted_value_before_it_is_ready_although_a_packet
 }
 
 #[test]
+fn a_value_may_return_if_the_write_that_replaced_it_was_lost_with_a_disk() {
+    assert_keeps_promises(draw_members(927));
+}
+
+#[test]
 fn a_snapshot_that_a_full_disk_refuses_after_a_start_is_repeated() {
     assert_keeps_promises(draw_members(301_391));
 }

@@ -87,10 +87,15 @@ fn read(cx: &mut Cx<'_>, node: usize, key: Key) -> Option<u64> {
     cx.with(node, |_, core, _| core.kv().get(scope, name.as_bytes()).map(|it| serial_of(it.value).unwrap_or(0)))?
 }
 
+/// The concurrent writes of a key at a member.
+fn versions(cx: &mut Cx<'_>, node: usize, key: Key) -> Vec<Version> {
+    let (scope, name) = name(cx, key);
+    cx.with(node, |_, core, _| core.kv().versions(scope, name.as_bytes())).unwrap_or_default()
+}
+
 /// Whether a member has a write. A missing value does not show that it has a delete: it may never have had the key.
 fn holds(cx: &mut Cx<'_>, node: usize, key: Key, write: &Write) -> bool {
-    let (scope, name) = name(cx, key);
-    let versions = cx.with(node, |_, core, _| core.kv().versions(scope, name.as_bytes())).unwrap_or_default();
+    let versions = versions(cx, node, key);
     let has_version = write.version.is_some_and(|version| versions.contains(&version));
     read(cx, node, key) == write.value && (write.value.is_some() || has_version)
 }
@@ -128,17 +133,23 @@ impl Keys {
         self.joins.insert(node, join);
     }
 
+    /// Whether a value was written before its writer lost a disk. It is concurrent with the later writes, and may win.
+    /// That holds for a replaced value too: the write that replaced it may be gone with the disk.
+    fn is_of_lost_disk(&self, cx: &Cx<'_>, writer: usize, value: u64) -> bool {
+        let disk = cx.facts.wiped[writer];
+        disk > 0 && self.first_values.get(&(writer, disk)).is_some_and(|first| value < *first)
+    }
+
     /// Describes a key whose value at its writer is not allowed.
     fn wrong(&self, cx: &mut Cx<'_>, node: usize) -> Option<String> {
         if !cx.facts.presence[node].has_disk {
             return None;
         }
         let disk = cx.facts.wiped[node];
-        let first = self.first_values.get(&(node, disk)).copied().unwrap_or(0);
         self.keys.range((node, false, 0)..(node + 1, false, 0)).find_map(|(key, writes)| {
             let value = read(cx, node, *key);
-            // A write on a lost disk is concurrent with the later ones, and may win. A delete has no number.
-            let is_of_lost_disk = disk > 0 && value.is_none_or(|value| value < first);
+            // A delete has no number.
+            let is_of_lost_disk = value.map_or(disk > 0, |value| self.is_of_lost_disk(cx, node, value));
             cx.facts.count_if(disk > 0 && !is_of_lost_disk, Reached::KeyAfterLostDisk);
             let is_allowed = is_of_lost_disk || writes.iter().any(|write| write.value == value);
             (!is_allowed).then(|| format!("n{node} has {value:?} in {:?}, after {writes:?}", name(cx, *key)))
@@ -216,6 +227,10 @@ impl Workload for Keys {
             for (key, allowed) in join.values {
                 cx.facts.count(Reached::KeyAtReady);
                 let value = read(cx, node, key);
+                let may_win = value.is_some_and(|value| self.is_of_lost_disk(cx, key.0, value));
+                if may_win && versions(cx, node, key).len() > 1 {
+                    continue;
+                }
                 // After a partition, the source may itself hold a replaced value until it has compared with a third member.
                 let is_copied = |other: usize| other != node && value.is_some() && read(cx, other, key) == value;
                 if !allowed.contains(&value) && (is_quiet || !ready.iter().copied().any(is_copied)) {
