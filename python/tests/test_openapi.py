@@ -55,7 +55,9 @@ def request_faults(document: Any, request: bytes) -> list[str]:
     parameters, given = {it["name"]: it.get("required") for it in declared}, parse_qs(query)
     found = [f"{path} has no parameter {name}" for name in given if name not in parameters]
     found += [f"{path} lacks {name}" for name, is_required in parameters.items() if is_required and name not in given]
-    if body:
+    if "requestBody" not in operation:
+        found += [f"{path} has no field {name}" for name in json.loads(body or "{}")]
+    elif body:
         schema = operation["requestBody"]["content"]["application/json"]["schema"]
         found += faults(document, schema, json.loads(body), path)
     return found
