@@ -3,6 +3,7 @@
 //! # Where to begin
 //! [`bind`] starts a node with its [`Options`]. [`UdpNode::handle`] returns the [`Handle`] through which the application
 //! joins, publishes, writes keys, and reads [`Events`] and each [`Topic`].
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod executor;
 mod runtime;

@@ -3,6 +3,7 @@
 //! # Where to begin
 //! [`Behaviour`] is the behaviour to add to a swarm, with its [`Config`]. [`Behaviour::handle`] returns the [`Handle`]
 //! through which the application publishes, writes keys and subscribes to [`Events`].
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod addresses;
 mod behaviour;

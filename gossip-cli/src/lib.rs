@@ -4,6 +4,7 @@
 //! interface: use the binary, or `gossip-mesh`.
 
 #![cfg(unix)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[macro_use]
 mod filled;

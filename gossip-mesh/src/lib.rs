@@ -1,4 +1,5 @@
 #![doc = include_str!("../README.md")]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 // The libp2p transport uses only the public interface, under the crate's name.
 #[cfg(feature = "libp2p")]

@@ -28,6 +28,7 @@
 //! until then. Metrics learn of everything as observations and never see a node, so each is tested with a hand-written
 //! trace. A run also fails with a [`RunError`] if a node breaks a promise that always holds, such as never to deliver a
 //! message that nobody sent.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[doc(hidden)]
 pub mod autoscaler;

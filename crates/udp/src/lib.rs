@@ -37,6 +37,7 @@
 //! [`rustix`]: https://docs.rs/rustix
 
 #![allow(unexpected_cfgs, reason = "`--cfg gossip_portable` lets tests on Linux run the transport of other systems")]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod address;
 mod bind;
