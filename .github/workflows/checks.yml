@@ -22,6 +22,16 @@ jobs:
       - run: rustup toolchain install 1.95 --component clippy,rustfmt && rustup default 1.95
       - run: .ci/run
 
+  # An advisory can appear without a commit, so the weekly run has this job too.
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install stable --profile minimal && rustup default stable
+      - run: cargo install --locked cargo-deny
+      - run: cargo deny --locked check advisories
+
   # README's two commands.
   systems:
     strategy:
