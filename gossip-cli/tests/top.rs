@@ -106,3 +106,12 @@ fn a_waiting_task_names_the_rest_of_its_worker_at_any_member() {
         viewer.poll("the rest", |viewer| viewer.run(&[command]).ok().stdout.contains("rests from").then_some(()));
     }
 }
+
+#[test]
+fn the_key_of_the_committee_is_not_counted() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    agent.run(&["committee", "a"]).ok();
+    agent.run(&["set", "k", "v"]).ok();
+    assert_eq!(agent.ask(&["top"])["status"]["keys"], 1);
+}
