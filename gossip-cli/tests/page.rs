@@ -159,6 +159,7 @@ fn the_page_shows_members_keys_and_events_as_text() {
     browser.wait("document.getElementById('verdict').textContent === 'All 3 members alive'");
     browser.wait("document.getElementById('compared').textContent === 'No live member lacks writes.'");
     assert_eq!(browser.run("return document.querySelectorAll('.dot').length"), 3);
+    browser.wait("document.querySelectorAll('.peak')[2].textContent === 'peak 0 /s'");
     named.run(&["set", "k", markup]).ok();
     browser.wait("document.getElementById('events').textContent.includes('k = <img src=x')");
     named.run(&["publish", "news", "--text", markup]).ok();

@@ -67,11 +67,12 @@ function addRates(info) {
  * @param {number} at
  */
 function drawChart({ title, unit, series }, at) {
-  const most = Math.max(1, ...curves[at].flat());
+  const most = Math.max(0, ...curves[at].flat());
+  const axisEnd = Math.max(1, most);
   const lines = curves[at].map((samples, number) => {
     const wide = Math.max(FEWEST, samples.length);
     const x = (/** @type {number} */ index) => (300 * (wide - samples.length + index)) / (wide - 1);
-    const points = samples.map((value, index) => `${x(index).toFixed(1)},${(57 - (54 * value) / most).toFixed(1)}`);
+    const points = samples.map((value, index) => `${x(index).toFixed(1)},${(57 - (54 * value) / axisEnd).toFixed(1)}`);
     return draw("polyline", { class: `series s${number}`, points: points.join(" ") });
   });
   const now = series.map(({ name }, number) => {
