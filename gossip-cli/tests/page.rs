@@ -174,6 +174,15 @@ fn the_page_shows_members_keys_and_events_as_text() {
     other.kill();
     browser.wait("document.querySelector('.dot.down text')?.textContent === 'c'");
     browser.wait("document.getElementById('problems').textContent.includes('gossip members --why')");
+
+    // More writes than a list holds leave the crash in sight.
+    browser.wait("document.getElementById('events').innerText.includes('c down')");
+    let keys: Value = (0..250).map(|number| (format!("flood/{number}"), "v")).collect();
+    agent.run_with_input(&["import", "-"], keys.to_string()).ok();
+    browser.wait("document.getElementById('data-events').childElementCount === 200");
+    browser.wait("document.querySelector('.event.diverged')?.textContent.includes('writes are missing at')");
+    let visible = browser.run("return document.getElementById('events').innerText").to_string();
+    assert!(visible.contains("c down") && !visible.contains("flood/"), "{visible}");
     assert_eq!(browser.console(), json!([]));
 }
 

@@ -2,6 +2,8 @@
 
 /** Maximum number of members, keys and events that are listed. */
 const ROWS = 200;
+/** Kinds of events that come with each write or message. They have their own list, so that they push no others out. */
+const DATA_EVENTS = ["key", "message", "gap", "unacknowledged"];
 
 /**
  * Describes the writes that a member lacks.
@@ -95,15 +97,18 @@ function listDifferences(members) {
 }
 
 /**
- * Adds an event to the list, the newest first.
+ * Adds an event to its list, the newest first.
  * @param {string} kind
  * @param {string} text
  */
 function addEvent(kind, text) {
   if (the("pause").getAttribute("aria-pressed") === "true") return;
   const time = new Date().toTimeString().slice(0, 8);
-  the("events").prepend(make("li", `event ${kind}`, make("time", "", time), make("b", "", kind), make("span", "", text)));
-  if (the("events").childElementCount > ROWS) the("events").lastElementChild.remove();
+  const list = the(DATA_EVENTS.includes(kind) ? "data-events" : "cluster-events");
+  // A flood of writes repeats this warning.
+  if (kind === "lagged") list.querySelector(".lagged")?.remove();
+  list.prepend(make("li", `event ${kind}`, make("time", "", time), make("b", "", kind), make("span", "", text)));
+  if (list.childElementCount > ROWS) list.lastElementChild.remove();
 }
 
 /**
@@ -123,6 +128,28 @@ function described(event) {
     case "partition":
     case "healed":
       return `${event.reachable} of ${count(event.roster, "member")} are reachable`;
+    case "diverged":
+      return `writes are missing at ${event.lagging} of ${count(event.known, "member")}`;
+    case "converged":
+      return "no member lacks writes any more";
+    case "leader":
+      return event.leader ? `${said("leader")} leads ${said("role")}, token ${event.token}` : `nobody leads ${said("role")}`;
+    case "decision":
+      return `proposal ${event.id} is ${said("outcome")}`;
+    case "mode":
+      return `the committee ${event.mode === "read-only" ? "cannot decide, because a majority is missing" : "can decide again"}`;
+    case "namesake":
+      return `two members claim the id of ${said("name")}: ${said("addr")} keeps it, ${said("loser_addr")} stops`;
+    case "address":
+      return `others see this agent at ${said("observed")}, and it advertises ${said("advertised")}`;
+    case "stranger":
+      return `${said("addr")} belongs to another cluster, and was kept out`;
+    case "gap":
+      return `messages ${event.first} to ${event.last} of ${said("from")}, or some of them, are missing`;
+    case "unacknowledged":
+      return `no member is known to have message ${said("version")}`;
+    case "left":
+      return "this agent has left the cluster";
     case "join":
       return `${said("contact")}: ${event.error ? said("error") : count(event.members, "member")}`;
     case "reload":
