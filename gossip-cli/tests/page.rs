@@ -231,6 +231,17 @@ fn the_page_agrees_with_top_and_breaks_no_word() {
     browser.wait("document.querySelector('#skills-rows').lastChild?.textContent === 'slow00100–'");
     browser.wait("document.querySelector('#tasks-rows .copy') && document.querySelector('#map .zone')");
 
+    browser.wait("document.getElementById('committee').textContent.endsWith('1 seat, and 0 more may fail: web-1')");
+
+    // The id of a task can be read, and stays selected when its row is drawn again.
+    let id = agent.ask(&["top"])["tasks"][0]["task"].take();
+    browser.run(&format!(
+        "window.cell = [...document.querySelectorAll('.task-id')].find((cell) => cell.innerText === {id});
+         getSelection().selectAllChildren(cell)"
+    ));
+    browser.wait("!cell.isConnected");
+    assert_eq!(browser.run("return String(getSelection()).trim()"), id);
+
     // The dots of the map must not be on their way while they are measured.
     browser
         .emulate("setEmulatedMedia", &json!({ "features": [{ "name": "prefers-reduced-motion", "value": "reduce" }] }));

@@ -13,11 +13,21 @@ async function sampleTasks() {
   ]);
   fill("skills", skills.map(skillRow), "The tasks of this agent. Ended ones count while it remembers them.");
   const taskRows = tasks.map((/** @type {any} */ task) => taskRow(task, info.name));
+  const selected = selectedTask();
   fill("tasks", taskRows, `${tasksInWords(counts)}${more ? `; ${more} not listed` : ""}.`);
+  // A new row replaces the old one, and must keep the selection of an id that is about to be copied.
+  const cell = taskRows.find((/** @type {any} */ row) => row.firstChild.textContent === selected)?.firstChild;
+  if (cell) getSelection()?.selectAllChildren(cell);
 
   for (const worker of workers) worker.busy = busySlots(worker);
   workers.sort((/** @type {any} */ a, /** @type {any} */ b) => a.trust - b.trust || order(a.name, b.name));
   fill("workers", workers.slice(0, ROWS).map(workerRow), `${workersInWords(workers)}. The least trusted come first.`);
+}
+
+/** Returns the text that is selected in the table of tasks. */
+function selectedTask() {
+  const selection = getSelection();
+  return the("tasks-rows").contains(selection?.anchorNode) ? String(selection).trim() : undefined;
 }
 
 /** @param {{waiting: number, running: number, copies: number, ended: number}} counts */
@@ -46,10 +56,9 @@ function workersInWords(workers) {
 /** Reads and shows locks and open votes. Without a majority these answers may take long, so they have their own turn. */
 async function sampleCommittee() {
   if (readOnly) return;
-  const { mode, members, spare } = await ask("/v1/committee");
-  if (mode === "none") return;
-  const margin = mode === "normal" ? `${spare} more may fail` : "this agent reaches no majority";
-  const seats = `The committee has ${count(members.filter((/** @type {any} */ it) => it.seat).length, "seat")}; ${margin}.`;
+  const committee = await ask("/v1/committee");
+  if (committee.mode === "none") return setText("committee", "");
+  setText("committee", committeeInWords(committee));
 
   // After a failure the earlier rows stay, with the warning.
   const unconfirmed = () => ({ stale: true });
@@ -60,10 +69,19 @@ async function sampleCommittee() {
   const warning = (/** @type {any} */ answer) =>
     answer.stale ? " This list may be out of date: no majority of the committee has confirmed it." : "";
   const rowsOf = (/** @type {string} */ id) => [...the(`${id}-rows`).children];
-  fill("locks", held.locks?.slice(0, ROWS).map(lockRow) ?? rowsOf("locks"), seats + warning(held), true);
+  const taken = held.locks ? `${held.locks.filter((/** @type {any} */ it) => it.holder).length} held.` : "";
+  fill("locks", held.locks?.slice(0, ROWS).map(lockRow) ?? rowsOf("locks"), taken + warning(held), true);
   const open = proposed.decisions?.filter((/** @type {any} */ it) => it.outcome === "open");
   const numbers = open ? `${open.length} open, ${proposed.decisions.length - open.length} closed.` : "";
   fill("votes", open?.slice(0, ROWS).map(voteRow) ?? rowsOf("votes"), numbers + warning(proposed), true);
+}
+
+/** @param {{members: {name: string, seat: boolean, live: boolean}[], spare: number | null}} committee */
+function committeeInWords({ members, spare }) {
+  const seats = members.filter(({ seat }) => seat).sort((a, b) => Number(a.live) - Number(b.live) || order(a.name, b.name));
+  const names = seats.map((seat) => `${shown(seat.name, 40)}${seat.live ? "" : " (not live)"}`);
+  const margin = spare === null ? "this agent reaches no majority" : `${spare} more may fail`;
+  return `The committee has ${count(seats.length, "seat")}, and ${margin}${names.length ? ": " : ""}${names.join(", ")}`;
 }
 
 /**
@@ -89,17 +107,16 @@ function taskRow(task, me) {
   const isCopy = ["waiting", "running"].includes(task.state) && task.owner && task.owner !== me;
   const status = isCopy ? "copy" : task.state;
   const note = isCopy ? `kept for ${task.owner}` : (task.why ?? task.progress ?? (task.verdict ? `rated ${task.verdict}` : ""));
-  const row = make(
+  return make(
     "tr",
     "",
-    make("th", "", shown([task.can, ...(task.skills ?? [])].join(", "), 40)),
+    make("th", "task-id", shown(task.task)),
+    make("td", "", shown([task.can, ...(task.skills ?? [])].join(", "), 40)),
     make("td", `plain state ${status}`, task.try > 1 ? `${status}, try ${task.try}` : status),
     make("td", "", shown(task.worker, 40)),
     make("td", "number", ageInWords(task.age_ms)),
     make("td", "plain", prose(note, 200)),
   );
-  row.title = task.task;
-  return row;
 }
 
 /** @param {number} ms */
