@@ -1,4 +1,4 @@
-// Returns the faults of the page's layout: broken words, labels beyond the map, and sideways scrolling.
+// Returns the faults of the page's layout: broken words, a map that is too large, labels beyond it, and sideways scrolling.
 const faults = [];
 
 const texts = document.createTreeWalker(document.querySelector("main"), NodeFilter.SHOW_TEXT);
@@ -13,6 +13,7 @@ while (texts.nextNode()) {
 }
 
 const map = document.getElementById("map").getBoundingClientRect();
+if (innerWidth > innerHeight && map.width > innerWidth / 3) faults.push("the map takes over a third of the width");
 for (const label of document.querySelectorAll("#map text")) {
   const { left, right, top, bottom } = label.getBoundingClientRect();
   const isInside = left >= map.left && right <= map.right && top >= map.top && bottom <= map.bottom;
