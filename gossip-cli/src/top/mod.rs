@@ -1,6 +1,7 @@
 //! `gossip top`: the cluster live in the terminal, or one look as text or JSON.
 
 mod cluster;
+mod events;
 mod once;
 mod rates;
 mod screen;
@@ -23,11 +24,10 @@ use crate::exit::Failure;
 use crate::supervisor::{Signal, Signals};
 use crate::{socket, task};
 use cluster::Cluster;
+use events::Entry;
 use rates::Rates;
 use screen::View;
 
-/// Number of events that are kept.
-const EVENTS: usize = 100;
 /// Number of members that a page key scrolls by.
 const PAGE: usize = 10;
 /// Time after which the screen says that the agent does not answer.
@@ -126,8 +126,8 @@ async fn watch(
                 Some(Err(failure)) => view.error = Some(failure.message),
                 None => return Ok(()),
             },
-            line = next(&mut events) => match line {
-                Some(line) if !view.is_held => view.add(line),
+            entry = next(&mut events) => match entry {
+                Some(entry) if !view.is_held => view.events.add(entry),
                 Some(_) => {}
                 None => events = None,
             },
@@ -137,12 +137,13 @@ async fn watch(
 }
 
 /// Waits for the next event and describes it. `None` means that the agent has stopped.
-async fn next(events: &mut Option<Stream<api::Event>>) -> Option<String> {
+async fn next(events: &mut Option<Stream<api::Event>>) -> Option<Entry> {
     match events {
         Some(lines) => loop {
             let event = lines.next().await.ok()??;
             if !matches!(*event, api::Event::Start { .. }) {
-                return Some(text::without_line_end(&described(&event)).into());
+                let text = text::without_line_end(&described(&event)).into();
+                return Some(Entry { kind: event.kind(), arrived: Instant::now(), text });
             }
         },
         None => std::future::pending().await,
@@ -166,13 +167,6 @@ impl View {
             _ => {}
         }
         true
-    }
-
-    fn add(&mut self, event: String) {
-        if self.events.len() == EVENTS {
-            self.events.pop_back();
-        }
-        self.events.push_front(event);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Draws the screen. Colours are those of the terminal, and none of them is needed to read it.
 
-use std::collections::VecDeque;
+use std::time::Instant;
 
 use gossip_api::current::Status;
 use ratatui::Frame;
@@ -10,13 +10,11 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Cell, Paragraph, Row as TableRow, Sparkline, Table};
 
 use super::cluster::{Cluster, Row};
+use super::events::Events;
 use super::rates::Rates;
 use super::text::{INDENT, width, wrap};
 use super::work;
 use crate::output::{printable, short};
-
-/// Events, the newest first.
-pub(super) type Events = VecDeque<String>;
 
 /// Everything that the screen shows.
 #[derive(Default)]
@@ -60,8 +58,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, view: &mut View) {
     frame.render_widget(Paragraph::new(health), top);
     draw_rates(frame, &view.rates, traffic);
     (if view.shows_work { draw_work } else { draw_members })(frame, view, members);
-    let lines: Vec<Line<'_>> = view.events.iter().map(|event| Line::from(event.as_str())).collect();
-    frame.render_widget(Paragraph::new(lines), events);
+    draw_events(frame, &view.events, events);
     let held = if view.is_held { "p go on with events" } else { "p hold events" };
     let other = if view.shows_work { "members" } else { "tasks, workers, locks, votes" };
     frame.render_widget(Line::styled(format!("q quit   arrows scroll   {held}   tab {other}"), DIM), help);
@@ -109,6 +106,13 @@ fn draw_rates(frame: &mut Frame<'_>, rates: &Rates, area: Rect) {
         let samples = rates.past.iter().skip(shown).map(|rates| (rates[at] * 10.0) as u64);
         frame.render_widget(Sparkline::default().data(samples).style(DIM), curve);
     }
+}
+
+fn draw_events(frame: &mut Frame<'_>, events: &Events, area: Rect) {
+    let [heading, list] = Layout::vertical([Constraint::Length(1), Constraint::Min(0)]).areas(area);
+    let lines: Vec<Line<'_>> = events.lines(Instant::now()).take(list.height.into()).map(Line::from).collect();
+    frame.render_widget(Paragraph::new(Events::HEADING).style(HEADING), heading);
+    frame.render_widget(Paragraph::new(lines), list);
 }
 
 fn draw_work(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
@@ -181,13 +185,14 @@ fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::current::{Member, Task};
+    use gossip_api::current::{EventKind, Member, Task};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
     use serde_json::json;
 
     use super::*;
     use crate::client::Reply;
+    use crate::top::events::Entry;
 
     fn member(name: &str, status: Status) -> Member {
         filled!(Member { id: name.into(), name: name.into(), status, addr: "a:1".into() })
@@ -250,13 +255,14 @@ mod tests {
         let mut view = View::default();
         (view.cluster.info.id, view.cluster.rows) = ("m0".into(), rows);
         view.cluster.status = Reply::read(json!({ "keys": 7, "problems": problems })).unwrap();
-        view.events.push_front("key k = v".into());
+        view.events.add(Entry { kind: EventKind::Key, arrived: Instant::now(), text: "key k = v".into() });
         let text = screen(&mut view, 80, 24);
         for words in
             ["m0 a:1  30 of 31 members alive", "down: gone: see", "2, for 9 s", "1.50 ms", "key k = v", "q quit"]
         {
             assert!(text.contains(words), "{words} is not in\n{text}");
         }
+        assert!(text.contains("AGE  EVENT"), "{text}");
         assert!(!text.contains("m29"));
         view.scroll = usize::MAX;
         assert!(screen(&mut view, 80, 24).contains("m29"));
