@@ -47,6 +47,7 @@ fn object(cluster: &Cluster, rates: &Rates) -> Value {
 fn print(cluster: &Cluster, rates: &Rates) -> Result<(), Failure> {
     output::line(&cluster.verdict())?;
     cluster.problems().iter().try_for_each(|problem| output::line(problem))?;
+    cluster.work.committee_in_words().iter().try_for_each(|seats| output::line(seats))?;
     let [sent, received, packets_sent, packets_received, writes] = rates.now().map(short);
     output::line(&format!(
         "out {sent}B/s {packets_sent} packets/s, in {received}B/s {packets_received} packets/s, {writes} writes/s\n"

@@ -32,6 +32,9 @@ pub(super) struct View {
     pub(super) is_held: bool,
 }
 
+/// Maximum number of lines with the names of seats.
+const SEAT_LINES: usize = 2;
+
 const BOLD: Style = Style::new().add_modifier(Modifier::BOLD);
 const DIM: Style = Style::new().add_modifier(Modifier::DIM);
 const HEADING: Style = DIM.add_modifier(Modifier::REVERSED);
@@ -44,6 +47,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, view: &mut View) {
     let mut health = title(view, area.width.into());
     // Problems may take half of the screen. The events give way, so that the members keep a third.
     health.extend(problems(view, area.width.into(), (area.height / 2).into()));
+    health.extend(committee(view, area.width.into()));
     let health_height = health.len() as u16;
     let spare = area.height.saturating_sub(health_height + 3 + area.height / 3);
     let [top, traffic, members, events, help] = Layout::vertical([
@@ -91,6 +95,16 @@ fn problems(view: &View, columns: usize, height: usize) -> Vec<Line<'static>> {
     let hidden = all - shown.len();
     let hint = (hidden > 0).then(|| format!("`gossip status` shows {hidden} more"));
     shown.into_iter().flatten().chain(hint).map(Line::from).collect()
+}
+
+/// The seats of the committee, if there is one.
+fn committee(view: &View, columns: usize) -> Vec<Line<'static>> {
+    let mut lines = view.cluster.work.committee_in_words().map(|text| wrap(&text, columns)).unwrap_or_default();
+    if lines.len() > SEAT_LINES {
+        lines.truncate(SEAT_LINES);
+        lines.push(format!("{INDENT}`gossip committee` shows all seats"));
+    }
+    lines.into_iter().map(Line::from).collect()
 }
 
 /// Draws each rate with its last minutes as a curve below.
@@ -185,7 +199,7 @@ fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::current::{EventKind, Member, Task};
+    use gossip_api::current::{Committee, CommitteeMember, EventKind, Member, Task};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
     use serde_json::json;
@@ -244,6 +258,19 @@ mod tests {
         view.cluster.work.is_stale = true;
         let text = words(&mut view);
         assert!(text.contains(why) && text.contains("locks and votes may be out of date"), "{text}");
+    }
+
+    #[test]
+    fn the_seats_are_named_and_those_that_failed_come_first() {
+        let member = |name: &str, seat, live| filled!(CommitteeMember { name: name.into(), seat, live });
+        let members = vec![member("a\n", true, true), member("joining", false, true), member("z", true, false)];
+        let mut view = View::default();
+        view.cluster.work.committee = Some(filled!(Committee { members }));
+        let text = words(&mut view);
+        assert!(text.contains(r"2 seats, and this agent reaches no majority: z (not live), a\n "), "{text}");
+
+        view.cluster.work.committee = Some(filled!(Committee { members: vec![member("frankfurt-1", true, true); 20] }));
+        assert!(words(&mut view).contains("`gossip committee` shows all seats"));
     }
 
     #[test]

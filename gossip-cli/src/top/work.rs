@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use gossip_api::current::{Choice, Decision, GetCommittee, ListDecisions, ListLocks, ListTasks, ListWorkers};
+use gossip_api::current::{
+    Choice, Committee, Decision, GetCommittee, ListDecisions, ListLocks, ListTasks, ListWorkers,
+};
 use gossip_api::current::{Info, Lock, Mode, Outcome, SkillCounts, StateCounts, Task, Worker};
 
 use crate::client::{BusySlots, Client, SKILL_HEADER, skill_row};
 use crate::exit::Failure;
+use crate::output::printable;
 
 /// Maximum number of tasks that are listed.
 const TASKS: u64 = 10;
@@ -26,6 +29,7 @@ pub(super) struct Work {
     more_tasks: usize,
     /// The least trusted first.
     pub(super) workers: Vec<Worker>,
+    pub(super) committee: Option<Committee>,
     pub(super) locks: Vec<Lock>,
     pub(super) votes: Vec<Decision>,
     /// Whether locks and votes may be out of date.
@@ -54,7 +58,9 @@ impl Work {
             ..Self::default()
         };
 
-        if client.call(&GetCommittee).await?.mode != Mode::None {
+        let committee = client.call(&GetCommittee).await?.typed;
+        if committee.mode != Mode::None {
+            work.committee = Some(committee);
             let answered = tokio::time::timeout(COMMITTEE_TIMEOUT, work.ask_committee(client)).await;
             work.is_stale |= !matches!(answered, Ok(Ok(())));
         }
@@ -97,6 +103,25 @@ impl Work {
         let skills = Table { caption: None, header: SKILL_HEADER, rows: self.skills.iter().map(skill_row).collect() };
         let all = [locks, votes, skills, workers, tasks];
         all.into_iter().filter(|table| table.caption.is_some() || !table.rows.is_empty()).collect()
+    }
+
+    /// Names the seats, those that are not live first. The text is escaped.
+    pub(super) fn committee_in_words(&self) -> Option<String> {
+        let committee = self.committee.as_ref()?;
+        let mut seats: Vec<_> = committee.members.iter().filter(|member| member.seat).collect();
+        seats.sort_by_key(|seat| (seat.live, &seat.name));
+        let margin = match committee.spare {
+            Some(spare) => format!("{spare} more may fail"),
+            None => "this agent reaches no majority".into(),
+        };
+
+        let mut text = format!("the committee has {}, and {margin}", count(seats.len(), "seat"));
+        for (at, seat) in seats.iter().enumerate() {
+            text += if at == 0 { ": " } else { ", " };
+            text += &printable(&seat.name);
+            text += if seat.live { "" } else { " (not live)" };
+        }
+        Some(text)
     }
 
     fn workers_in_words(&self, agent: &Info) -> Option<String> {
