@@ -11,8 +11,8 @@ Examples:
   gossip top --once                         one look, as plain text
   gossip top --json | jq .rates
 
-Keys: q quits, the arrows and the page keys scroll the members, p holds the events. Without a terminal, or with
---json, the command prints one look and ends.";
+Keys: q quits, tab switches between members and tasks, the arrows and the page keys scroll, p holds the events.
+Without a terminal, or with --json, the command prints one look and ends.";
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]

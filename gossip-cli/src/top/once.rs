@@ -60,7 +60,7 @@ fn print(cluster: &Cluster, rates: &Rates) -> Result<(), Failure> {
     if hidden > 0 {
         output::line(&format!("and {hidden} more that have left: `gossip members --status left` lists them"))?;
     }
-    for Table { caption, header, rows } in cluster.work.tables(&cluster.info) {
+    for Table { caption, header, rows, .. } in cluster.work.tables(&cluster.info) {
         output::line("")?;
         caption.iter().try_for_each(|caption| output::line(caption))?;
         if !rows.is_empty() {

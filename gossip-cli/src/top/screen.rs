@@ -131,12 +131,33 @@ fn draw_events(frame: &mut Frame<'_>, events: &Events, area: Rect) {
 
 fn draw_work(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
     let tables = view.cluster.work.tables(&view.cluster.info);
-    let mut lines: Vec<Line<'_>> = tables.iter().flat_map(|table| table_lines(table, area.width.into())).collect();
+    let mut lines = Vec::new();
+    let mut ends = Vec::new();
+    for table in &tables {
+        if !lines.is_empty() {
+            lines.push(Line::default());
+        }
+        lines.extend(table_lines(table, area.width.into()));
+        ends.push((table.name, lines.len()));
+    }
     if lines.is_empty() {
         lines.push(Line::from("no tasks, workers, locks or open votes"));
     }
+
+    let [area, hint] = split_off_hint(area, lines.len());
     view.scroll = view.scroll.min(lines.len().saturating_sub(area.height.into()));
+    let edge = view.scroll + usize::from(area.height);
+    let below: Vec<&str> = ends.iter().filter(|(_, end)| *end > edge).map(|(name, _)| *name).collect();
     frame.render_widget(Paragraph::new(lines.split_off(view.scroll)), area);
+    if !below.is_empty() {
+        frame.render_widget(Paragraph::new(format!("more below: {}", below.join(", "))).style(BOLD), hint);
+    }
+}
+
+/// Keeps the last line of an area for a hint at the rest, if `lines` do not fit.
+fn split_off_hint(area: Rect, lines: usize) -> [Rect; 2] {
+    let overflows = lines > usize::from(area.height);
+    Layout::vertical([Constraint::Min(1), Constraint::Length(overflows.into())]).areas(area)
 }
 
 /// The lines of a table. A last cell that does not fit goes below its row.
@@ -161,13 +182,13 @@ fn table_lines(table: &work::Table, columns: usize) -> Vec<Line<'static>> {
             lines.extend(wrap(&format!("{INDENT}{last}"), columns).into_iter().map(Line::from));
         }
     }
-    lines.push(Line::default());
     lines
 }
 
 fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
     let rows = &view.cluster.rows;
     // The heading takes one line.
+    let [area, hint] = split_off_hint(area, rows.len() + 1);
     let fitting = usize::from(area.height.saturating_sub(1));
     view.scroll = view.scroll.min(rows.len().saturating_sub(fitting));
     let cells = |row: &Row| {
@@ -195,11 +216,16 @@ fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
         .column_spacing(2)
         .header(TableRow::new(Row::HEADER).style(HEADING));
     frame.render_widget(table, area);
+
+    let below = rows.len().saturating_sub(view.scroll + fitting);
+    if below > 0 {
+        frame.render_widget(Paragraph::new(format!("more below: {}", work::count(below, "member"))).style(BOLD), hint);
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::current::{Committee, CommitteeMember, EventKind, Member, Task};
+    use gossip_api::current::{Committee, CommitteeMember, EventKind, Lock, Member, Task};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
     use serde_json::json;
@@ -261,6 +287,19 @@ mod tests {
     }
 
     #[test]
+    fn the_tables_below_the_edge_are_named() {
+        let mut view = View { shows_work: true, ..View::default() };
+        view.cluster.work.locks = vec![Lock::default(); 20];
+        view.cluster.work.tasks = vec![filled!(Task { task: "6e87284d.1763700000000.t42".into() })];
+        let text = words(&mut view);
+        assert!(text.contains("more below: locks, tasks"), "{text}");
+
+        view.scroll = usize::MAX;
+        let text = words(&mut view);
+        assert!(text.contains("6e87284d.1763700000000.t42") && !text.contains("more below"), "{text}");
+    }
+
+    #[test]
     fn the_seats_are_named_and_those_that_failed_come_first() {
         let member = |name: &str, seat, live| filled!(CommitteeMember { name: name.into(), seat, live });
         let members = vec![member("a\n", true, true), member("joining", false, true), member("z", true, false)];
@@ -290,7 +329,7 @@ mod tests {
             assert!(text.contains(words), "{words} is not in\n{text}");
         }
         assert!(text.contains("AGE  EVENT"), "{text}");
-        assert!(!text.contains("m29"));
+        assert!(!text.contains("m29") && text.contains("more below: 20 members"), "{text}");
         view.scroll = usize::MAX;
         assert!(screen(&mut view, 80, 24).contains("m29"));
         for (width, height) in [(1, 1), (20, 5), (300, 100)] {

@@ -38,6 +38,7 @@ pub(super) struct Work {
 
 /// Its texts are not escaped yet.
 pub(super) struct Table {
+    pub(super) name: &'static str,
     /// A line above the table.
     pub(super) caption: Option<String>,
     pub(super) header: &'static [&'static str],
@@ -81,26 +82,35 @@ impl Work {
     pub(super) fn tables(&self, agent: &Info) -> Vec<Table> {
         let warning = "locks and votes may be out of date: no majority of the committee has confirmed them";
         let locks = Table {
+            name: "locks",
             caption: self.is_stale.then(|| warning.into()),
             header: &["LOCK", "HOLDER", "TOKEN", "WAITING"],
             rows: self.locks.iter().map(lock).collect(),
         };
         let votes = Table {
+            name: "votes",
             caption: None,
             header: &["VOTE", "YES", "NO", "NEEDED", "PROPOSAL"],
             rows: self.votes.iter().map(vote).collect(),
         };
         let workers = Table {
+            name: "workers",
             caption: self.workers_in_words(agent),
             header: &["WORKER", "SKILLS", "SLOTS", "BUSY", "TRUST", "NOTE"],
             rows: self.workers.iter().map(|it| worker(it, agent)).collect(),
         };
         let tasks = Table {
+            name: "tasks",
             caption: self.tasks_in_words(),
             header: &["TASK", "SKILL", "STATE", "WORKER", "AGE", "NOTE"],
             rows: self.tasks.iter().map(|it| task(it, agent)).collect(),
         };
-        let skills = Table { caption: None, header: SKILL_HEADER, rows: self.skills.iter().map(skill_row).collect() };
+        let skills = Table {
+            name: "skills",
+            caption: None,
+            header: SKILL_HEADER,
+            rows: self.skills.iter().map(skill_row).collect(),
+        };
         let all = [locks, votes, skills, workers, tasks];
         all.into_iter().filter(|table| table.caption.is_some() || !table.rows.is_empty()).collect()
     }
@@ -173,7 +183,7 @@ fn task(it: &Task, agent: &Info) -> Vec<String> {
     vec![it.task.clone(), it.can.clone(), state, or_dash(it.worker.as_ref()), format!("{} s", it.age_ms / 1000), note]
 }
 
-fn count(number: usize, noun: &str) -> String {
+pub(super) fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
