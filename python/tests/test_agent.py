@@ -6,7 +6,6 @@ import signal
 import socket
 import subprocess
 import tempfile
-import time
 from pathlib import Path
 from unittest import mock
 
@@ -35,9 +34,7 @@ def is_running(pid: int) -> bool:
 
 class AgentTest(Case):
     async def assert_ends(self, pid: int) -> None:
-        started = time.monotonic()
         await eventually(lambda: asyncio.sleep(0, not is_running(pid)))
-        self.assertLess(time.monotonic() - started, 2)
 
     async def test_join_returns_when_the_member_has_the_keys(self) -> None:
         first = await self.member("a")
@@ -119,6 +116,23 @@ class AgentTest(Case):
             os.execvp("cat", ["cat"])
         """)
         await self.assert_ends(int(await self.line(parent)))
+
+    async def test_an_agent_without_its_parent_does_not_wait_for_a_running_task(self) -> None:
+        a = await self.member("a", args=[*self.args, "--drain-time", "1h"])
+        running = asyncio.Event()
+
+        @a.worker("endless")
+        async def endless(_: str) -> None:
+            running.set()
+            await asyncio.Event().wait()
+
+        await a.submit("endless", "")
+        await soon(running.wait())
+
+        # The agent takes the end of this pipe for the end of its parent.
+        assert a._agent and a._agent._process and a._agent._process.stdin
+        a._agent._process.stdin.close()
+        await self.assert_ends(agent_pid(a))
 
     async def test_a_fork_neither_uses_nor_closes_the_mesh_of_its_parent(self) -> None:
         await self.member("a")

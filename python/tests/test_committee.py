@@ -7,8 +7,12 @@ import unittest
 from unittest import mock
 
 from gossip_mesh import Busy, Conflict, LockLost
+from gossip_mesh._committee import _Lease
+from gossip_mesh._values import Json
 
 from .support import LONG, Case, agent_pid, eventually, soon
+
+LEASE_SECONDS = 10
 
 
 class CommitteeTest(Case):
@@ -31,21 +35,33 @@ class CommitteeTest(Case):
         with self.assertRaisesRegex(LockLost, "lost 'l': the agent has stopped"):
             async with a.lock("l"):
                 os.kill(agent_pid(a), signal.SIGKILL)
-                await asyncio.sleep(30)
-                self.fail("the block went on")
+                await soon(asyncio.Event().wait())
 
     @unittest.skipUnless(LONG, "long: waits for the end of a lease")
     async def test_a_lock_is_kept_by_its_lease_and_lost_when_the_agent_hangs(self) -> None:
         a = await self.member("a")
         await a.set_committee("a")
         self.addCleanup(os.kill, agent_pid(a), signal.SIGCONT)
-        with self.assertRaisesRegex(LockLost, "not renewed"):
+        grant_times: list[float] = []
+        outlived_first_lease = asyncio.Event()
+        next_line = _Lease.next
+
+        async def watch_grants(lease: _Lease) -> Json:
+            line = await next_line(lease)
+            if line["event"] == "granted":
+                grant_times.append(lease._written)
+                if grant_times[-1] - grant_times[0] > LEASE_SECONDS:
+                    outlived_first_lease.set()
+            return line
+
+        with mock.patch.object(_Lease, "next", watch_grants), self.assertRaisesRegex(LockLost, "not renewed"):
             async with a.lock("l"):
-                await asyncio.sleep(12)
+                await soon(outlived_first_lease.wait())
                 os.kill(agent_pid(a), signal.SIGSTOP)
                 stopped = asyncio.get_running_loop().time()
-                await asyncio.sleep(30)
-        self.assertLess(asyncio.get_running_loop().time() - stopped, 10)
+                await soon(asyncio.Event().wait())
+        # This bound is the guarantee itself: after the lease, another member may have the lock.
+        self.assertLess(asyncio.get_running_loop().time() - stopped, LEASE_SECONDS)
 
     async def test_a_holder_that_is_cancelled_releases_the_lock(self) -> None:
         a, held = await self.member("a"), asyncio.Event()
