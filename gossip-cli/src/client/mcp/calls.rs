@@ -118,3 +118,35 @@ impl Calls {
         self.commits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot::error::TryRecvError;
+
+    use super::*;
+
+    /// Answers a call. The returned channel gets a value if the commit runs, and closes if the commit is dropped.
+    fn answered(calls: &Arc<Calls>, id: &RequestId) -> oneshot::Receiver<()> {
+        let (commit_tx, commit_rx) = oneshot::channel();
+        calls.begin(id.clone());
+        calls.on_delivery(id, async move { commit_tx.send(()).unwrap() });
+        calls.answer(id).unwrap().send(()).unwrap();
+        commit_rx
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_answer_can_be_cancelled_for_a_quarter_of_a_second() {
+        let calls = Arc::new(Calls::default());
+        let mut first = answered(&calls, &RequestId::Number(1));
+        sleep(Duration::from_millis(100)).await;
+        let mut second = answered(&calls, &RequestId::Number(2));
+
+        // The first commit runs meanwhile, and must not take the second one with it.
+        sleep(Duration::from_millis(245)).await;
+        assert_eq!(first.try_recv(), Ok(()));
+        assert_eq!(second.try_recv(), Err(TryRecvError::Empty));
+
+        calls.cancel(&RequestId::Number(2));
+        assert_eq!(second.try_recv(), Err(TryRecvError::Closed));
+    }
+}
