@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use crate::support::{Agent, PATIENCE, Site, gossip, number};
+use crate::support::{Agent, PATIENCE, Site, gossip, number, until};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -352,9 +352,7 @@ fn loss(site: &Site, name: &str, fault: impl FnOnce()) -> String {
     let script = format!("touch '{}'; exec sleep 60", begun.display());
     std::thread::scope(|scope| {
         let holder = scope.spawn(|| gossip(&["--socket", &socket, "lock", name, "--", "sh", "-c", &script]));
-        while !begun.exists() && !holder.is_finished() {
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        until("the start of the holder", || begun.exists() || holder.is_finished());
         fault();
         let ended = holder.join().unwrap();
         ended.refused(1, &["was lost"]);

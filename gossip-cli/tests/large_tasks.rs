@@ -1,6 +1,7 @@
 //! Large inputs and results, and results in parts.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::mpsc;
 
 use gossip_conformance::machine::{Need, lacks};
 
@@ -68,23 +69,25 @@ fn a_hundred_large_tasks_outlast_a_killed_agent_within_the_limit_of_memory() {
     a.wait_for_alive(&["a", "b", "c", "d"]);
     let _workers =
         [&b, &c, &d].map(|agent| agent.stream(&["work", "--can", "swap", "--slots", "2", "--", "tr", "ab", "ba"]));
-    let (next, done, socket) = (AtomicUsize::new(0), AtomicUsize::new(0), site.arg("a.sock"));
-    let submit = || {
+    let next = AtomicUsize::new(0);
+    let socket = site.arg("a.sock");
+    let submit = |done_tx: mpsc::Sender<()>| {
         while let Some(number) = Some(next.fetch_add(1, Relaxed)).filter(|number| *number < count) {
             let mut bytes = input(number, len);
             let ended = gossip_with_input(&["--socket", &socket, "submit", "--can", "swap", "--wait"], &bytes);
-            done.fetch_add(1, Relaxed);
+            done_tx.send(()).unwrap();
             bytes.iter_mut().filter(|byte| matches!(byte, b'a' | b'b')).for_each(|byte| *byte ^= b'a' ^ b'b');
             assert!(ended.code == 0 && ended.bytes == bytes, "task {number}: {}", ended.stderr);
         }
     };
+    let (done_tx, done_rx) = mpsc::channel();
     let mut peaks = Vec::new();
     std::thread::scope(|scope| {
         // More submitters than tasks fit into the memory.
-        let submitters: Vec<_> = (0..12).map(|_| scope.spawn(submit)).collect();
-        while done.load(Relaxed) < count / 3 && !submitters.iter().all(|thread| thread.is_finished()) {
-            std::thread::sleep(std::time::Duration::from_millis(50));
+        for done_tx in std::iter::repeat_n(done_tx, 12) {
+            scope.spawn(move || submit(done_tx));
         }
+        assert_eq!(done_rx.iter().take(count / 3).count(), count / 3, "all submitters have failed");
         peaks.push(peak(&d));
         d.kill();
     });

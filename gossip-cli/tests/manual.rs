@@ -4,12 +4,11 @@ use std::fs::{self, File};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 use gossip_conformance::child::child_command;
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::support::{PATIENCE, Site};
+use crate::support::{Site, poll_until};
 
 pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -23,15 +22,8 @@ pub(crate) fn blocks(page: &str, language: &str) -> Vec<String> {
 }
 
 /// Repeats `attempt` until it succeeds, as a reader would who waits a moment between commands.
-pub(crate) fn eventually<T>(line: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        match attempt() {
-            Ok(value) => return value,
-            Err(seen) => assert!(Instant::now() < deadline, "$ {line}\n{seen}"),
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
+pub(crate) fn eventually<T>(line: &str, attempt: impl FnMut() -> Result<T, String>) -> T {
+    poll_until(attempt).unwrap_or_else(|seen| panic!("$ {line}\n{seen}"))
 }
 
 /// A reader's shell. Its agents get free ports in place of the printed ones. Programs in its folder `bin` come first.

@@ -4,14 +4,14 @@ use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 
 use gossip_conformance::child::child_command;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::termios::{LocalFlags, tcgetattr};
 use nix::unistd::Pid;
 
-use crate::support::{Agent, Ended, PATIENCE, Site, gossip};
+pub(super) use crate::support::until;
+use crate::support::{Agent, Ended, Site, gossip};
 
 pub(super) const GOSSIP: &str = env!("CARGO_BIN_EXE_gossip");
 
@@ -35,15 +35,6 @@ pub(super) fn for_each(users: &[User], test: impl Fn(User) + Sync) {
             std::thread::Builder::new().name(format!("{user:?}")).spawn_scoped(scope, || test(*user)).unwrap();
         }
     });
-}
-
-#[track_caller]
-pub(super) fn until(what: &str, mut is_true: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !is_true() {
-        assert!(Instant::now() < deadline, "{what} did not come true");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 /// The state of a process as `ps` shows it, unless it has ended.

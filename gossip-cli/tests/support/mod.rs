@@ -19,6 +19,31 @@ use tempfile::TempDir;
 /// Time limit for anything in a test: far more than is needed, even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
+/// Repeats `attempt` until it succeeds, for changes without an event. After [`PATIENCE`] it returns the last error.
+///
+/// The pause between attempts grows, to leave the processor to the agents and to other tests.
+pub(crate) fn poll_until<T, E>(mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
+    const LONGEST_PAUSE: Duration = Duration::from_millis(50);
+
+    let deadline = Instant::now() + PATIENCE;
+    let mut pause = Duration::from_millis(10);
+    loop {
+        let outcome = attempt();
+        if outcome.is_ok() || Instant::now() >= deadline {
+            return outcome;
+        }
+        std::thread::sleep(pause);
+        pause = LONGEST_PAUSE.min(2 * pause);
+    }
+}
+
+/// Waits until a condition holds, by [`poll_until`].
+#[track_caller]
+pub(crate) fn until(what: &str, mut is_true: impl FnMut() -> bool) {
+    let outcome = poll_until(|| is_true().then_some(()).ok_or(()));
+    assert!(outcome.is_ok(), "{what} did not come true");
+}
+
 /// Returns a number from an environment variable, which selects the long form of a test.
 pub(crate) fn number(variable: &str, otherwise: u64) -> u64 {
     std::env::var(variable).ok().map_or(otherwise, |text| text.parse().expect("a number"))
@@ -279,17 +304,12 @@ impl Agent {
         }
     }
 
-    /// Waits until `question` returns an answer, for changes without an event. A pause between the questions leaves
-    /// the processor to the agents and to other tests.
+    /// Waits until `question` returns an answer, for changes without an event.
     #[track_caller]
     pub(crate) fn poll<T>(&self, what: &str, mut question: impl FnMut(&Self) -> Option<T>) -> T {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            if let Some(answer) = question(self) {
-                return answer;
-            }
-            assert!(Instant::now() < deadline, "{}: {what} did not come true; log:\n{}", self.name, self.log());
-            std::thread::sleep(Duration::from_millis(50));
+        match poll_until(|| question(self).ok_or(())) {
+            Ok(answer) => answer,
+            Err(()) => panic!("{}: {what} did not come true; log:\n{}", self.name, self.log()),
         }
     }
 
