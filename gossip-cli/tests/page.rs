@@ -231,7 +231,7 @@ fn the_page_agrees_with_top_and_breaks_no_word() {
     browser.wait("document.querySelector('#skills-rows').lastChild?.textContent === 'slow00100–'");
     browser.wait("document.querySelector('#tasks-rows .copy') && document.querySelector('#map .zone')");
 
-    browser.wait("document.getElementById('committee').textContent.endsWith('1 seat, and 0 more may fail: web-1')");
+    browser.wait("document.getElementById('committee').textContent.endsWith('1 seat: web-1; 0 more may fail')");
 
     // The id of a task can be read, and stays selected when its row is drawn again.
     let id = agent.ask(&["top"])["tasks"][0]["task"].take();

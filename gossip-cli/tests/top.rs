@@ -37,7 +37,7 @@ fn it_shows_tasks_workers_locks_and_open_votes() {
         text.contains("paint it \\u{1b}[31mred\n") && text.contains(" fly    waiting") && text.contains(" 0.50"),
         "{text}"
     );
-    assert!(text.contains("\nthe committee has 1 seat, and 0 more may fail: a\n"), "{text}");
+    assert!(text.contains("\nthe committee has 1 seat: a; 0 more may fail\n"), "{text}");
     assert_eq!(agent.ask(&["top"])["open_votes"][0]["needed"], 1);
 }
 

@@ -81,7 +81,7 @@ function committeeInWords({ members, spare }) {
   const seats = members.filter(({ seat }) => seat).sort((a, b) => Number(a.live) - Number(b.live) || order(a.name, b.name));
   const names = seats.map((seat) => `${shown(seat.name, 40)}${seat.live ? "" : " (not live)"}`);
   const margin = spare === null ? "this agent reaches no majority" : `${spare} more may fail`;
-  return `The committee has ${count(seats.length, "seat")}, and ${margin}${names.length ? ": " : ""}${names.join(", ")}`;
+  return `The committee has ${count(seats.length, "seat")}: ${names.join(", ")}; ${margin}`;
 }
 
 /**

@@ -306,7 +306,7 @@ mod tests {
         let mut view = View::default();
         view.cluster.work.committee = Some(filled!(Committee { members }));
         let text = words(&mut view);
-        assert!(text.contains(r"2 seats, and this agent reaches no majority: z (not live), a\n "), "{text}");
+        assert!(text.contains(r"2 seats: z (not live), a\n; this agent reaches no majority"), "{text}");
 
         view.cluster.work.committee = Some(filled!(Committee { members: vec![member("frankfurt-1", true, true); 20] }));
         assert!(words(&mut view).contains("`gossip committee` shows all seats"));

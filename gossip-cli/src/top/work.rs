@@ -125,13 +125,13 @@ impl Work {
             None => "this agent reaches no majority".into(),
         };
 
-        let mut text = format!("the committee has {}, and {margin}", count(seats.len(), "seat"));
+        let mut text = format!("the committee has {}", count(seats.len(), "seat"));
         for (at, seat) in seats.iter().enumerate() {
             text += if at == 0 { ": " } else { ", " };
             text += &printable(&seat.name);
             text += if seat.live { "" } else { " (not live)" };
         }
-        Some(text)
+        Some(format!("{text}; {margin}"))
     }
 
     fn workers_in_words(&self, agent: &Info) -> Option<String> {
