@@ -12,14 +12,15 @@ use gossip_core::wire::membership::{Ping, Section as Membership};
 use gossip_core::wire::{ClusterKey, NoSpace, Packet, Section, Sender, Writer, tag};
 use gossip_core::{Config, Event, Identity, Lane, NodeId};
 
-use crate::lab::{Lab, id, packet};
+use crate::cluster::lab::packet;
+use crate::cluster::{Cluster, id};
 
 /// The address of the misbehaving member.
 const EVIL: u64 = 3;
 
 /// Nodes 1 and 2, and a member that answers pings, claims to have every payload, and sends wrong parts.
 struct Trio {
-    lab: Lab,
+    lab: Cluster,
     evil: Identity,
     one: Identity,
     bytes_out: usize,
@@ -33,7 +34,7 @@ impl Trio {
     }
 
     fn seeded(config: &Config, seed: u8) -> Self {
-        let mut lab = Lab::seeded(3, config, seed);
+        let mut lab = Cluster::lab_with(3, config, seed, |_| ());
         let evil = lab.identity(EVIL);
         lab.nodes.remove(&EVIL);
         let one = lab.identity(1);
@@ -89,7 +90,7 @@ impl Trio {
         let end = self.lab.now + Duration::from_secs(seconds);
         self.pump();
         while self.lab.now < end {
-            self.lab.step();
+            self.lab.run_next_deadline();
             self.pump();
         }
     }

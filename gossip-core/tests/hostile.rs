@@ -23,7 +23,8 @@ use gossip_core::wire::{ClusterKey, Packet, Section, Sender, Writer, membership,
 use gossip_core::{Config, Event, Identity, Node, NodeId, PacketError, Stats, Status};
 use kinds::{STRANGER, VICTIM, record, section, stranger};
 
-use crate::lab::{Lab, Random, fix, id, packet};
+use crate::cluster::lab::{Random, fix, packet};
+use crate::cluster::{Cluster, id};
 
 /// The state that a refused packet must not change.
 fn state(node: &Node<u64>) -> (u64, u64, u64, usize, Identity) {
@@ -41,8 +42,8 @@ fn dropped(stats: &Stats) -> u64 {
 }
 
 /// Two nodes with entries in their maps and histories, and the packets that they exchanged.
-fn busy_pair() -> Lab {
-    let mut lab = Lab::new(2, &Config::lan());
+fn busy_pair() -> Cluster {
+    let mut lab = Cluster::lab(2, &Config::lan());
     let now = lab.now;
     for at in [1, 2] {
         let node = lab.node(at);
@@ -57,7 +58,8 @@ fn busy_pair() -> Lab {
 #[test]
 fn random_bytes_are_dropped_and_counted() {
     for seed in 1..=4 {
-        let (mut lab, mut random) = (Lab::new(1, &Config::lan()), Random(seed));
+        let mut lab = Cluster::lab(1, &Config::lan());
+        let mut random = Random(seed);
         let before = state(lab.node(1));
         let mut refused = 0;
         for round in 0..5000 {
@@ -128,7 +130,7 @@ fn flipped_bits_under_a_checksum_that_fits_do_no_harm_beyond_what_they_say() {
 #[test]
 fn a_first_datagram_is_answered_by_one_no_longer_than_itself() {
     for (name, question) in kinds::all(true).into_iter().chain(kinds::all(false)) {
-        let mut lab = Lab::new(2, &Config::lan());
+        let mut lab = Cluster::lab(2, &Config::lan());
         _ = lab.forge(STRANGER, 1, &question);
         lab.settle();
         let answers: Vec<usize> = lab
@@ -147,7 +149,7 @@ fn a_first_datagram_is_answered_by_one_no_longer_than_itself() {
 #[test]
 fn a_forged_packet_turns_nobody_against_an_address() {
     for (name, question) in kinds::all(true).into_iter().chain(kinds::all(false)) {
-        let mut lab = Lab::new(3, &Config::lan());
+        let mut lab = Cluster::lab(3, &Config::lan());
         _ = lab.forge(STRANGER, 1, &question);
         lab.run(60);
         let to = |address| lab.outside.iter().filter(|(to, _)| *to == address).count();
@@ -160,7 +162,7 @@ fn a_forged_packet_turns_nobody_against_an_address() {
 
 #[test]
 fn whoever_writes_itself_short_and_is_unknown_is_asked_who_it_is() {
-    let mut lab = Lab::new(1, &Config::lan());
+    let mut lab = Cluster::lab(1, &Config::lan());
     let question = packet(stranger(), false, |w| {
         section(w, tag::PING, |w| w.u64(7).and_then(|()| w.bytes(&[0; 2])));
         section(w, tag::KV_SUMMARY, |w| w.u64(7));
@@ -178,7 +180,7 @@ fn whoever_writes_itself_short_and_is_unknown_is_asked_who_it_is() {
 fn an_accusation_under_the_highest_incarnation_is_survived_by_its_victim() {
     for claim in [Claim::Down { by: id(2) }, Claim::Down { by: id(1) }, Claim::Left] {
         for (incarnation, generations) in [(u64::MAX, 0), (1 << 40, 0), (0, 1), (u64::MAX, 1_000)] {
-            let mut lab = Lab::new(3, &Config::lan());
+            let mut lab = Cluster::lab(3, &Config::lan());
             let accused = Identity::new(id(1), lab.identity(1).generation + generations);
             let forged = record(accused, incarnation, claim, 1);
             let accusation = packet(lab.identity(3), true, |w| section(w, tag::UPDATES, |w| w.item(&forged)));
@@ -204,7 +206,7 @@ fn two_nodes_that_change_their_names_at_once_do_not_ask_each_other_without_end()
     }
     let generation = lab.identity(1).generation;
     assert!(generation > 1_700_000_000_000, "{generation}");
-    let packets = lab.run(5);
+    let packets = lab.count_datagrams(5);
     assert!(packets < 200, "{packets} packets in 5 s");
     assert!(lab.nodes.values().all(|node| node.members().live() == 2));
     assert_eq!(lab.nodes[&2].members().get(id(1)).unwrap().generation, generation);
@@ -215,7 +217,7 @@ fn a_flood_of_members_stops_at_the_limit() {
     let mut config = Config::lan();
     config.membership.max_members = 500;
     config.max_events = 64;
-    let mut lab = Lab::new(2, &config);
+    let mut lab = Cluster::lab(2, &config);
     let claims = [Claim::Alive, Claim::Alive, Claim::Down { by: id(2) }, Claim::Left];
     let mut members = (0_u64..100_000).map(|at| {
         let member = Identity::new(NodeId::from_name(&format!("forged {at}")), 1);
@@ -260,7 +262,8 @@ fn a_flood_of_entries_and_messages_stops_at_the_limits() {
     config.broadcast.history_bytes = 64 << 10;
     config.broadcast.max_origins = 50;
     for seed in 1..=2 {
-        let (mut lab, mut random) = (Lab::new(2, &config), Random(seed));
+        let mut lab = Cluster::lab(2, &config);
+        let mut random = Random(seed);
         for round in 0..3000 {
             let writer = Identity::new(NodeId::from_name(&format!("w{}", random.number() % 200)), random.number() % 3);
             let bytes = random.bytes(20);
@@ -284,7 +287,7 @@ fn direct_messages_of_many_senders_stop_at_the_limits() {
     config.max_events = 64;
     config.direct.max_senders = 16;
     config.direct.max_pending = 20;
-    let mut lab = Lab::new(2, &config);
+    let mut lab = Cluster::lab(2, &config);
     let senders: Vec<Identity> = (0..200).map(|at| Identity::new(NodeId::from_name(&format!("s{at}")), 1)).collect();
     for chunk in senders.chunks(10) {
         let news = packet(lab.identity(2), true, |w| {
@@ -317,7 +320,7 @@ fn direct_messages_of_many_senders_stop_at_the_limits() {
 
 #[test]
 fn pushed_entries_behind_too_many_gaps_are_counted_as_left_to_anti_entropy() {
-    let mut lab = Lab::new(2, &Config::lan());
+    let mut lab = Cluster::lab(2, &Config::lan());
     let writer = Identity::new(NodeId::from_name("w"), 1);
     for at in 1..=1060 {
         let entry = set(writer, 2 * at, b"k");
@@ -473,8 +476,8 @@ fn all_sequence_numbers_up_to_the_last_can_be_used_up() {
 fn a_member_that_is_forgotten_while_it_is_probed_ends_the_probe() {
     let mut config = Config::lan();
     config.membership.forget_after = Duration::from_secs(60);
-    let mut lab = Lab::new(2, &config);
-    let say = |lab: &mut Lab, claim, by: [(Identity, u64); 2]| {
+    let mut lab = Cluster::lab(2, &config);
+    let say = |lab: &mut Cluster, claim, by: [(Identity, u64); 2]| {
         let said = record(stranger(), 1, claim, STRANGER);
         for ((by, from), to) in by.into_iter().zip([1, 2]) {
             lab.forge(from, to, &packet(by, true, |w| section(w, tag::UPDATES, |w| w.item(&said)))).unwrap();
@@ -484,7 +487,7 @@ fn a_member_that_is_forgotten_while_it_is_probed_ends_the_probe() {
     say(&mut lab, Claim::Alive, each_other);
     let probed = |packet: &[u8]| section_sizes(packet).any(|(tag, _)| tag == tag::PING);
     while !lab.outside.iter().any(|(to, packet)| *to == STRANGER && probed(packet)) {
-        lab.step();
+        lab.run_next_deadline();
     }
     say(&mut lab, Claim::Left, [(stranger(), STRANGER); 2]);
     // The nodes sleep for longer than they remember members, so the member is forgotten before the probe goes on.
@@ -499,7 +502,8 @@ fn what_a_full_map_cannot_note_of_a_delta_it_does_not_store() {
     config.kv.max_entries = 16;
     // Without broadcast, the node's own writes change only the map.
     config.broadcast.enabled = false;
-    let (mut lab, writer) = (Lab::new(2, &config), stranger());
+    let mut lab = Cluster::lab(2, &config);
+    let writer = stranger();
     // The writer gets as many holes as allowed, all in one key. The other keys leave room for one more.
     for run in 1..=1024 {
         let one =
@@ -534,7 +538,7 @@ fn a_new_entry_too_large_to_be_passed_on_holds_up_no_other() {
     config.kv.sync_interval = Duration::from_secs(3600);
     // Entries are only pushed without broadcast.
     config.broadcast.enabled = false;
-    let mut lab = Lab::new(2, &config);
+    let mut lab = Cluster::lab(2, &config);
     let (writer, values) = (stranger(), [[7; 900].as_slice(), b"small"]);
     for (counter, value) in (1..).zip(values) {
         let key = [b'0' + counter as u8];

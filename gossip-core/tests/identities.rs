@@ -9,7 +9,8 @@ use gossip_core::wire::membership::{Claim, Record};
 use gossip_core::wire::{ClusterKey, Item as _, Signature, Signatures, tag};
 use gossip_core::{Config, Event, Identity, Instant, KeyPair, Keyring, Lane, Node, NodeId, Roster, Status};
 
-use crate::lab::{Lab, packet};
+use crate::cluster::Cluster;
+use crate::cluster::lab::packet;
 
 /// The member that lies.
 const LIAR: u64 = 4;
@@ -41,25 +42,25 @@ fn node_with(at: u64, generation: u64, pass: &str, roster: &str, now: Instant) -
     node
 }
 
-pub(crate) fn cluster(count: u64) -> Lab {
+pub(crate) fn cluster(count: u64) -> Cluster {
     let nodes: BTreeMap<_, _> = (1..=count).map(|at| (at, node(at, 5, "", Instant::ZERO))).collect();
-    let mut lab = Lab { now: Instant::ZERO, nodes, outside: Vec::new(), heard: Vec::new() };
+    let mut lab = Cluster::lab_of(nodes);
     lab.run(10);
     assert!(all_alive(&lab, count));
     lab
 }
 
-fn all_alive(lab: &Lab, count: u64) -> bool {
+fn all_alive(lab: &Cluster, count: u64) -> bool {
     let alive = |node: &Node<u64>| node.members().iter().filter(|row| row.status == Status::Alive).count() as u64;
     lab.nodes.values().all(|node| alive(node) == count)
 }
 
-fn status(lab: &Lab, at: u64, of: u64) -> Option<Status> {
+fn status(lab: &Cluster, at: u64, of: u64) -> Option<Status> {
     lab.nodes[&at].members().get(id(of)).map(|row| row.status)
 }
 
 /// The present record of a member, with another claim.
-fn record(lab: &Lab, of: u64, claim: Claim) -> Record<u64> {
+fn record(lab: &Cluster, of: u64, claim: Claim) -> Record<u64> {
     let members = lab.nodes[&1].members();
     let row = members.get(id(of)).unwrap();
     let member = Identity::new(row.id, row.generation);
@@ -91,7 +92,7 @@ fn verdict(by: u64, subject: u64, record: &Record<u64>) -> Signatures {
 }
 
 /// Sends records from the liar to all others.
-fn tell(lab: &mut Lab, records: &[(Record<u64>, Signatures)]) {
+fn tell(lab: &mut Cluster, records: &[(Record<u64>, Signatures)]) {
     let sender = lab.identity(LIAR);
     for chunk in records.chunks(4) {
         let packet = packet(sender, true, |w| {
@@ -155,7 +156,7 @@ fn no_member_has_the_last_word_about_another_one() {
 #[test]
 fn a_member_that_declares_all_others_down_costs_some_pings() {
     let mut lab = cluster(24);
-    let pings = |lab: &Lab| lab.nodes.values().map(|node| node.stats().claims).sum::<u64>();
+    let pings = |lab: &Cluster| lab.nodes.values().map(|node| node.stats().claims).sum::<u64>();
     let before = pings(&lab);
     for round in 0..50 {
         let mut lies = Vec::new();
@@ -272,7 +273,7 @@ fn only_accepted_members_are_in_the_table() {
         lab.node(at).set_roster(now, Roster::parse(&format!("deny {}", id(LIAR))).unwrap());
     }
     lab.run(10);
-    let live = |lab: &Lab, at: u64| lab.nodes[&at].members().live();
+    let live = |lab: &Cluster, at: u64| lab.nodes[&at].members().live();
     assert_eq!([1, 2, 3].map(|at| live(&lab, at)), [3; 3]);
     // A node without a key pair, one with an id that is not its own, and one that is denied.
     let now = lab.now;
@@ -300,7 +301,7 @@ fn a_pass_admits_a_member_that_no_list_names() {
     let roster = format!("admit {}", admits.id());
     let node = |at, pass: &str, now| node_with(at, 5, pass, &roster, now);
     let nodes = (1..=3).map(|at| (at, node(at, &admits.admit("", id(at)), Instant::ZERO)));
-    let mut lab = Lab { now: Instant::ZERO, nodes: nodes.collect(), outside: Vec::new(), heard: Vec::new() };
+    let mut lab = Cluster::lab_of(nodes.collect());
     lab.run(10);
     assert!(all_alive(&lab, 3));
     // No pass, one by another key pair, one for another cluster, one for another member.
@@ -339,7 +340,7 @@ fn a_running_cluster_changes_over_one_member_at_a_time() {
         node
     };
     let nodes = (1..=4).map(|at| (at, plain(at, Instant::ZERO))).collect();
-    let mut lab = Lab { now: Instant::ZERO, nodes, outside: Vec::new(), heard: Vec::new() };
+    let mut lab = Cluster::lab_of(nodes);
     lab.run(10);
     for at in 1..=4 {
         let now = lab.now;
@@ -365,30 +366,30 @@ fn a_member_is_signed_even_if_others_pass_its_record_on_without_signatures() {
     let plain = Node::new(Identity::new(NodeId::from_name("n1"), 5), 1, Config::lan(), [1; 32], Instant::ZERO).unwrap();
     let mut nodes: BTreeMap<_, _> = (2..=6).map(|at| (at, node(at, 5, "unsigned", Instant::ZERO))).collect();
     nodes.insert(1, plain);
-    let mut lab = Lab { now: Instant::ZERO, nodes, outside: Vec::new(), heard: Vec::new() };
+    let mut lab = Cluster::lab_of(nodes);
     lab.run(20);
     assert!(all_alive(&lab, 6) && (2..=6).all(|at| (2..=6).all(|of| lab.nodes[&at].is_signed(id(of)))));
 }
 
 /// Node 1 has no key pair. Node 3 has just learned node 2 from it, so without a signature.
-fn changing_over() -> Lab {
+fn changing_over() -> Cluster {
     let me = Identity::new(NodeId::from_name("n1"), 5);
     let nodes = [(1, Node::new(me, 1, Config::lan(), [1; 32], Instant::ZERO).unwrap())].into();
-    let mut lab = Lab { now: Instant::ZERO, nodes, outside: Vec::new(), heard: Vec::new() };
+    let mut lab = Cluster::lab_of(nodes);
     for at in [2, 3] {
         lab.run(5);
         let mut next = node(at, 5, "unsigned", lab.now);
         next.set_keyring(lab.now, Keyring::parse(&format!("{}\nunsealed", Keyring::line(&[1; 32]))).unwrap());
         lab.nodes.insert(at, next);
         while status(&lab, at, 2).is_none() || status(&lab, 2, at).is_none() {
-            lab.step();
+            lab.run_next_deadline();
         }
     }
     lab
 }
 
 /// Removes the lines `unsealed` and `unsigned` at node 3, and some seconds later at node 2.
-fn end_change_over(lab: &mut Lab, pause: u64) {
+fn end_change_over(lab: &mut Cluster, pause: u64) {
     lab.nodes.remove(&1);
     for at in [3, 2] {
         let now = lab.now;
@@ -432,14 +433,14 @@ fn keyring() -> Keyring {
 }
 
 /// A cluster with a keyring and key pairs.
-fn sealed(count: u64, roster: &str) -> Lab {
+fn sealed(count: u64, roster: &str) -> Cluster {
     let start = |at| {
         let mut node = node(at, 5, roster, Instant::ZERO);
         node.set_keyring(Instant::ZERO, keyring());
         (at, node)
     };
     let nodes = (1..=count).map(start).collect();
-    let mut lab = Lab { now: Instant::ZERO, nodes, outside: Vec::new(), heard: Vec::new() };
+    let mut lab = Cluster::lab_of(nodes);
     lab.run(10);
     assert!(all_alive(&lab, count));
     lab
@@ -483,7 +484,7 @@ fn a_node_without_a_key_pair_is_not_heard_while_it_is_asked_to_join() {
 }
 
 /// The events of a node, as text.
-fn events(lab: &mut Lab, at: u64) -> Vec<String> {
+fn events(lab: &mut Cluster, at: u64) -> Vec<String> {
     std::iter::from_fn(|| lab.node(at).poll_event()).map(|event: Event<u64>| format!("{event:?}")).collect()
 }
 
@@ -524,7 +525,7 @@ fn a_member_with_the_keyring_cannot_send_as_another_one() {
 #[test]
 fn members_with_key_pairs_have_all_that_others_have() {
     let mut lab = sealed(12, "");
-    let count = |lab: &Lab| lab.nodes.values().map(|node| node.stats().ignored_sections).sum::<u64>();
+    let count = |lab: &Cluster| lab.nodes.values().map(|node| node.stats().ignored_sections).sum::<u64>();
     let before = count(&lab);
     for at in 1..=12 {
         events(&mut lab, at);
@@ -545,7 +546,7 @@ fn members_with_key_pairs_have_all_that_others_have() {
     assert!(count(&lab) - before < 20, "{}", count(&lab) - before);
     // All of it is recorded, and is worth nothing.
     let tape = lab.heard.clone();
-    let revisions = |lab: &Lab| lab.nodes.values().map(|node| node.members().revision()).collect::<Vec<_>>();
+    let revisions = |lab: &Cluster| lab.nodes.values().map(|node| node.members().revision()).collect::<Vec<_>>();
     let before = revisions(&lab);
     for (from, to, packet) in &tape {
         _ = lab.forge(*from, *to, packet);

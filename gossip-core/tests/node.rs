@@ -2,10 +2,6 @@
 //! file.
 
 mod cluster;
-#[cfg(feature = "broadcast")]
-#[path = "hostile/lab.rs"]
-#[allow(dead_code, reason = "smaller sets of features leave tests out")]
-mod lab;
 
 mod acks;
 mod aggregates;

@@ -11,14 +11,15 @@ use gossip_core::wire::overlay::{Advert, LinkKind, LinkSection};
 use gossip_core::wire::{ClusterKey, Item, Packet, Section, tag};
 use gossip_core::{Config, Identity, Instant, NodeId};
 
-use crate::lab::{Lab, packet};
+use crate::cluster::Cluster;
+use crate::cluster::lab::packet;
 
 /// The address of the misbehaving member, which is the only neighbour of node 1.
 const EVIL: u64 = 2;
 
 /// Node 1, and a member that answers pings and otherwise acts as the test wants.
 struct Duel {
-    lab: Lab,
+    lab: Cluster,
     evil: Identity,
     /// Whether the member answers questions about its link.
     answers: bool,
@@ -32,7 +33,7 @@ struct Duel {
 
 impl Duel {
     fn new() -> Self {
-        let mut lab = Lab::new(2, &Config::lan());
+        let mut lab = Cluster::lab(2, &Config::lan());
         let evil = lab.identity(EVIL);
         lab.nodes.remove(&EVIL);
         let mut duel =

@@ -7,8 +7,9 @@ use gossip_core::wire::kv::{Entry, State};
 use gossip_core::wire::{Item as _, tag};
 use gossip_core::{Config, Identity, Instant, KeyPair, Node, Roster};
 
+use crate::cluster::Cluster;
+use crate::cluster::lab::packet;
 use crate::identities::{cluster, id, node, secret};
-use crate::lab::{Lab, packet};
 
 const OWNER: u64 = 2;
 const LIAR: u64 = 4;
@@ -19,16 +20,16 @@ fn key(number: u64) -> String {
 }
 
 /// The value of an own key on a node.
-fn value(lab: &Lab, at: u64, key: &str) -> Option<String> {
+fn value(lab: &Cluster, at: u64, key: &str) -> Option<String> {
     let entry = lab.nodes[&at].kv().get(Scope::Own(id(OWNER)), key.as_bytes())?;
     Some(String::from_utf8(entry.value.to_vec()).unwrap())
 }
 
-fn all_have(lab: &Lab, expected: &str) -> bool {
+fn all_have(lab: &Cluster, expected: &str) -> bool {
     lab.nodes.keys().all(|at| (0..KEYS).all(|number| value(lab, *at, &key(number)).as_deref() == Some(expected)))
 }
 
-fn write(lab: &mut Lab, text: &str) {
+fn write(lab: &mut Cluster, text: &str) {
     let now = lab.now;
     let owner = lab.nodes.get_mut(&OWNER).unwrap();
     for number in 0..KEYS {
@@ -37,7 +38,7 @@ fn write(lab: &mut Lab, text: &str) {
 }
 
 /// Sends an entry to all members, in the name of the owner.
-fn tell(lab: &mut Lab, version: Version, key: &str, state: State<'_>) {
+fn tell(lab: &mut Cluster, version: Version, key: &str, state: State<'_>) {
     let writer = Identity::new(version.node, version.life);
     let entry = Entry { writer, counter: version.counter, own: true, expires: None, key: key.as_bytes(), state };
     let packet = packet(lab.identity(LIAR), true, |w| {
@@ -62,7 +63,7 @@ fn nobody_else_can_write_them_and_the_owner_brings_back_what_others_delete() {
     lab.run(5);
     assert!(all_have(&lab, "true"));
 
-    let is_forged = |lab: &Lab| {
+    let is_forged = |lab: &Cluster| {
         let values = lab.nodes.keys().flat_map(|at| (0..KEYS).map(|number| value(lab, *at, &key(number))));
         values.flatten().any(|value| value != "true")
     };
@@ -78,7 +79,7 @@ fn nobody_else_can_write_them_and_the_owner_brings_back_what_others_delete() {
 }
 
 /// Deletes a key of the owner in its name, as any member can.
-fn delete(lab: &mut Lab, key: &str) {
+fn delete(lab: &mut Cluster, key: &str) {
     let version = lab.nodes[&OWNER].kv().get(Scope::Own(id(OWNER)), key.as_bytes()).unwrap().version;
     tell(lab, Version { counter: version.counter + 1_000_000, ..version }, key, State::Deleted);
     assert_eq!(value(lab, OWNER, key), None);
@@ -106,7 +107,7 @@ fn the_owner_brings_back_a_thousand_keys_a_minute() {
     }
     lab.run(5);
     keys.iter().for_each(|key| delete(&mut lab, key));
-    let count = |lab: &Lab| keys.iter().filter(|key| value(lab, OWNER, key).is_some()).count();
+    let count = |lab: &Cluster| keys.iter().filter(|key| value(lab, OWNER, key).is_some()).count();
     lab.run(10);
     assert_eq!(count(&lab), 1000);
     lab.run(60);
@@ -236,8 +237,8 @@ fn a_deleted_key_stays_deleted_when_the_new_signature_of_an_earlier_life_arrives
 #[test]
 fn unsigned_keys_are_deleted_once_signatures_are_needed_and_their_owner_has_left() {
     let nodes = (1..=3).map(|at| (at, node(at, 5, "unsigned", Instant::ZERO))).collect();
-    let mut lab = Lab { now: Instant::ZERO, nodes, outside: Vec::new(), heard: Vec::new() };
-    let held = |lab: &Lab| [2, 3].map(|owner| lab.nodes[&1].kv().get(Scope::Own(id(owner)), b"k").is_some());
+    let mut lab = Cluster::lab_of(nodes);
+    let held = |lab: &Cluster| [2, 3].map(|owner| lab.nodes[&1].kv().get(Scope::Own(id(owner)), b"k").is_some());
     lab.run(10);
     let now = lab.now;
     for at in [2, 3] {

@@ -9,8 +9,8 @@ use gossip_core::wire::{Writer, tag};
 use gossip_core::{Config, Event, Identity, Instant, Lane, Node, NodeId};
 use gossip_crdt::Codec as _;
 
+use crate::cluster::lab::packet;
 use crate::cluster::{Cluster, id};
-use crate::lab::packet;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const SHARED: Scope = Scope::Shared;

@@ -7,7 +7,8 @@ use gossip_core::wire::FLAG_ADDRESSED;
 use gossip_core::wire::membership::{Ping, Probe, Section};
 use gossip_core::{Config, Event, Identity, Instant, Keyring, Node, PacketError, Status};
 
-use crate::lab::{Lab, Random, id, packet};
+use crate::cluster::lab::{Random, packet};
+use crate::cluster::{Cluster, id};
 
 /// An address outside of the cluster.
 const STRANGER: u64 = 99;
@@ -18,12 +19,12 @@ fn keyring(lines: &[u8]) -> Keyring {
     Keyring::parse(&lines.iter().map(line).collect::<Vec<_>>().join("\n")).unwrap()
 }
 
-fn sealed(count: u64, seed: u8) -> Lab {
-    Lab::prepared(count, &Config::lan(), seed, |node| node.set_keyring(Instant::ZERO, keyring(&[1])))
+fn sealed(count: u64, seed: u8) -> Cluster {
+    Cluster::lab_with(count, &Config::lan(), seed, |node| node.set_keyring(Instant::ZERO, keyring(&[1])))
 }
 
 /// Runs a cluster for a while with all kinds of packets.
-fn busy(count: u64) -> Lab {
+fn busy(count: u64) -> Cluster {
     let mut lab = sealed(count, 0);
     for round in 0..10_u8 {
         for at in 1..=count {
@@ -40,12 +41,12 @@ fn busy(count: u64) -> Lab {
     lab
 }
 
-fn forget_events(lab: &mut Lab) {
+fn forget_events(lab: &mut Cluster) {
     lab.nodes.values_mut().for_each(|node| while node.poll_event().is_some() {});
 }
 
 /// Everything that a recorded or forged packet must not change.
-fn state(lab: &Lab) -> Vec<String> {
+fn state(lab: &Cluster) -> Vec<String> {
     let state = |node: &Node<u64>| {
         let rows: Vec<_> =
             node.members().iter().map(|row| (row.id, row.generation, row.incarnation, row.status)).collect();
@@ -54,13 +55,13 @@ fn state(lab: &Lab) -> Vec<String> {
     lab.nodes.values().map(state).collect()
 }
 
-fn all_alive(lab: &Lab) -> bool {
+fn all_alive(lab: &Cluster) -> bool {
     lab.nodes.values().all(|node| node.members().iter().all(|row| row.status == Status::Alive))
 }
 
 /// Plays packets again, each to all nodes, as if it came from its sender, from a stranger, and from its receiver. Returns
 /// how many were taken of those that only one life can open.
-fn replay(lab: &mut Lab, tape: &[(u64, u64, Vec<u8>)]) -> usize {
+fn replay(lab: &mut Cluster, tape: &[(u64, u64, Vec<u8>)]) -> usize {
     let mut taken = 0;
     for (from, to, packet) in tape {
         for at in lab.nodes.keys().copied().collect::<Vec<_>>() {
@@ -195,14 +196,14 @@ fn a_node_that_was_put_back_to_an_earlier_state_is_soon_heard_again() {
 
 #[test]
 fn sealing_costs_17_bytes_a_packet() {
-    let shortest = |lab: &mut Lab| {
+    let shortest = |lab: &mut Cluster| {
         // In the first minute, members also send packets that depend on the order in which they link up.
         lab.run(60);
         lab.heard.clear();
         lab.run(60);
         lab.heard.iter().map(|(_, _, packet)| packet.len()).min()
     };
-    let plain = shortest(&mut Lab::new(4, &Config::lan())).unwrap();
+    let plain = shortest(&mut Cluster::lab(4, &Config::lan())).unwrap();
     assert_eq!(shortest(&mut sealed(4, 0)), Some(plain + 17));
 }
 

@@ -1,6 +1,8 @@
-//! A few nodes on one clock with a fixed latency, for tests of a single behaviour.
+//! The network of all tests: a few nodes on one clock, with a fixed latency or, in a [`lab`], with none.
 
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its part")]
+
+pub mod lab;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -35,6 +37,11 @@ pub struct Cluster {
     pub frames: Vec<(u64, u64, usize)>,
     /// Number of datagrams sent to each address.
     pub sent_to: BTreeMap<u64, u64>,
+    /// In a lab, the packets to addresses without a node: receiver, packet.
+    pub outside: Vec<(u64, Vec<u8>)>,
+    /// In a lab, the packets that reached a node: sender, receiver, packet.
+    pub heard: Vec<(u64, u64, Vec<u8>)>,
+    is_lab: bool,
     /// Packets on their way, by arrival time and then in the order of sending.
     packets: BTreeMap<(Instant, u64), Carried>,
     carried: u64,
@@ -83,6 +90,9 @@ impl Cluster {
             lost_frame: |_| false,
             frames: Vec::new(),
             sent_to: BTreeMap::new(),
+            outside: Vec::new(),
+            heard: Vec::new(),
+            is_lab: false,
             packets: BTreeMap::new(),
             carried: 0,
             buf: vec![0; 70_000],
@@ -140,25 +150,46 @@ impl Cluster {
 
     pub fn run_for(&mut self, time: Duration) {
         let end = self.now + time;
+        if self.is_lab {
+            return self.run_deadlines(end);
+        }
         while self.now < end {
             self.step();
         }
     }
 
-    fn step(&mut self) {
-        let buf = &mut self.buf;
-        for (at, node) in self.nodes.iter_mut().filter(|(at, _)| !self.paused.contains(at)) {
-            if node.poll_timeout().is_some_and(|deadline| deadline <= self.now) {
+    /// Runs for one tick.
+    pub fn step(&mut self) {
+        self.handle_timeouts();
+        self.transmit(LATENCY);
+        self.now = self.now + self.tick;
+        self.deliver_arrived();
+        for (at, node) in self.nodes.iter_mut().filter(|(at, _)| !self.unpolled.contains(at)) {
+            let events = self.events.entry(*at).or_default();
+            events.extend(std::iter::from_fn(|| node.poll_event()));
+        }
+    }
+
+    fn handle_timeouts(&mut self) {
+        for (at, node) in &mut self.nodes {
+            if node.poll_timeout().is_some_and(|deadline| deadline <= self.now) && !self.paused.contains(at) {
                 node.handle_timeout(self.now);
             }
+        }
+    }
+
+    fn transmit(&mut self, latency: Duration) {
+        let buf = &mut self.buf;
+        for (at, node) in self.nodes.iter_mut().filter(|(at, _)| !self.paused.contains(at)) {
             while let Some(Transmit { to, len }) = node.poll_transmit(self.now, Lane::Datagram, buf) {
                 self.sent += 1;
+                assert!(!self.is_lab || self.packets.len() < lab::MAX_BURST, "no end of packets from node {at}");
                 *self.sent_to.entry(to).or_default() += 1;
                 *self.bytes.entry((*at, to)).or_default() += len as u64;
                 if !(self.cut)(*at, to) && !(self.cut_datagrams)(*at, to) && !(self.lost)(self.sent) && len <= self.mtu
                 {
                     for late in (self.copies)(self.sent) {
-                        let when = self.now + LATENCY + Duration::from_millis(*late);
+                        let when = self.now + latency + Duration::from_millis(*late);
                         self.carried += 1;
                         let packet = (Lane::Datagram, *at, to, buf[..len].to_vec());
                         self.packets.insert((when, self.carried), packet);
@@ -170,28 +201,29 @@ impl Cluster {
                 if !(self.cut)(*at, to) && !(self.lost_frame)(to) {
                     self.carried += 1;
                     let packet = (Lane::Stream, *at, to, buf[..len].to_vec());
-                    self.packets.insert((self.now + LATENCY, self.carried), packet);
+                    self.packets.insert((self.now + latency, self.carried), packet);
                 }
             }
         }
-        self.now = self.now + self.tick;
+    }
+
+    fn deliver_arrived(&mut self) {
         let mut waiting = BTreeMap::new();
         while let Some(first) = self.packets.first_entry().filter(|first| first.key().0 <= self.now) {
-            let key = *first.key();
-            let (lane, from, to, mut packet) = first.remove();
-            if self.paused.contains(&to) {
-                waiting.insert(key, (lane, from, to, packet));
-                continue;
-            }
-            if let Some(node) = self.nodes.get_mut(&to) {
-                _ = node.handle_packet(self.now, lane, &from, &mut packet);
+            let (_, _, to, _) = first.get();
+            if self.paused.contains(to) {
+                waiting.insert(*first.key(), first.remove());
+            } else {
+                let packet = first.remove();
+                self.deliver(packet);
             }
         }
-        waiting.append(&mut self.packets);
-        self.packets = waiting;
-        for (at, node) in self.nodes.iter_mut().filter(|(at, _)| !self.unpolled.contains(at)) {
-            let events = self.events.entry(*at).or_default();
-            events.extend(std::iter::from_fn(|| node.poll_event()));
+        self.packets.append(&mut waiting);
+    }
+
+    fn deliver(&mut self, (lane, from, to, mut packet): Carried) {
+        if let Some(node) = self.nodes.get_mut(&to) {
+            _ = node.handle_packet(self.now, lane, &from, &mut packet);
         }
     }
 }

@@ -5,7 +5,7 @@ use gossip_core::wire::kv::{Entry, State};
 use gossip_core::wire::tag;
 
 use super::*;
-use crate::lab::packet;
+use crate::cluster::lab::packet;
 
 #[test]
 fn a_deletion_also_takes_the_count_in_the_ledger() {

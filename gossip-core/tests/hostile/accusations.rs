@@ -7,23 +7,24 @@ use gossip_core::wire::{section_sizes, tag};
 use gossip_core::{Config, Event, Identity, Node, NodeId, Status};
 
 use super::kinds::{STRANGER, record, section, stranger};
-use crate::lab::{Lab, id, packet};
+use crate::cluster::lab::packet;
+use crate::cluster::{Cluster, id};
 
 const COUNT: u64 = 8;
 
-fn lab() -> Lab {
-    let mut lab = Lab::new(COUNT, &Config::lan());
+fn lab() -> Cluster {
+    let mut lab = Cluster::lab(COUNT, &Config::lan());
     lab.run(10);
     lab.heard.clear();
     lab
 }
 
-fn all_alive(lab: &Lab) -> bool {
+fn all_alive(lab: &Cluster) -> bool {
     lab.nodes.values().all(|node| node.members().iter().all(|member| member.status == Status::Alive))
 }
 
 /// A packet that suspects all members but 1 and 2, or claims that they answered.
-fn about_all(lab: &Lab, sender: Identity, tag: u8) -> Vec<u8> {
+fn about_all(lab: &Cluster, sender: Identity, tag: u8) -> Vec<u8> {
     packet(sender, true, |w| {
         for at in 3..=COUNT {
             let suspect = lab.identity(at);
@@ -36,7 +37,7 @@ fn about_all(lab: &Lab, sender: Identity, tag: u8) -> Vec<u8> {
 }
 
 /// Number of sections with a tag that node 1 sent to members other than node 2.
-fn said_to_third(lab: &Lab, wanted: u8) -> usize {
+fn said_to_third(lab: &Cluster, wanted: u8) -> usize {
     let third = lab.heard.iter().filter(|(from, to, _)| *from == 1 && *to > 2);
     third.flat_map(|(_, _, packet)| section_sizes(packet)).filter(|(tag, _)| *tag == wanted).count()
 }
@@ -132,11 +133,11 @@ fn verdicts_by_many_names_under_the_highest_incarnation_kill_nobody() {
 #[test]
 fn a_forged_verdict_is_dismissed_and_not_passed_on_again_and_again() {
     let mut lab = lab();
-    let quiet = lab.run(20);
+    let quiet = lab.count_datagrams(20);
     let forged = record(lab.identity(5), 0, Claim::Down { by: id(2) }, 5);
     let verdict = packet(lab.identity(2), true, |w| section(w, tag::UPDATES, |w| w.item(&forged)));
     lab.forge(2, 1, &verdict).unwrap();
-    let after = lab.run(20);
+    let after = lab.count_datagrams(20);
     assert!(all_alive(&lab));
     assert!(lab.node(5).members().get(id(5)).unwrap().incarnation > 0, "it heard of it and refuted it");
     let claims: u64 = lab.nodes.values().map(|node| node.stats().claims).sum();
@@ -260,7 +261,7 @@ fn silent_before_a_verdict(sleeps: bool) -> Duration {
     lab.nodes.retain(|at, _| *at <= 4);
     let crashed = lab.now;
     while lab.node(1).stats().verdicts == 0 {
-        lab.step();
+        lab.run_next_deadline();
     }
     lab.now.since(crashed)
 }

@@ -7,12 +7,13 @@ use gossip_core::{Identity, Lane};
 
 use super::busy_pair;
 use super::kinds::{STRANGER, ask_fates, inquiries, node, section, stranger};
-use crate::lab::{Lab, id, packet};
+use crate::cluster::lab::packet;
+use crate::cluster::{Cluster, id};
 
 const EDGES: [u64; 5] = [0, 1, u64::MAX >> 2, u64::MAX - 1, u64::MAX];
 
 /// Takes the packets of node 1. Returns the bodies of their sections KV_INQUIRY.
-fn sent_inquiries(lab: &mut Lab) -> Vec<Vec<u8>> {
+fn sent_inquiries(lab: &mut Cluster) -> Vec<Vec<u8>> {
     let now = lab.now;
     let mut buf = [0; 1200];
     let mut bodies = Vec::new();
@@ -28,12 +29,12 @@ fn sent_inquiries(lab: &mut Lab) -> Vec<Vec<u8>> {
 }
 
 /// Gives node 1 a section of node 2.
-fn tell(lab: &mut Lab, tag: u8, body: impl FnOnce(&mut Writer<'_>) -> Result<(), NoSpace>) {
+fn tell(lab: &mut Cluster, tag: u8, body: impl FnOnce(&mut Writer<'_>) -> Result<(), NoSpace>) {
     lab.forge(2, 1, &packet(node(2), true, |w| section(w, tag, body))).unwrap();
 }
 
 /// Makes node 1 doubt all writes of a writer above `after`. Returns the number of its question about them.
-fn open_question(lab: &mut Lab, after: u64) -> u32 {
+fn open_question(lab: &mut Cluster, after: u64) -> u32 {
     tell(lab, tag::KV_DELTA, |w| {
         w.u8(0)?;
         w.id(stranger().id)?;

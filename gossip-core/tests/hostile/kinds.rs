@@ -10,7 +10,8 @@ use gossip_core::wire::overlay::{Advert, LinkKind, LinkSection};
 use gossip_core::wire::{ClusterKey, NoSpace, Writer, tag};
 use gossip_core::{Identity, NodeId};
 
-use crate::lab::{id, packet};
+use crate::cluster::id;
+use crate::cluster::lab::packet;
 
 pub(crate) const STRANGER: u64 = 99;
 pub(crate) const VICTIM: u64 = 77;

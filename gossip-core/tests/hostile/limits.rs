@@ -11,7 +11,8 @@ use gossip_core::wire::{ClusterKey, NoSpace, Writer, tag};
 use gossip_core::{Config, Identity, Lane, NodeId, Stats};
 
 use super::kinds::{ask_fates, node, record, section};
-use crate::lab::{Lab, packet};
+use crate::cluster::Cluster;
+use crate::cluster::lab::packet;
 
 /// Number of packets that fill a table, and of those that come after them.
 const FILLING: u64 = 10_000;
@@ -24,7 +25,7 @@ fn name(number: u64) -> Identity {
 }
 
 /// A node with low limits, and a member that speaks for many.
-fn crowd() -> Lab {
+fn crowd() -> Cluster {
     let mut config = Config::lan();
     config.max_events = 64;
     config.membership.max_members = 1000;
@@ -33,7 +34,7 @@ fn crowd() -> Lab {
     config.direct.max_senders = 64;
     config.kv.max_entries = 1000;
     config.kv.max_writers = 1000;
-    let mut lab = Lab::new(2, &config);
+    let mut lab = Cluster::lab(2, &config);
     for first in (0..NAMES).step_by(10) {
         let news = packet(lab.identity(2), true, |w| {
             let mut names = (first..first + 10).map(|number| record(name(number), 1, Claim::Alive, 2));
@@ -173,7 +174,7 @@ fn other_floods_of_a_member_take_no_more_memory_either() {
 
 #[test]
 fn a_request_for_a_part_ends_when_no_part_fits_into_the_buffer() {
-    let mut lab = Lab::new(2, &Config::lan());
+    let mut lab = Cluster::lab(2, &Config::lan());
     let (now, sender) = (lab.now, lab.identity(2));
     let written = lab.node(1).kv_mut(now).set(Scope::Shared, b"key", &[7; 5000]).unwrap();
     let writer = Identity::new(written.node, written.life);

@@ -12,7 +12,7 @@ use gossip_core::{Config, ExtraConfig, Identity, Instant, Lane, Node};
 use self::net::{Net, SUBJECT, TURNS_PER_SECOND};
 use self::workload::Workload;
 use crate::cluster::id;
-use crate::lab::packet;
+use crate::cluster::lab::packet;
 use crate::size;
 
 const SMALL: usize = 128_000;
