@@ -5,77 +5,45 @@
 use std::hint::black_box;
 use std::time::Duration;
 
-use allocation_counter::{AllocationInfo, measure};
 use gossip_core::broadcast::{Class, Message, SendOptions};
 use gossip_core::config::TransportConfig;
 use gossip_core::kv::{Blob, KvError, Scope, WriteOptions};
-use gossip_core::{Bytes, Config, Event, Instant, Lane, Node};
+use gossip_core::{Bytes, Config, Event, Node};
 
+use crate::cluster::meter::Meter;
 use crate::cluster::{Cluster, id};
 
 const MB: usize = 1 << 20;
 const SLACK: usize = 64_000;
 
-/// Two nodes at the addresses 1 and 2, with the memory that each has allocated since they met.
-struct Pair {
-    now: Instant,
-    nodes: [Node<u64>; 2],
-    heaps: [AllocationInfo; 2],
-    /// The events of the second node.
-    events: Vec<Event<u64>>,
+/// Starts nodes 1 and 2, and counts the memory that each allocates after they have met.
+fn pair() -> Cluster {
+    let mut config = Config::lan();
+    config.transport.stream = Some(TransportConfig::FRAME);
+    let mut pair = Cluster::joined(2, &config);
+    // The first key allocates the index of the store.
+    pair.with(1, |node, now| node.kv_mut(now).set(Scope::Shared, b"first", b"")).unwrap();
+    pair.run(3);
+    pair.meters = [1, 2].map(|at| (at, Meter::default())).into();
+    pair
 }
 
-impl Pair {
-    fn new() -> Self {
-        let mut config = Config::lan();
-        config.transport.stream = Some(TransportConfig::FRAME);
-        let mut cluster = Cluster::joined(2, &config);
-        // The first key allocates the index of the store.
-        let now = cluster.now;
-        cluster.node(1).kv_mut(now).set(Scope::Shared, b"first", b"").unwrap();
-        cluster.run(3);
-        let nodes = [1, 2].map(|at| cluster.nodes.remove(&at).unwrap());
-        Self { now: cluster.now, nodes, heaps: Default::default(), events: Vec::new() }
-    }
+/// Runs until node 2 has a new event that `select` takes, and its ack has arrived.
+fn next_event<T>(pair: &mut Cluster, select: impl Fn(&Event<u64>) -> Option<T>) -> T {
+    let find = |pair: &Cluster| pair.events.get(&2)?.iter().find_map(&select);
+    pair.events.clear();
+    pair.until(30, "the event arrives", |pair| find(pair).is_some());
+    pair.run_for(Duration::from_millis(10));
+    assert_eq!(pair.rejected, 0);
+    find(pair).unwrap()
+}
 
-    fn at<R>(&mut self, at: usize, f: impl FnOnce(&mut Node<u64>, Instant) -> R) -> R {
-        let mut result = None;
-        self.heaps[at] += measure(|| result = Some(f(&mut self.nodes[at], self.now)));
-        result.unwrap()
-    }
+fn next_message(pair: &mut Cluster) -> Message {
+    next_event(pair, |event| if let Event::Broadcast(message) = event { Some(message.clone()) } else { None })
+}
 
-    /// Runs until the second node has an event that `select` takes.
-    fn until<T>(&mut self, select: impl Fn(&Event<u64>) -> Option<T>) -> T {
-        let (mut buf, end) = (vec![0; 70_000], self.now + Duration::from_secs(30));
-        loop {
-            for (from, to) in [(0, 1), (1, 0)] {
-                self.at(from, Node::handle_timeout);
-                for lane in [Lane::Datagram, Lane::Stream] {
-                    while let Some(sent) = self.at(from, |node, now| node.poll_transmit(now, lane, &mut buf)) {
-                        self.at(to, |node, now| {
-                            node.handle_packet(now, lane, &(from as u64 + 1), &mut buf[..sent.len])
-                        })
-                        .unwrap();
-                    }
-                }
-                self.now = self.now + Duration::from_millis(1);
-            }
-            self.events.extend(std::iter::from_fn(|| self.nodes[1].poll_event()));
-            if let Some(found) = self.events.drain(..).find_map(|event| select(&event)) {
-                return found;
-            }
-            assert!(self.now < end, "nothing arrived");
-        }
-    }
-
-    fn message(&mut self) -> Message {
-        self.until(|event| if let Event::Broadcast(message) = event { Some(message.clone()) } else { None })
-    }
-
-    /// The sum of all allocations of each node, freed ones included.
-    fn allocated(&self) -> [usize; 2] {
-        self.heaps.map(|heap| heap.bytes_total as usize)
-    }
+fn allocated(pair: &Cluster) -> [usize; 2] {
+    [1, 2].map(|at| pair.meters[&at].total)
 }
 
 fn payload(len: usize) -> Bytes {
@@ -84,32 +52,34 @@ fn payload(len: usize) -> Bytes {
 
 #[test]
 fn a_megabyte_is_not_copied_by_its_publisher_and_is_held_once_by_a_receiver() {
-    let (mut pair, sent) = (Pair::new(), payload(MB));
-    pair.at(0, |node, now| node.broadcasts_mut(now).send_bytes(Class::Bulk, b"t", sent.clone())).unwrap();
-    let message = pair.message();
-    let received = pair.at(1, |_, _| black_box(message.payload_bytes()));
+    let mut pair = pair();
+    let sent = payload(MB);
+    pair.with(1, |node, now| node.broadcasts_mut(now).send_bytes(Class::Bulk, b"t", sent.clone())).unwrap();
+    let message = next_message(&mut pair);
+    let received = pair.with(2, |_, _| black_box(message.payload_bytes()));
     assert!(received == sent && message.topic() == b"t");
     assert_eq!(received.as_ptr(), message.payload().as_ptr());
-    let [sender, receiver] = pair.allocated();
+    let [sender, receiver] = allocated(&pair);
     println!("the sender allocated {sender} bytes, the receiver {} beyond the payload", receiver - MB);
     assert!(sender < SLACK && receiver < MB + SLACK, "{sender} and {receiver} bytes");
 }
 
 #[test]
 fn a_borrowed_payload_is_copied_once() {
-    let (mut pair, sent) = (Pair::new(), payload(MB));
-    pair.at(0, |node, now| node.broadcasts_mut(now).send(b"t", &sent)).unwrap();
-    assert!(pair.message().payload() == sent);
-    assert!(pair.allocated().iter().all(|bytes| (MB..MB + SLACK).contains(bytes)), "{:?}", pair.allocated());
+    let mut pair = pair();
+    let sent = payload(MB);
+    pair.with(1, |node, now| node.broadcasts_mut(now).send(b"t", &sent)).unwrap();
+    assert!(next_message(&mut pair).payload() == sent);
+    assert!(allocated(&pair).iter().all(|bytes| (MB..MB + SLACK).contains(bytes)), "{:?}", allocated(&pair));
 }
 
 #[test]
 fn the_bytes_of_a_message_of_any_length_are_its_payload_alone() {
-    let mut pair = Pair::new();
+    let mut pair = pair();
     for len in [0, 1, 1000, 1200, 5000] {
         let options = SendOptions::new().key(b"key");
-        pair.at(0, |node, now| node.broadcasts_mut(now).send_bytes(options, b"topic", payload(len))).unwrap();
-        let message = pair.message();
+        pair.with(1, |node, now| node.broadcasts_mut(now).send_bytes(options, b"topic", payload(len))).unwrap();
+        let message = next_message(&mut pair);
         assert_eq!((message.topic(), message.key()), (&b"topic"[..], Some(&b"key"[..])));
         assert_eq!(message.payload_bytes(), payload(len));
         assert_eq!(message, message.clone());
@@ -118,34 +88,39 @@ fn the_bytes_of_a_message_of_any_length_are_its_payload_alone() {
 
 #[test]
 fn a_direct_message_is_not_copied_by_its_sender_and_is_held_once_by_its_receiver() {
-    let (mut pair, sent) = (Pair::new(), payload(60_000));
-    pair.at(0, |node, now| node.send_bytes_to(now, id(2), 5, sent.clone())).unwrap();
-    let direct = pair.until(|event| if let Event::Direct(direct) = event { Some(direct.clone()) } else { None });
-    assert!(pair.at(1, |_, _| direct.data_bytes()) == sent);
-    let [sender, receiver] = pair.allocated();
+    let mut pair = pair();
+    let sent = payload(60_000);
+    pair.with(1, |node, now| node.send_bytes_to(now, id(2), 5, sent.clone())).unwrap();
+    let direct =
+        next_event(&mut pair, |event| if let Event::Direct(direct) = event { Some(direct.clone()) } else { None });
+    assert!(pair.with(2, |_, _| direct.data_bytes()) == sent);
+    let [sender, receiver] = allocated(&pair);
     assert!(sender < 10_000 && receiver < sent.len() + 10_000, "{sender} and {receiver} bytes");
 }
 
 #[test]
 fn a_long_value_is_shared_with_the_map() {
-    let (mut pair, value, options) = (Pair::new(), payload(60_000), WriteOptions::default());
+    let mut pair = pair();
+    let value = payload(60_000);
+    let options = WriteOptions::default();
     let read = |node: &mut Node<u64>, _| node.kv().key(Scope::Shared, b"k").unwrap().value_bytes().unwrap();
-    pair.at(0, |node, now| node.kv_mut(now).set_bytes(Scope::Shared, b"k", value.clone(), &options)).unwrap();
-    assert_eq!(pair.at(0, read).as_ptr(), value.as_ptr());
-    assert!(pair.allocated()[0] < 10_000, "{:?}", pair.allocated());
+    pair.with(1, |node, now| node.kv_mut(now).set_bytes(Scope::Shared, b"k", value.clone(), &options)).unwrap();
+    assert_eq!(pair.with(1, read).as_ptr(), value.as_ptr());
+    assert!(allocated(&pair)[0] < 10_000, "{:?}", allocated(&pair));
 
-    pair.until(|event| matches!(event, Event::Kv(_)).then_some(()));
-    assert!(pair.at(1, read) == value);
+    next_event(&mut pair, |event| matches!(event, Event::Kv(_)).then_some(()));
+    assert!(pair.with(2, read) == value);
     // The receiver has the message with the write, and the value.
-    let receiver = pair.allocated()[1];
+    let receiver = allocated(&pair)[1];
     assert!(receiver < 2 * value.len() + 30_000, "{receiver} bytes");
-    assert!(pair.nodes.iter().all(|node| node.kv().key(Scope::Shared, b"k").unwrap().is_plain()));
+    assert!(pair.nodes.values().all(|node| node.kv().key(Scope::Shared, b"k").unwrap().is_plain()));
 }
 
 #[test]
 fn values_of_any_length_replace_each_other_and_keep_the_limit() {
-    let (mut pair, options) = (Pair::new(), WriteOptions::default());
-    pair.at(0, |node, now| {
+    let mut pair = pair();
+    let options = WriteOptions::default();
+    pair.with(1, |node, now| {
         for (turn, len) in [2000, 2000, 3, 3, 1024, 1023, 0, 5000].into_iter().enumerate() {
             let (value, mut kv) = (payload(turn + len).slice(turn..), node.kv_mut(now));
             let set = match turn % 2 {

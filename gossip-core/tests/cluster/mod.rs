@@ -3,11 +3,14 @@
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its part")]
 
 pub mod lab;
+pub mod meter;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gossip_core::{Config, Event, Identity, Instant, Lane, Node, NodeId, Status, Transmit};
+
+use self::meter::{Meter, metered};
 
 const LATENCY: Duration = Duration::from_millis(5);
 
@@ -41,6 +44,10 @@ pub struct Cluster {
     pub outside: Vec<(u64, Vec<u8>)>,
     /// In a lab, the packets that reached a node: sender, receiver, packet.
     pub heard: Vec<(u64, u64, Vec<u8>)>,
+    /// Number of packets for which their receiver returned an error.
+    pub rejected: u64,
+    /// The nodes whose allocations are counted: for timers, for packets and in [`Self::with`].
+    pub meters: BTreeMap<u64, Meter>,
     is_lab: bool,
     /// Packets on their way, by arrival time and then in the order of sending.
     packets: BTreeMap<(Instant, u64), Carried>,
@@ -92,6 +99,8 @@ impl Cluster {
             sent_to: BTreeMap::new(),
             outside: Vec::new(),
             heard: Vec::new(),
+            rejected: 0,
+            meters: BTreeMap::new(),
             is_lab: false,
             packets: BTreeMap::new(),
             carried: 0,
@@ -124,6 +133,11 @@ impl Cluster {
 
     pub fn node(&mut self, at: u64) -> &mut Node<u64> {
         self.nodes.get_mut(&at).unwrap()
+    }
+
+    /// Calls a node with the current time.
+    pub fn with<T>(&mut self, at: u64, call: impl FnOnce(&mut Node<u64>, Instant) -> T) -> T {
+        metered(self.meters.get_mut(&at), || call(self.nodes.get_mut(&at).unwrap(), self.now))
     }
 
     pub fn status(&self, of: u64, at: u64) -> Option<Status> {
@@ -173,7 +187,7 @@ impl Cluster {
     fn handle_timeouts(&mut self) {
         for (at, node) in &mut self.nodes {
             if node.poll_timeout().is_some_and(|deadline| deadline <= self.now) && !self.paused.contains(at) {
-                node.handle_timeout(self.now);
+                metered(self.meters.get_mut(at), || node.handle_timeout(self.now));
             }
         }
     }
@@ -181,7 +195,9 @@ impl Cluster {
     fn transmit(&mut self, latency: Duration) {
         let buf = &mut self.buf;
         for (at, node) in self.nodes.iter_mut().filter(|(at, _)| !self.paused.contains(at)) {
-            while let Some(Transmit { to, len }) = node.poll_transmit(self.now, Lane::Datagram, buf) {
+            let mut poll =
+                |lane, buf: &mut [u8]| metered(self.meters.get_mut(at), || node.poll_transmit(self.now, lane, buf));
+            while let Some(Transmit { to, len }) = poll(Lane::Datagram, buf) {
                 self.sent += 1;
                 assert!(!self.is_lab || self.packets.len() < lab::MAX_BURST, "no end of packets from node {at}");
                 *self.sent_to.entry(to).or_default() += 1;
@@ -196,7 +212,7 @@ impl Cluster {
                     }
                 }
             }
-            while let Some(Transmit { to, len }) = node.poll_transmit(self.now, Lane::Stream, buf) {
+            while let Some(Transmit { to, len }) = poll(Lane::Stream, buf) {
                 self.frames.push((*at, to, len));
                 if !(self.cut)(*at, to) && !(self.lost_frame)(to) {
                     self.carried += 1;
@@ -222,8 +238,9 @@ impl Cluster {
     }
 
     fn deliver(&mut self, (lane, from, to, mut packet): Carried) {
-        if let Some(node) = self.nodes.get_mut(&to) {
-            _ = node.handle_packet(self.now, lane, &from, &mut packet);
+        if self.nodes.contains_key(&to) {
+            let result = self.with(to, |node, now| node.handle_packet(now, lane, &from, &mut packet));
+            self.rejected += u64::from(result.is_err());
         }
     }
 }
