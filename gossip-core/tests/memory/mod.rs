@@ -11,8 +11,8 @@ use gossip_core::{Config, ExtraConfig, Identity, Instant, Lane, Node};
 
 use self::net::{Net, SUBJECT, TURNS_PER_SECOND};
 use self::workload::Workload;
-use crate::cluster::id;
 use crate::cluster::lab::packet;
+use crate::cluster::{id, is_lost};
 use crate::size;
 
 const SMALL: usize = 128_000;
@@ -45,24 +45,24 @@ fn pair(memory: usize) -> Net {
 /// Returns the memory that a full member table adds. Thousands of nodes would take too long, so one speaks for them.
 fn full_table(memory: usize) -> usize {
     let mut net = pair(memory);
-    net.meter.peak = 0;
+    net.meter().peak = 0;
     let limit = net.with(SUBJECT, |node, _| node.config().membership.max_members);
-    let before = net.meter.peak;
+    let before = net.meter().peak;
     for addr in 2..2 * limit as u64 {
         let member = Identity::new(id(addr), 1);
         let record = Record { member, incarnation: 1, claim: Claim::Alive, addr, profile: 1 };
         let profile = Profile { member, version: 1, metadata: &[1; 512], hints: b"", zone: b"" };
-        let mut news = packet(net.nodes[1].identity(), true, |w| {
+        let mut news = packet(net.node(1).identity(), true, |w| {
             w.section(tag::UPDATES, |w| w.item(&record)).unwrap();
             w.section(tag::PROFILE, |w| w.item(&profile)).unwrap();
         });
         net.with(SUBJECT, |node, now| node.handle_packet(now, Lane::Datagram, &1, &mut news)).unwrap();
     }
 
-    let described = net.nodes[SUBJECT].members().iter().filter(|member| !member.metadata.is_empty()).count();
+    let described = net.node(SUBJECT).members().iter().filter(|member| !member.metadata.is_empty()).count();
     assert_eq!(described, limit - 2);
-    println!("budget {memory}: {limit} members add {}", net.meter.peak - before);
-    net.meter.peak - before
+    println!("budget {memory}: {limit} members add {}", net.meter().peak - before);
+    net.meter().peak - before
 }
 
 #[test]
@@ -98,13 +98,13 @@ fn a_small_node_that_stops_reading_does_not_stall_a_flood() {
     for _ in 0..40 * TURNS_PER_SECOND {
         let send = |_: &usize| net.with(1, |node, now| node.broadcasts_mut(now).send(b"t", &[7; 1000])).is_ok();
         sent += (sent..MESSAGES).take_while(send).count();
-        net.step(true);
+        net.step();
         if net.delivered[SUBJECT] > 0 {
             net.reads = 0;
         }
     }
     assert_eq!(net.delivered[2..], [MESSAGES; 2]);
-    assert!(net.meter.peak <= SMALL, "{} bytes", net.meter.peak);
+    assert!(net.meter().peak <= SMALL, "{} bytes", net.meter().peak);
 }
 
 #[test]
@@ -144,11 +144,11 @@ fn a_store_that_others_have_filled_takes_own_writes_and_their_deletions() {
     assert!(own > 0 && matches!(set(&mut net, SUBJECT, 2000), Err(KvError::OverBudget { .. })));
     delete(&mut net, SUBJECT, 1000);
     net.run(30);
-    assert_eq!(net.nodes[1].kv().len(), 200 + own - 1, "a refused key stays on the other member");
+    assert_eq!(net.node(1).kv().len(), 200 + own - 1, "a refused key stays on the other member");
 
     (0..200).for_each(|key| delete(&mut net, 1, key));
     net.run(30);
-    assert_eq!(net.nodes[SUBJECT].kv().len(), own - 1);
+    assert_eq!(net.node(SUBJECT).kv().len(), own - 1);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn tombstones_that_all_have_seen_make_room_for_keys() {
         delete(&mut net, SUBJECT, key);
         net.run(1);
     }
-    assert_eq!(net.nodes[1].kv().len(), 0);
+    assert_eq!(net.node(1).kv().len(), 0);
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn a_store_that_was_too_small_catches_up_after_deletions() {
         let mut net = Net::new(3, &Config::lan(), SMALL, seed);
         (1..3).for_each(|at| net.with(at, |node, now| node.join(now, 0)).unwrap());
         net.run(3);
-        net.loss_permille = 50;
+        net.cluster.lost = |number| is_lost(number, 50);
         (0..200).for_each(|key| set(&mut net, 1, key).unwrap());
         set(&mut net, SUBJECT, 1000).unwrap();
         net.run(10);
@@ -177,7 +177,7 @@ fn a_store_that_was_too_small_catches_up_after_deletions() {
         (0..195).for_each(|key| delete(&mut net, 1, key));
         net.run(60);
 
-        for node in &net.nodes {
+        for node in net.cluster.nodes.values() {
             let keys: Vec<_> = node.kv().iter().map(|entry| entry.key).collect();
             assert_eq!(keys, [b"195", b"196", b"197", b"198", b"199"], "seed {seed}");
         }

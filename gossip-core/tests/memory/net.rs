@@ -1,49 +1,26 @@
-//! Nodes in virtual time. The allocations of the first one, the *subject*, are counted.
+//! A cluster whose first node, the *subject*, has a memory budget and may read its events slowly.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gossip_core::broadcast::MessageId;
-use gossip_core::{Config, Event, ExtraConfig, Identity, Instant, Lane, MemberChange, Node};
+use gossip_core::{Config, Event, ExtraConfig, Identity, Instant, MemberChange, Node};
 
-use crate::cluster::{id, is_lost};
+use crate::cluster::meter::{Meter, metered};
+use crate::cluster::{Cluster, id};
 
 pub(super) const SUBJECT: usize = 0;
 /// The time between two turns of a node, and that which a packet travels.
 const TURN: Duration = Duration::from_millis(10);
 pub(super) const TURNS_PER_SECOND: usize = 100;
 
-#[derive(Default)]
-pub(super) struct Meter {
-    held: i64,
-    pub(super) peak: usize,
-}
-
-impl Meter {
-    fn count<T>(&mut self, work: impl FnOnce() -> T) -> T {
-        let mut result = None;
-        let counted = allocation_counter::measure(|| result = Some(work()));
-        self.peak = self.peak.max(self.held as usize + counted.bytes_max as usize);
-        self.held += counted.bytes_current;
-        result.unwrap()
-    }
-}
-
 pub(super) struct Net {
-    pub(super) nodes: Vec<Node<u64>>,
-    pub(super) meter: Meter,
+    pub(super) cluster: Cluster,
     /// Number of events that the subject reads in a turn.
     pub(super) reads: usize,
-    pub(super) loss_permille: u64,
-    /// Bytes to and from the subject.
-    pub(super) traffic: usize,
     /// Number of messages that each node has got.
     pub(super) delivered: Vec<usize>,
     seen_by_subject: BTreeSet<MessageId>,
-    now: Instant,
-    inboxes: Vec<Vec<(Lane, u64, Vec<u8>)>>,
-    packets: u64,
-    buffer: Vec<u8>,
 }
 
 impl Net {
@@ -55,67 +32,43 @@ impl Net {
             node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
             node
         };
-        let mut meter = Meter { held: size_of::<Node<u64>>() as i64, peak: 0 };
-        let mut subject = meter.count(|| create(0));
-        meter.count(|| subject.set_extra(&ExtraConfig::default().with_memory(memory))).unwrap();
-        Self {
-            nodes: [subject].into_iter().chain((1..size as u64).map(create)).collect(),
-            meter,
-            reads: usize::MAX,
-            loss_permille: 0,
-            traffic: 0,
-            delivered: vec![0; size],
-            seen_by_subject: BTreeSet::new(),
-            now: Instant::ZERO,
-            inboxes: vec![Vec::new(); size],
-            packets: 0,
-            buffer: vec![0; 1 << 16],
-        }
+        let mut meter = Meter { held: size_of::<Node<u64>>() as i64, ..Meter::default() };
+        let mut cluster = Cluster::empty();
+        cluster.tick = TURN;
+        cluster.nodes.insert(0, metered(Some(&mut meter), || create(0)));
+        cluster.nodes.extend((1..size as u64).map(|at| (at, create(at))));
+        cluster.unpolled.extend(0..size as u64);
+        cluster.meters.insert(0, meter);
+        cluster.with(0, |node, _| node.set_extra(&ExtraConfig::default().with_memory(memory))).unwrap();
+        Self { cluster, reads: usize::MAX, delivered: vec![0; size], seen_by_subject: BTreeSet::new() }
     }
 
-    /// Calls a node.
+    pub(super) fn node(&self, at: usize) -> &Node<u64> {
+        &self.cluster.nodes[&(at as u64)]
+    }
+
     pub(super) fn with<T>(&mut self, at: usize, call: impl FnOnce(&mut Node<u64>, Instant) -> T) -> T {
-        let work = || call(&mut self.nodes[at], self.now);
-        if at == SUBJECT { self.meter.count(work) } else { work() }
+        self.cluster.with(at as u64, call)
+    }
+
+    pub(super) fn meter(&mut self) -> &mut Meter {
+        self.cluster.meters.get_mut(&(SUBJECT as u64)).unwrap()
+    }
+
+    /// Bytes to and from the subject so far.
+    pub(super) fn traffic(&self) -> usize {
+        let datagrams = self.cluster.bytes.iter().map(|(&(from, to), &len)| (from, to, len as usize));
+        let all = datagrams.chain(self.cluster.frames.iter().copied());
+        all.filter(|&(from, to, _)| [from, to].contains(&(SUBJECT as u64))).map(|(.., len)| len).sum()
     }
 
     pub(super) fn run(&mut self, seconds: usize) {
-        (0..seconds * TURNS_PER_SECOND).for_each(|_| self.step(false));
+        (0..seconds * TURNS_PER_SECOND).for_each(|_| self.step());
     }
 
-    /// Gives a turn to each node that has work. After commands, any node may have some.
-    pub(super) fn step(&mut self, had_commands: bool) {
-        self.now = self.now + TURN;
-        let inboxes = std::mem::replace(&mut self.inboxes, vec![Vec::new(); self.nodes.len()]);
-        for (at, inbox) in inboxes.into_iter().enumerate() {
-            let is_due = self.nodes[at].poll_timeout().is_some_and(|due| due <= self.now);
-            if !is_due && inbox.is_empty() && !had_commands {
-                continue;
-            }
-            for (lane, from, mut packet) in inbox {
-                _ = self.with(at, |node, now| node.handle_packet(now, lane, &from, &mut packet));
-            }
-            self.with(at, Node::handle_timeout);
-            self.transmit(at);
-            self.read_events(at);
-        }
-    }
-
-    fn transmit(&mut self, at: usize) {
-        let mut buffer = std::mem::take(&mut self.buffer);
-        for lane in [Lane::Datagram, Lane::Stream] {
-            while let Some(sent) = self.with(at, |node, now| node.poll_transmit(now, lane, &mut buffer)) {
-                let to = sent.to as usize;
-                self.packets += 1;
-                if at == SUBJECT || to == SUBJECT {
-                    self.traffic += sent.len;
-                }
-                if lane == Lane::Stream || !is_lost(self.packets, self.loss_permille) {
-                    self.inboxes[to].push((lane, at as u64, buffer[..sent.len].to_vec()));
-                }
-            }
-        }
-        self.buffer = buffer;
+    pub(super) fn step(&mut self) {
+        self.cluster.step();
+        (0..self.cluster.nodes.len()).for_each(|at| self.read_events(at));
     }
 
     fn read_events(&mut self, at: usize) {

@@ -7,7 +7,7 @@ use gossip_core::broadcast::SendOptions;
 use gossip_core::kv::{Scope, WriteOptions};
 
 use super::net::{Net, SUBJECT};
-use crate::cluster::id;
+use crate::cluster::{id, is_lost};
 
 const ROUNDS: usize = 6;
 const TURNS_PER_ROUND: usize = 10;
@@ -40,17 +40,17 @@ impl Workload {
             self.encrypt();
         }
         self.join();
-        let joined = self.net.meter.peak;
+        let joined = self.net.meter().peak;
         (0..ROUNDS).for_each(|round| self.flood(round));
 
-        self.net.loss_permille = 0;
+        self.net.cluster.lost = |_| false;
         self.net.run(60);
-        self.net.traffic = 0;
+        let before = self.net.traffic();
         self.net.run(20);
-        let rate = self.net.traffic / 20;
+        let rate = (self.net.traffic() - before) / 20;
+        let peak = self.net.meter().peak;
         let Self { net, memory, published, .. } = &self;
-        let peak = net.meter.peak;
-        let subject = &net.nodes[SUBJECT];
+        let subject = net.node(SUBJECT);
         println!(
             "budget {memory}, seed {seed}: peak {peak} ({joined} in the join), then {rate} B/s; {} members, {} keys; {} of {} messages read",
             subject.members().len(),
@@ -65,8 +65,8 @@ impl Workload {
         let all: usize = published.iter().sum();
         for (at, own) in published.iter().enumerate().skip(1) {
             assert_eq!(net.delivered[at], all - own, "seed {seed}: messages at {at}");
-            assert!(!net.nodes[at].broadcasts().awaits_members(net.nodes[at].config()), "seed {seed}: {at} waits");
-            assert_eq!(net.nodes[at].members().live(), net.nodes.len(), "seed {seed}: members at {at}");
+            assert!(!net.node(at).broadcasts().awaits_members(net.node(at).config()), "seed {seed}: {at} waits");
+            assert_eq!(net.node(at).members().live(), net.cluster.nodes.len(), "seed {seed}: members at {at}");
         }
         peak
     }
@@ -75,13 +75,13 @@ impl Workload {
     fn encrypt(&mut self) {
         use gossip_core::Keyring;
 
-        for at in 0..self.net.nodes.len() {
+        for at in 0..self.net.cluster.nodes.len() {
             self.net.with(at, |node, now| node.set_keyring(now, Keyring::parse(&Keyring::line(&[1; 32])).unwrap()));
         }
     }
 
     fn join(&mut self) {
-        for at in 0..self.net.nodes.len() {
+        for at in 0..self.net.cluster.nodes.len() {
             self.net.with(at, |node, now| node.set_metadata(now, &[1; 512])).unwrap();
             if at > 1 {
                 self.net.with(at, |node, now| node.join(now, 1)).unwrap();
@@ -92,7 +92,7 @@ impl Workload {
         let longest = self.draw_longest();
         let mut written = 0;
         while written < self.memory / 4 {
-            let at = 1 + self.below(self.net.nodes.len() - 1);
+            let at = 1 + self.below(self.net.cluster.nodes.len() - 1);
             written += self.write(at, longest);
         }
         self.net.run(2);
@@ -107,9 +107,9 @@ impl Workload {
             1 | 2 => [0, 3, usize::MAX][self.below(3)],
             _ => 0,
         };
-        self.net.loss_permille = [0, 0, 20][self.below(3)];
+        self.net.cluster.lost = if self.below(3) == 2 { |number| is_lost(number, 20) } else { |_| false };
         let longest = if round == 0 { 16 } else { self.draw_longest() };
-        let senders = 1 + self.below(self.net.nodes.len() - 1);
+        let senders = 1 + self.below(self.net.cluster.nodes.len() - 1);
         let options = if self.below(4) == 0 { SendOptions::new().ordered() } else { SendOptions::new() };
 
         for _ in 0..TURNS_PER_ROUND {
@@ -122,7 +122,7 @@ impl Workload {
                     _ => self.publish(at, options, longest),
                 };
             }
-            self.net.step(true);
+            self.net.step();
         }
         self.net.run(1);
     }
@@ -148,7 +148,7 @@ impl Workload {
     }
 
     fn send_direct(&mut self, at: usize, longest: usize) -> usize {
-        let to = if at == SUBJECT { self.below(self.net.nodes.len()) } else { SUBJECT };
+        let to = if at == SUBJECT { self.below(self.net.cluster.nodes.len()) } else { SUBJECT };
         let len = self.below(longest.min(1 << 16));
         _ = self.net.with(at, |node, now| node.send_to(now, id(to as u64), 0, &self.filler[..len]));
         len + 200
