@@ -5,7 +5,8 @@
 use core::time::Duration;
 
 use gossip_core::broadcast::{BroadcastError, Coverage, Delivery, MessageId, Survey};
-use gossip_core::{Config, Event, Identity, Instant, Lane, Node};
+use gossip_core::wire::{section_sizes, tag};
+use gossip_core::{Config, Event, Identity, Instant, Node};
 
 use crate::cluster::{Cluster, id, is_lost};
 
@@ -93,7 +94,7 @@ fn of_what_keys_are_spread_by_the_application_is_told_nothing() {
         node.kv_mut(now).set(gossip_core::kv::Scope::Shared, &[number], b"v").unwrap();
         now = now + Duration::from_millis(100);
         node.handle_timeout(now);
-        while node.poll_transmit(now, Lane::Datagram, &mut [0; 1200]).is_some() {}
+        while node.poll_transmit(now, gossip_core::Lane::Datagram, &mut [0; 1200]).is_some() {}
         events.extend(std::iter::from_fn(|| node.poll_event()));
     }
     assert_eq!(events.len(), 10, "{events:?}");
@@ -111,33 +112,17 @@ fn a_message_to_random_members_is_asked_for_and_acknowledged_or_told() {
             cluster.node(at).assume(Instant::ZERO, core::iter::once((Identity::new(id(7), 1), 7)));
         }
         let sent = lone.broadcasts_mut(cluster.now).send(b"t", b"x").unwrap();
-        // Packets about links are dropped, because this network cannot carry their questions and answers.
-        let mut buf = [0; 1200];
-        let mut events = Vec::new();
-        for _ in 0..3000 {
-            let now = cluster.now;
-            if lone.poll_timeout().is_some_and(|due| due <= now) {
-                lone.handle_timeout(now);
-            }
-            while let Some(packet) = lone.poll_transmit(now, Lane::Datagram, &mut buf) {
-                let tags: Vec<u8> = gossip_core::wire::section_sizes(&buf[..packet.len]).map(|(tag, _)| tag).collect();
-                let passes = tags.iter().all(|tag| !matches!(*tag, gossip_core::wire::tag::LINK));
-                if passes
-                    && reached
-                    && let Some(node) = cluster.nodes.get_mut(&packet.to)
-                {
-                    _ = node.handle_packet(now, Lane::Datagram, &7, &mut buf[..packet.len]);
-                    let mut answer = [0; 1200];
-                    while let Some(back) = node.poll_transmit(now, Lane::Datagram, &mut answer) {
-                        if back.to == 7 {
-                            _ = lone.handle_packet(now, Lane::Datagram, &packet.to, &mut answer[..back.len]);
-                        }
-                    }
-                }
-            }
-            events.extend(core::iter::from_fn(|| lone.poll_event()));
-            cluster.now = cluster.now + Duration::from_millis(1);
+        cluster.nodes.insert(7, lone);
+        // Without packets about links, the node gets no neighbours.
+        cluster.diverted =
+            |_, from, to, packet| (from == 7 || to == 7) && section_sizes(packet).any(|(kind, _)| kind == tag::LINK);
+        if !reached {
+            cluster.cut = |from, to| from == 7 || to == 7;
         }
+        cluster.run(3);
+
+        let lone = &cluster.nodes[&7];
+        let events = &cluster.events[&7];
         assert_eq!(lone.neighbours().count(), 0);
         let delivery = lone.broadcasts().delivery(sent).unwrap();
         assert_eq!(delivery.pushed, 4);

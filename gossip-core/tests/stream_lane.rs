@@ -154,36 +154,32 @@ fn a_long_direct_message_leaves_at_once_after_a_failed_dial() {
 /// for those that are `lost`. Returns the number of frames that it takes until all have arrived.
 #[cfg(feature = "direct")]
 fn frames_in_slow_stream(pause: core::time::Duration, lost: &[usize]) -> usize {
-    let step = core::time::Duration::from_millis(10);
     let mut cluster = Cluster::joined(2, &with_stream());
     cluster.run(2);
+    cluster.tick = core::time::Duration::from_millis(10);
+    cluster.diverted = |lane, from, _, _| lane == Lane::Stream && from == 1;
     let mut stream = std::collections::VecDeque::new();
-    let mut buf = vec![0; FRAME];
     let mut frames = 0;
     let mut delivers_at = cluster.now + pause;
     for turn in 0..1000 {
-        cluster.now = cluster.now + step;
-        let now = cluster.now;
         if turn < 20 {
-            cluster.node(1).send_to(now, id(2), 0, &[7; 3000]).unwrap();
+            cluster.with(1, |node, now| node.send_to(now, id(2), 0, &[7; 3000])).unwrap();
         }
-        cluster.nodes.values_mut().for_each(|node| node.handle_timeout(now));
-        while let Some(sent) = cluster.node(1).poll_transmit(now, Lane::Stream, &mut buf) {
+        cluster.step();
+        for (_, frame) in cluster.outside.drain(..) {
             if !lost.contains(&frames) {
-                stream.push_back(buf[..sent.len].to_vec());
+                stream.push_back(frame.clone());
             }
-            frames += usize::from(sent.len > 3000);
+            frames += usize::from(frame.len() > 3000);
         }
-        if now >= delivers_at {
-            delivers_at = now + pause;
+        if cluster.now >= delivers_at {
+            delivers_at = cluster.now + pause;
             if let Some(mut frame) = stream.pop_front() {
-                cluster.node(2).handle_packet(now, Lane::Stream, &1, &mut frame).unwrap();
+                cluster.with(2, |node, now| node.handle_packet(now, Lane::Stream, &1, &mut frame)).unwrap();
             }
         }
-        deliver(&mut cluster, 1, Lane::Datagram);
-        deliver(&mut cluster, 2, Lane::Datagram);
-        deliver(&mut cluster, 2, Lane::Stream);
     }
+    assert_eq!(cluster.rejected, 0);
     assert_eq!(cluster.nodes[&1].stats().direct_delivered, 20);
     frames
 }

@@ -40,7 +40,9 @@ pub struct Cluster {
     pub frames: Vec<(u64, u64, usize)>,
     /// Number of datagrams sent to each address.
     pub sent_to: BTreeMap<u64, u64>,
-    /// In a lab, the packets to addresses without a node: receiver, packet.
+    /// Whether a packet with this lane, sender and receiver arrives in `outside` instead.
+    pub diverted: fn(Lane, u64, u64, &[u8]) -> bool,
+    /// Diverted packets, and in a lab those to addresses without a node: receiver, packet.
     pub outside: Vec<(u64, Vec<u8>)>,
     /// In a lab, the packets that reached a node: sender, receiver, packet.
     pub heard: Vec<(u64, u64, Vec<u8>)>,
@@ -97,6 +99,7 @@ impl Cluster {
             lost_frame: |_| false,
             frames: Vec::new(),
             sent_to: BTreeMap::new(),
+            diverted: |_, _, _, _| false,
             outside: Vec::new(),
             heard: Vec::new(),
             rejected: 0,
@@ -238,7 +241,9 @@ impl Cluster {
     }
 
     fn deliver(&mut self, (lane, from, to, mut packet): Carried) {
-        if self.nodes.contains_key(&to) {
+        if (self.diverted)(lane, from, to, &packet) {
+            self.outside.push((to, packet));
+        } else if self.nodes.contains_key(&to) {
             let result = self.with(to, |node, now| node.handle_packet(now, lane, &from, &mut packet));
             self.rejected += u64::from(result.is_err());
         }
