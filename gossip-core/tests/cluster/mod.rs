@@ -177,10 +177,31 @@ impl Cluster {
 
     /// Runs for one tick.
     pub fn step(&mut self) {
+        self.send_due();
+        self.advance();
+    }
+
+    /// Handles the timers that are due, and puts the nodes' packets on their way.
+    pub fn send_due(&mut self) {
         self.handle_timeouts();
         self.transmit(LATENCY);
+    }
+
+    /// Moves the clock by one tick, delivers the packets that have arrived, and collects events.
+    pub fn advance(&mut self) {
         self.now = self.now + self.tick;
-        self.deliver_arrived();
+        let mut waiting = BTreeMap::new();
+        while let Some(first) = self.packets.first_entry().filter(|first| first.key().0 <= self.now) {
+            let (_, _, to, _) = first.get();
+            if self.paused.contains(to) {
+                waiting.insert(*first.key(), first.remove());
+            } else {
+                let packet = first.remove();
+                self.deliver(packet);
+            }
+        }
+        self.packets.append(&mut waiting);
+
         for (at, node) in self.nodes.iter_mut().filter(|(at, _)| !self.unpolled.contains(at)) {
             let events = self.events.entry(*at).or_default();
             events.extend(std::iter::from_fn(|| node.poll_event()));
@@ -224,20 +245,6 @@ impl Cluster {
                 }
             }
         }
-    }
-
-    fn deliver_arrived(&mut self) {
-        let mut waiting = BTreeMap::new();
-        while let Some(first) = self.packets.first_entry().filter(|first| first.key().0 <= self.now) {
-            let (_, _, to, _) = first.get();
-            if self.paused.contains(to) {
-                waiting.insert(*first.key(), first.remove());
-            } else {
-                let packet = first.remove();
-                self.deliver(packet);
-            }
-        }
-        self.packets.append(&mut waiting);
     }
 
     fn deliver(&mut self, (lane, from, to, mut packet): Carried) {

@@ -66,8 +66,10 @@ impl Net {
         (0..seconds * TURNS_PER_SECOND).for_each(|_| self.step());
     }
 
+    /// Reads events last, so that they still take memory while the node sends.
     pub(super) fn step(&mut self) {
-        self.cluster.step();
+        self.cluster.advance();
+        self.cluster.send_due();
         (0..self.cluster.nodes.len()).for_each(|at| self.read_events(at));
     }
 
