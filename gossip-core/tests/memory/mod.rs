@@ -67,7 +67,7 @@ fn full_table(memory: usize) -> usize {
 
 #[test]
 fn a_node_keeps_to_128_kb() {
-    for seed in 1..=size(2, 8) {
+    for seed in 1..=size(2, 12) {
         Workload::new(SMALL, [6, 16, 12][seed as usize % 3], seed).check();
     }
 }
