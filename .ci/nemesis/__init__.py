@@ -11,7 +11,7 @@ The seed fixes the faults but not the timing of the agents, so two runs differ. 
     map     all agents end with the same map, which holds every acknowledged change
 
 Further checks have their own --help: nemesis.rollouts, nemesis.backlog, nemesis.start_and_stop, nemesis.pods,
-nemesis.hosts and nemesis.attrition.
+nemesis.hosts, nemesis.expel and nemesis.attrition.
 
 It needs Linux, Python 3.11, root, `ip` and `nft`. All traffic stays in network namespaces that it creates and deletes.
 Exit codes: 0 if all promises held, 1 after a violation or a run that broke off, 3 if it is skipped.

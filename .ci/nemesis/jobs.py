@@ -1,4 +1,4 @@
-"""The tasks of `nemesis.backlog`: their workers, their histories, and the checker."""
+"""The tasks of `nemesis.backlog` and `nemesis.expel`: their workers, their histories, and the checker."""
 
 import asyncio
 from collections.abc import Iterator
@@ -16,6 +16,8 @@ ENDS = ("done", "cancelled", "failed", "expired", "lost")
 ROUNDING = 0.1
 # Seconds between two listings of an agent's tasks.
 WATCH_INTERVAL = 2
+# A listing has room for this many tasks that a check submits by itself.
+OTHER_TASKS = 100
 
 
 @dataclass(frozen=True)
@@ -138,7 +140,7 @@ class Jobs:
             await asyncio.sleep(WATCH_INTERVAL)
 
     async def read_states(self, agent: Agent) -> None:
-        answer = await agent.get("/v1/tasks", all="true", limit=len(self.tasks) + 1)
+        answer = await agent.get("/v1/tasks", all="true", limit=len(self.tasks) + OTHER_TASKS)
         states = {row["task"]: row["state"] for row in answer.body.get("tasks", [])}
         for task in self.tasks:
             state = states.get(task.id, "missing")

@@ -76,6 +76,12 @@ class Network:
     def lose(self, percent: int) -> None:
         self._set_rules("losses", [f"numgen random mod 100 < {percent} drop"] if percent else [])
 
+    def put_behind_nat(self, host: int) -> None:
+        """Gives the host's packets the router's address and random ports, and lets only answers reach the host."""
+        rule = f"ip saddr {ip_of(host)} snat to 10.61.{host}.1 random"
+        self._at_router("nft", f"table ip nat {{ chain out {{ type nat hook postrouting priority 100; {rule}; }}; }}")
+        self._set_rules(f"hidden{host}", [f"ip daddr {ip_of(host)} ct state != {{ established, related }} drop"])
+
     def start_counting(self, host: int) -> None:
         """Counts all packets but TCP segments without data. The kernel sends those to whoever opens a connection."""
         kinds = ("meta l4proto != tcp", "tcp flags & psh == psh")
