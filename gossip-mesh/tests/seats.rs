@@ -164,8 +164,7 @@ fn roll_out(has_disks: bool, renames: bool) {
             members.push(start(if renames { format!("m{index}") } else { old.name().into() }).await?);
             timeout(2 * S, user.agreed().set("k", "started")).await??;
         }
-        // A seat with a disk gets its grace time.
-        net.sleep(if has_disks && renames { 33 * S } else { 8 * S }).await;
+        net.sleep(8 * S).await;
         assert!(lock.is_held());
         assert_eq!(members.iter().filter(|mesh| votes(mesh)).count(), 3);
         assert!(!has_disks || renames || seats(&user) == before, "seats with disks have moved");

@@ -206,7 +206,7 @@ impl<'a, P: Peer> Plan<'a, P> {
 
         let is_named = self.intent.named().contains(&id);
         let is_overdue = self.dead.contains(&id);
-        let is_awaited = matches!(self.goal, Goal::Fill | Goal::Replace) && !is_overdue;
+        let is_awaited = self.awaits_stopped_seats() && !is_overdue;
         if is_stopping {
             return match self.has_disk(id) {
                 // Fewer seats would tolerate fewer liars.
@@ -225,6 +225,14 @@ impl<'a, P: Peer> Plan<'a, P> {
         }
         let votes = self.retiring.is_none() || self.committee.presence(id) == Presence::Voting;
         if is_live && votes { Standing::Sound } else { Standing::Away }
+    }
+
+    /// A member that arrives with a new disk may be the replacement of a stopped seat, as in a rollout under new names.
+    /// If that seat returns after all, its older disk gets it back.
+    fn awaits_stopped_seats(&self) -> bool {
+        let has_new_disk =
+            self.members.get(self.me).is_some_and(|me| Placement::of(&me).first_generation == Some(me.generation));
+        self.goal == Goal::Replace || self.goal == Goal::Fill && !has_new_disk
     }
 
     fn has_released_seat(&self) -> bool {
