@@ -205,6 +205,20 @@ fn members_that_do_not_know_the_protocol_keep_no_tasks() {
 }
 
 #[test]
+fn a_member_without_an_inbox_for_tasks_is_passed_over() {
+    let mut cluster = Cluster::empty(1);
+    cluster.world.drop_events(0, |_| true);
+    (0..3).for_each(|member| cluster.start(member, 0));
+    cluster.with(0, |_, node, _| node.close_port(gossip_core::reserved::port::TASKS));
+    cluster.run(5 * S);
+    for wait in [15 * S, S] {
+        let job = cluster.submit(1, S);
+        cluster.run(wait);
+        assert!(cluster.jobs[job].kept.is_some());
+    }
+}
+
+#[test]
 fn a_member_that_leaves_hands_its_tasks_over() {
     for seed in 1..=number_of_seeds(3) {
         let mut cluster = Cluster::new(seed, 6, 1);

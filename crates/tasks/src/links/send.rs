@@ -394,7 +394,8 @@ impl Tasks {
             Sent::Part(_) if matches!(failure, Failure::Unsent | Failure::Gone) => (),
             Sent::Part(id) => self.worker.on_part_send_result(id, to, false),
             Sent::Reports(reports) => self.on_reports_undelivered(to, reports, failure),
-            Sent::Hello => self.greeted(to, false),
+            // A node on a bare adapter has no site, and no inbox at this port. It will never return the greeting.
+            Sent::Hello => self.greeted(to, failure == Failure::Refused && !self.cluster.has_site(to)),
             Sent::HelloResponse if failure == Failure::Silent => self.greet_back(to),
             Sent::HelloResponse => self.owe_greeting(to),
             Sent::Want(id) => self.on_fetch_response(to, id),
