@@ -107,6 +107,11 @@ impl Budget {
         self.events.is_some()
     }
 
+    /// Whether the tables have only their least size. That may exceed their share, so they cannot all keep spare capacity.
+    pub(crate) fn is_tight(&self) -> bool {
+        self.rows == MIN_ROWS
+    }
+
     /// Lowers the limit of a table whose entries take about a hundred bytes.
     pub(crate) fn cap(&self, limit: usize) -> usize {
         limit.min(self.rows)

@@ -179,6 +179,8 @@ pub(crate) trait Urgency {
 
 /// Number of urgency ranks.
 const RANKS: usize = 3;
+/// The capacity that a queue gets with its first intent. It is kept, so that single packets allocate nothing.
+const FIRST_CAPACITY: usize = 4;
 
 /// A bounded queue of intents for each lane. The most urgent intent goes first, and the oldest among equals. At the
 /// limit the newest of the least urgent is dropped and counted.
@@ -192,15 +194,25 @@ pub(crate) struct Intents<P, I> {
     /// The number queued for datagrams now, and its peak.
     waiting: usize,
     peak: usize,
+    /// Whether a queue gives the memory of a burst back once it is empty.
+    shrinks: bool,
 }
 
 impl<P, I: Urgency> Intents<P, I> {
     pub(crate) fn new(max: usize) -> Self {
-        Self { datagrams: [const { VecDeque::new() }; RANKS], frames: VecDeque::new(), max, waiting: 0, peak: 0 }
+        Self {
+            datagrams: [const { VecDeque::new() }; RANKS],
+            frames: VecDeque::new(),
+            max,
+            waiting: 0,
+            peak: 0,
+            shrinks: false,
+        }
     }
 
     pub(crate) fn keep_to(&mut self, budget: &Budget) {
         self.max = budget.cap(self.max);
+        self.shrinks = budget.is_tight();
     }
 
     #[inline]
@@ -227,14 +239,19 @@ impl<P, I: Urgency> Intents<P, I> {
 
     #[inline]
     pub(crate) fn pop(&mut self, lane: Lane) -> Option<(Target<P>, I)> {
-        match lane {
-            Lane::Datagram if self.waiting == 0 => None,
+        let queue = match lane {
+            Lane::Datagram if self.waiting == 0 => return None,
             Lane::Datagram => {
                 self.waiting -= 1;
-                self.datagrams.iter_mut().find(|queue| !queue.is_empty())?.pop_front()
+                self.datagrams.iter_mut().find(|queue| !queue.is_empty())?
             }
-            Lane::Stream => self.frames.pop_front(),
+            Lane::Stream => &mut self.frames,
+        };
+        let next = queue.pop_front();
+        if self.shrinks && queue.is_empty() && queue.capacity() > FIRST_CAPACITY {
+            *queue = VecDeque::new();
         }
+        next
     }
 
     /// Like [`Self::pop`], but only for the highest rank.

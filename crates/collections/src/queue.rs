@@ -16,6 +16,11 @@ impl<T> VecDeque<T> {
         Self(Vec::new())
     }
 
+    /// The number of elements that fit without an allocation.
+    pub fn capacity(&self) -> usize {
+        self.0.capacity()
+    }
+
     /// Returns the first element.
     pub fn front(&self) -> Option<&T> {
         self.0.first()

@@ -30,6 +30,7 @@ mod search;
 mod signal;
 
 use alloc::borrow::ToOwned;
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -80,7 +81,7 @@ pub(crate) struct Relay<P> {
     active: bool,
     /// Whether any member was seen to be behind NAT.
     knows_hidden: bool,
-    routes: BTreeMap<MemberIndex, Ways<P>>,
+    routes: BTreeMap<MemberIndex, Box<Ways<P>>>,
     /// Members with an open search.
     searched: Vec<MemberIndex>,
     /// Relays that worked, the last one first. At first it is the contact.

@@ -1,5 +1,6 @@
 //! The way to each member that is not simply reached at its address, and what arriving packets say about that way.
 
+use alloc::boxed::Box;
 use core::time::Duration;
 
 use super::advert::Advert;
@@ -106,22 +107,24 @@ impl<P: Peer> Relay<P> {
         }
         let seen =
             || cx.table.signals.contact_address(member.id).filter(|addr| **addr != cx.table.row(row).addr).cloned();
-        let ways = self.routes.entry(row).or_insert_with(|| Ways {
-            member,
-            route: Route::unknown(),
-            cut_at: Instant::ZERO,
-            told: None,
-            version,
-            seen: seen(),
-            nonce: cx.rng.u64(),
-            asked: Instant::ZERO,
-            proved: None,
-            tested: None,
-            used: cx.now,
-            search: Search::default(),
-            retry: Retry::default(),
-            stream_tests: StreamTests::default(),
-            bucket: Bucket::default(),
+        let ways = self.routes.entry(row).or_insert_with(|| {
+            Box::new(Ways {
+                member,
+                route: Route::unknown(),
+                cut_at: Instant::ZERO,
+                told: None,
+                version,
+                seen: seen(),
+                nonce: cx.rng.u64(),
+                asked: Instant::ZERO,
+                proved: None,
+                tested: None,
+                used: cx.now,
+                search: Search::default(),
+                retry: Retry::default(),
+                stream_tests: StreamTests::default(),
+                bucket: Bucket::default(),
+            })
         });
         if core::mem::replace(&mut ways.version, version) != version && is_about_relays(cx.table, row, ways) {
             (ways.route.via, ways.told, ways.retry) = (None, None, Retry::default());
@@ -131,7 +134,8 @@ impl<P: Peer> Relay<P> {
     }
 
     pub(super) fn known(&self, table: &Table<P>, row: MemberIndex) -> Option<&Ways<P>> {
-        self.routes.get(&row).filter(|ways| table.live_row(row).is_some_and(|row| row.member == ways.member))
+        let ways = self.routes.get(&row)?;
+        (table.live_row(row)?.member == ways.member).then_some(ways)
     }
 
     /// Whether a member says that it is reached through relays.

@@ -32,7 +32,7 @@ impl Log {
     /// A later generation becomes the latest. For an earlier one the result is `None` if it is closed, or if there is no
     /// room for its record.
     pub(super) fn other_generation(&mut self, now: Instant, keeping: &Keeping, of: Identity) -> Option<&mut Origin> {
-        let latest = self.origins.get_mut(&of.id)?;
+        let latest = self.origins.get_mut(&of.id)?.as_mut();
         let has_room = latest.former.len() < MAX_FORMER_PER_ORIGIN && self.former.count < keeping.max_origins;
 
         if of.generation < latest.generation {

@@ -9,6 +9,7 @@ mod overdue;
 pub(super) mod retained;
 mod schedule;
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::Bound;
 use core::time::Duration;
@@ -35,7 +36,8 @@ use crate::wire::{Item as _, Writer};
 #[derive(Debug)]
 pub(crate) struct Log {
     /// The record of each origin's latest generation.
-    origins: BTreeMap<NodeId, Origin>,
+    /// The records are boxed, because about half of a tree's places are empty.
+    origins: BTreeMap<NodeId, Box<Origin>>,
     former: FormerGenerations,
     pub(crate) history: History,
     pub(crate) retained: Retained,
@@ -309,11 +311,11 @@ impl Log {
             }
             made_room.or(known.then_some(()))?;
         }
-        let latest = self.origins.entry(of.id).or_insert_with(|| self.heads.new_record(now, of));
+        let latest = self.origins.entry(of.id).or_insert_with(|| Box::new(self.heads.new_record(now, of)));
         if latest.generation != of.generation {
             return self.other_generation(now, keeping, of);
         }
-        self.origins.get_mut(&of.id)
+        self.origins.get_mut(&of.id).map(Box::as_mut)
     }
 
     /// Makes room for another origin. Forgets the one silent longest, out of a few that have nothing in the history.
@@ -381,7 +383,7 @@ impl Log {
     pub(crate) fn digest_from(&self, start: Option<Identity>) -> impl Iterator<Item = Announcement> {
         let origins = self.origins.range(start.map_or(NodeId::from_bytes([0; 16]), |start| start.id)..);
         let entries = origins.flat_map(|(id, latest)| {
-            let records = latest.former.iter().filter(|record| record.has_application_messages).chain([latest]);
+            let records = latest.former.iter().filter(|record| record.has_application_messages).chain([&**latest]);
             records.filter(|record| record.has_messages_to_announce()).map(|record| record.announcement(*id))
         });
         entries.filter(move |entry| Some(entry.origin) >= start)

@@ -5,6 +5,7 @@
 //! head    id 16 | generation 8 | first: number 8, time 8 | last: the same | quiet through 8 | accounted through 8
 //! ```
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use gossip_collections::BTreeMap;
@@ -28,7 +29,7 @@ impl Heads {
     }
 
     /// Writes the heads. A member that was always alone writes nothing.
-    pub(crate) fn put(&self, wall: (Instant, u64), records: &BTreeMap<NodeId, Origin>, out: &mut Vec<u8>) {
+    pub(crate) fn put(&self, wall: (Instant, u64), records: &BTreeMap<NodeId, Box<Origin>>, out: &mut Vec<u8>) {
         if self.owed_since == Millis::MAX {
             return;
         }

@@ -1,5 +1,6 @@
 //! The heads of all members, and of the ended runs that have published last.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -147,7 +148,7 @@ impl Heads {
         now: Instant,
         me: NodeId,
         history: Duration,
-        records: &mut BTreeMap<NodeId, Origin>,
+        records: &mut BTreeMap<NodeId, Box<Origin>>,
         mut report: impl FnMut(Identity, (u64, u64, u64)),
     ) -> bool {
         let mut has_new_holes = false;
