@@ -161,6 +161,10 @@ nemesis_plain() {
 
 nemesis_secure() {
     nemesis --secure
+    # An expulsion among eight members takes two minutes.
+    $long || return 0
+    build_tests
+    in_namespaces nemesis.expel --adapter "$target/debug/examples/invited"
 }
 
 nemesis_rollouts() {

@@ -17,7 +17,7 @@ build_demo() {
 # Prints the options of clippy for each set of features.
 feature_sets() {
     printf -- '-p gossip-core --all-targets --features=%s\n' "" std serde fast broadcast coordinates direct kv values \
-        reports broadcast,kv broadcast,direct,kv,std,serde sealed identities
+        reports broadcast,kv broadcast,direct,kv,std,serde sealed identities access
     printf -- '-p gossip-crdt --all-targets --features=%s\n' "" fast values
     printf -- '-p gossip-mesh --features=%s\n' "" tokio smol libp2p tokio,{committee,data-dir,encryption,serde,tasks,testing}
     printf -- '-p gossip-cli --features=%s\n' "" mcp sim top
@@ -51,7 +51,7 @@ systems_no_std() {
 systems_oldest_rust() {
     local folder check
     folder=$(realpath -m "$target")/oldest
-    check=(check --locked -q -p gossip-core -p gossip-tasks --features gossip-core/identities --target-dir "$folder")
+    check=(check --locked -q -p gossip-core -p gossip-tasks --features 'gossip-core/access gossip-core/identities' --target-dir "$folder")
     if rustup run 1.85 rustc --version 2> /dev/null; then
         rustup run 1.85 cargo "${check[@]}"
     elif [ -x "$folder/rust/bin/cargo" ] || micromamba create -qy -p "$folder/rust" -c conda-forge rust=1.85; then
