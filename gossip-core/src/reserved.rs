@@ -22,8 +22,8 @@ pub mod key {
     pub const WORK: &[u8] = b"work";
     /// Own key with a member's opinions on workers. Lists and watches of keys leave it out.
     pub const OPINIONS: &[u8] = b"_gossip/opinions";
-    /// Own key that shows by which invite a member has come. Lists and watches of keys leave it out.
-    pub const ACCESS: &[u8] = b"_gossip/access";
+    /// Prefix of the own keys that show by which invites a member has come. Lists and watches of keys leave them out.
+    pub const ACCESS: &[u8] = b"_gossip/access/";
     /// Own key with a member's agent card.
     pub const CARD: &[u8] = b"card";
     /// Prefix of the own keys with a member's contributions to aggregates.
@@ -32,7 +32,7 @@ pub mod key {
     /// Whether members write a key for themselves. Lists and watches leave it out.
     #[doc(hidden)]
     pub fn is_internal(is_shared: bool, name: &[u8]) -> bool {
-        if is_shared { name == COMMITTEE } else { matches!(name, OPINIONS | ACCESS) }
+        if is_shared { name == COMMITTEE } else { name == OPINIONS || name.starts_with(ACCESS) }
     }
 }
 

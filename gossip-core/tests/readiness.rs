@@ -64,3 +64,17 @@ fn a_node_gets_ready_in_a_cluster_with_more_writers_than_it_can_hold() {
     await_ready(&mut cluster, 7);
     assert_ne!(cluster.node(7).stats().kv_dropped, 0);
 }
+
+#[test]
+#[cfg(feature = "access")]
+#[should_panic(expected = "the node is not ready")]
+fn the_only_contact_is_not_ready_without_the_key() {
+    let admin = gossip_core::access::Admin::new(gossip_core::KeyPair::new(&[1; 32]), "");
+    let mut cluster = Cluster::joined(1, &Config::lan());
+    cluster.with(1, |node, now| node.set_access(now, &admin.found(&[2; 32], &[3; 32], 0), None)).unwrap();
+    let invite = admin.invite(&cluster.node(1).access_view().unwrap(), None, &[4; 32]).unwrap();
+
+    cluster.start(1, 2, Config::lan());
+    cluster.with(1, |node, now| node.set_access(now, &invite, None)).unwrap();
+    await_ready(&mut cluster, 1);
+}

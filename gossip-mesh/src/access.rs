@@ -118,9 +118,9 @@ pub fn access_error(error: AccessError) -> Error {
     match error {
         AccessError::NoInvite => Error::invalid(error).hint(crate::invite::HINT),
         AccessError::DamagedInvite => Error::invalid(error).hint("copy the whole line again"),
-        AccessError::NoAdmin => {
-            Error::invalid(error).hint("`gossip invite --adopt --admin FILE` gives a cluster an admin")
-        }
+        AccessError::NoAdmin => Error::invalid(error).hint(
+            "reload this member with an admin's invite; `gossip invite --adopt --admin FILE` makes the first one",
+        ),
         AccessError::OtherAdmin => Error::invalid(error).hint("use the file that the founding invite was made with"),
         AccessError::OwnMember => Error::invalid(error).hint("run the command at a member that stays"),
         AccessError::NoKey => Error::new(ErrorKind::Busy, error).hint("use another member"),

@@ -66,7 +66,7 @@ impl Start {
 
     pub(crate) fn is_encrypted(&self) -> bool {
         #[cfg(feature = "encryption")]
-        return self.wishes.secrets.keyring.is_some();
+        return self.wishes.secrets.keyring.is_some() || self.wishes.secrets.invite.is_some();
         #[cfg(not(feature = "encryption"))]
         false
     }

@@ -86,6 +86,28 @@ class AccessTest(Case):
             with mock.patch.dict(os.environ, GOSSIP_INVITE=invite):
                 self.assertEqual(environment_of_jobs().get("GOSSIP_INVITE"), passed)
 
+    async def test_an_expulsion_closes_the_invite_of_an_earlier_machine_of_that_name(self) -> None:
+        a, _ = await self.found()
+        invites = [await self.gossip(a, "invite --admin admin.key") for _ in range(2)]
+        for number, invite in enumerate(invites):
+            await (await self.join("laptop", invite)).close()
+            (self.folder / "laptop").rename(self.folder / f"laptop-{number}")
+        changed = json.loads(await self.gossip(a, "expel laptop --admin admin.key --json"))
+        with self.assertRaisesRegex(InvalidInput, "the invite is closed"):
+            await self.join("laptop", invites[0])
+        self.assertEqual(len(changed["closed"]), 2)
+
+    async def test_revoke_refuses_mistakes_and_closes_unused_invites(self) -> None:
+        a, _ = await self.found()
+        foreign = await self.gossip(None, "invite --new 127.0.0.1 --admin other.key")
+        self.assertIn("another admin", await self.gossip(a, f"revoke {foreign} --admin admin.key", 2))
+        self.assertIn("no member is known", await self.gossip(a, f"revoke {'7' * 32} --admin admin.key", 2))
+
+        unused = await self.gossip(a, "invite --admin admin.key")
+        await self.join("b", await self.gossip(a, "revoke --every-invite --admin admin.key"))
+        with self.assertRaisesRegex(InvalidInput, "the invite is closed"):
+            await self.join("c", unused)
+
     async def test_an_admin_adopts_a_running_cluster_and_is_replaced(self) -> None:
         a = await self.member("a", data_dir=self.folder / "a", args=[])
         file = self.folder / "mesh.invite"

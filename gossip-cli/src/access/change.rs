@@ -38,13 +38,13 @@ pub(crate) async fn expel(args: ExpelArgs, socket: Option<PathBuf>, json: bool) 
 }
 
 pub(crate) async fn revoke(args: RevokeArgs, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
-    let invite = invite_id(&args.invite)?;
     let client = Client::new(socket::find(socket)?);
     let present = with_cards(&client).await?;
-    if !present.view.invites().contains_key(&invite) {
-        output::note(&format!("no member is known to have come by the invite {invite}"));
-    }
-    run(&client, present, &args.admin, Change::Revoke { invite, all: args.all }, json).await
+    let change = match &args.invite {
+        Some(named) => Change::Revoke { invite: find_invite(&present, &args.admin, named)?, all: args.all },
+        None => Change::RevokeAll,
+    };
+    run(&client, present, &args.admin, change, json).await
 }
 
 async fn with_cards(client: &Client) -> Result<Present, Failure> {
@@ -58,14 +58,27 @@ async fn with_cards(client: &Client) -> Result<Present, Failure> {
     Present::of(client).await
 }
 
-fn invite_id(text: &str) -> Result<InviteId, Failure> {
-    if let Ok(id) = text.parse() {
+/// Finds an invite by its id, its text or its file. A mistake must not pass for a closed invite.
+fn find_invite(present: &Present, args: &AdminArgs, named: &str) -> Result<InviteId, Failure> {
+    if let Ok(id) = named.parse() {
+        if !present.view.invites().contains_key(&id) && !args.force {
+            return Err(Failure::input(format!("no member is known to have come by the invite {id}"))
+                .hint("compare the id with `gossip invites`; for an unused invite, give its file or add --force"));
+        }
         return Ok(id);
     }
-    let invite = Invite::parse(text).or_else(|_| Invite::read(Path::new(text))).map_err(failure)?;
-    let plain =
-        || Failure::input("this invite has no admin").hint("`gossip rotate --admin FILE` ends all such invites");
-    invite.ticket.map(|ticket| ticket.id()).ok_or_else(plain)
+
+    let hint = "give the invite's file, or its whole id from `gossip invites`; send the output to another file";
+    let invite = Invite::parse(named).or_else(|_| Invite::read(Path::new(named)));
+    let Some(ticket) = invite.map_err(|error| failure(error).hint(hint))?.ticket else {
+        return Err(
+            Failure::input("this invite has no admin").hint("`gossip rotate --admin FILE` ends all such invites")
+        );
+    };
+    if !present.admin(&args.admin)?.has_signed(&ticket) {
+        return Err(Failure::input("another admin has made this invite").hint("check both files, and the agent"));
+    }
+    Ok(ticket.id())
 }
 
 fn admitted(present: &Present) -> impl Iterator<Item = &InvitedMember> {
@@ -103,7 +116,12 @@ async fn run(client: &Client, before: Present, args: &AdminArgs, change: Change,
     }
     crate::invite::close_output_to_others()?;
     let expelled: BTreeSet<String> = grant.expelled().map(|id| id.to_string()).collect();
-    announce(&before, &grant, &expelled);
+    let closed: BTreeSet<String> = grant.closed().map(|id| id.to_string()).collect();
+    let closes_all = grant.closes_all();
+    if closes_all && change != Change::RevokeAll {
+        output::warn("the member's invite is not known, so all invites are closed");
+    }
+    announce(&before, &closed, &expelled);
     seat::warn_if_needed(client, &expelled).await;
 
     let (after, behind) = spread(client, &admin, change, grant).await?;
@@ -113,13 +131,21 @@ async fn run(client: &Client, before: Present, args: &AdminArgs, change: Change,
     let invite = invite.map(|invite| invite.invite);
 
     if json {
-        let number = after.access.number;
-        output::json(
-            &serde_json::json!({ "number": number, "expelled": expelled, "absent": absent, "behind": behind, "invite": invite }),
-        )?;
+        output::json(&serde_json::json!({
+            "number": after.access.number,
+            "expelled": expelled,
+            "closed": closed,
+            "closes_all": closes_all,
+            "absent": absent,
+            "behind": behind,
+            "invite": invite,
+        }))?;
     } else {
         if !absent.is_empty() {
-            output::note(&format!("these members get the key when they return: {}", Vec::from_iter(absent).join(", ")));
+            let names = Vec::from_iter(absent).join(", ");
+            output::note(&format!(
+                "these members get the key when they return with their data or an open invite: {names}"
+            ));
         }
         invite.iter().try_for_each(|invite| output::line(invite))?;
     }
@@ -135,11 +161,7 @@ async fn run(client: &Client, before: Present, args: &AdminArgs, change: Change,
 }
 
 /// Names the members of each invite that a change closes.
-fn announce(before: &Present, grant: &Grant, expelled: &BTreeSet<String>) {
-    if grant.closes_all() {
-        output::warn("the member's invite is not known, so all invites are closed");
-    }
-    let closed: BTreeSet<String> = grant.closed().map(|id| id.to_string()).collect();
+fn announce(before: &Present, closed: &BTreeSet<String>, expelled: &BTreeSet<String>) {
     for invite in before.access.invites.iter().filter(|invite| closed.contains(&invite.id)) {
         output::note(&format!("closing the invite {}", invite.id));
         for (is_expelled, fate) in [(true, "expelled"), (false, "these came by it, and stay")] {

@@ -41,7 +41,7 @@ impl Present {
 
     fn new_invite(&self, admin: &Admin, lifetime: Option<Duration>) -> Result<Invite, Failure> {
         let expires_ms = lifetime.map(|lifetime| unix_ms().saturating_add(millis(lifetime)));
-        let mut invite = Invite::from(admin.invite(&self.view, expires_ms, &*random()?).map_err(refused)?);
+        let mut invite = with_note(admin.invite(&self.view, expires_ms, &*random()?).map_err(refused)?);
         invite.contacts.clone_from(&self.access.contacts);
         Ok(invite)
     }
@@ -63,10 +63,16 @@ pub(crate) async fn invite(admin: &Path, args: &InviteArgs, socket: Option<PathB
     if !args.contacts.is_empty() {
         invite.contacts.clone_from(&args.contacts);
     }
-    if let Some(ticket) = &invite.ticket {
-        output::note(&format!("the id of this invite is {}", ticket.id()));
-    }
     Ok(invite)
+}
+
+/// Tells the id of a new invite. Nobody keeps a record of it until it is used.
+fn with_note(invite: impl Into<Invite>) -> Invite {
+    let invite = invite.into();
+    if let Some(ticket) = &invite.ticket {
+        output::note(&format!("the id of the new invite is {}", ticket.id()));
+    }
+    invite
 }
 
 fn found(admin: &Path, cluster: &str, key: &[u8; 32]) -> Result<Invite, Failure> {
@@ -76,7 +82,7 @@ fn found(admin: &Path, cluster: &str, key: &[u8; 32]) -> Result<Invite, Failure>
     }
     let line = secret::create(admin, secret::Kind::Identity, KeyPair::line)?;
     let key_pair = KeyPair::parse(&line).map_err(Failure::failed)?;
-    Ok(Admin::new(key_pair, cluster).found(key, &*random()?, unix_ms()).into())
+    Ok(with_note(Admin::new(key_pair, cluster).found(key, &*random()?, unix_ms())))
 }
 
 async fn adopt(admin: &Path, client: &Client) -> Result<Invite, Failure> {

@@ -56,7 +56,10 @@ pub(super) async fn reload_invite(mesh: &Mesh, invite: Option<&Invite>) -> Resul
             mesh.set_invite(invite).await.map_err(crate::mesh_error::failure)?;
             return Ok(Some(Change::of_file("invite")));
         }
-        None if present.is_some() => tracing::warn!("the invite has no admin, so it takes effect only at a restart"),
+        None if present.is_some() => {
+            return Err(Failure::input("the invite has no admin, so a restart would cut this member off")
+                .hint("give it an invite of `gossip invite --admin FILE`"));
+        }
         _ => {}
     }
     Ok(None)

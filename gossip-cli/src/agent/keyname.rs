@@ -65,9 +65,9 @@ impl Shown {
 /// Number of keys without those that lists leave out: the committee's, and the internal own keys of known members.
 pub(crate) fn count_shown(node: &gossip_core::Node<std::net::SocketAddr>) -> usize {
     use gossip_core::reserved::key::{ACCESS, COMMITTEE, OPINIONS};
-    let internal_keys =
-        |id| [OPINIONS, ACCESS].into_iter().filter(move |key| node.kv().key(Scope::Own(id), key).is_some());
-    let own = node.members().iter().flat_map(|member| internal_keys(member.id)).count();
+    let count_internal =
+        |scope| usize::from(node.kv().key(scope, OPINIONS).is_some()) + node.kv().keys(Some(scope), ACCESS).count();
+    let own: usize = node.members().iter().map(|member| count_internal(Scope::Own(member.id))).sum();
     let shared = usize::from(node.kv().key(Scope::Shared, COMMITTEE).is_some());
     node.kv().len().saturating_sub(own + shared)
 }

@@ -114,7 +114,8 @@ pub(super) fn read_keyring(args: &AgentArgs, settings: &Settings) -> Result<Opti
                 .hint("remove that line once `gossip keyring` shows no member that needs it"),
             None if keyring.is_some() => Failure::input("--sealed-only: the invite has the line `unsealed`")
                 .hint("get a new invite once the keyrings of the members no longer have that line"),
-            None => Failure::input("--sealed-only needs --keyring FILE").hint("`gossip keygen FILE` creates a keyring"),
+            None => Failure::input("--sealed-only needs --keyring FILE")
+                .hint("or give --invite-file FILE; `gossip keygen FILE` creates a keyring"),
         });
     }
     Ok(keyring)

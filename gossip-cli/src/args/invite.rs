@@ -47,7 +47,7 @@ pub(crate) struct AdminArgs {
     /// The admin's key pair, from `gossip invite --new` or `--adopt`
     #[arg(long, value_name = "FILE")]
     pub(crate) admin: PathBuf,
-    /// Go on although that shuts out live members which have no invite of this admin
+    /// Go on although that shuts out live members which have no invite of this admin, or closes an unknown id
     #[arg(long)]
     pub(crate) force: bool,
 }
@@ -72,7 +72,11 @@ pub(crate) struct ExpelArgs {
 )]
 pub(crate) struct RevokeArgs {
     /// The invite's file, or its id from `gossip invites`
-    pub(crate) invite: String,
+    #[arg(required_unless_present = "every_invite")]
+    pub(crate) invite: Option<String>,
+    /// Close all invites so far, also unused and forgotten ones. All members stay
+    #[arg(long, conflicts_with_all = ["invite", "all"])]
+    every_invite: bool,
     /// Also expel the members that came by it
     #[arg(long)]
     pub(crate) all: bool,

@@ -100,7 +100,7 @@ pub(crate) enum Command {
     },
     /// Print the secret string with which a new member joins
     Invite(InviteArgs),
-    /// List the admin's invites, and the members that came by each
+    /// List the admin's used invites, and the members that came by each
     #[command(after_help = "Examples:\n  gossip invites")]
     Invites,
     /// Shut a member out of the cluster

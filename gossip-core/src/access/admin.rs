@@ -25,6 +25,8 @@ pub enum Change {
         /// Whether its members are expelled.
         all: bool,
     },
+    /// Closes all invites so far, also those that nobody has used. All members stay.
+    RevokeAll,
     /// Shuts a member out, and closes its invite. If that is not known, it closes all invites.
     Expel {
         /// The member.
@@ -66,6 +68,11 @@ impl Admin {
         self.check(view)?;
         let expires = expires_ms.map_or(0, |ms| unix_seconds(ms.saturating_add(999)).max(1));
         Ok(self.invite_with(self.ticket(view.number(), expires, random)))
+    }
+
+    /// Whether this admin has made an invite.
+    pub fn has_signed(&self, ticket: &Ticket) -> bool {
+        self.realm.is_signed(self.realm.admin, Purpose::Invite, &ticket.terms.encode(), &ticket.by_admin)
     }
 
     fn ticket(&self, number: u32, expires: u32, secret: &[u8; 32]) -> Ticket {
@@ -148,6 +155,7 @@ fn apply(body: &mut Body, change: Change, number: u32) -> BTreeSet<NodeId> {
     };
     let (mut expelled, mut closed, takes_all) = match change {
         Change::Rotate => return BTreeSet::new(),
+        Change::RevokeAll => (BTreeSet::new(), BTreeSet::new(), false),
         Change::Revoke { invite, all } => (BTreeSet::new(), [invite].into(), all),
         Change::Expel { member, all } => ([member].into(), invites_of(&[member].into()), all),
     };

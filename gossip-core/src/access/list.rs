@@ -206,9 +206,13 @@ impl Grant {
     /// # Errors
     /// [`AccessError::Damaged`].
     pub fn decode(bytes: &[u8]) -> Result<Self, AccessError> {
-        let (key, list) = bytes.split_first_chunk().ok_or(AccessError::Damaged)?;
-        let list = List::read(&mut Cursor::new(list)).filter(|list| list.head.key == key_hash(key));
-        Ok(Self { list: list.ok_or(AccessError::Damaged)?, key: Secret::new(*key) })
+        Self::read(&mut Cursor::new(bytes)).ok_or(AccessError::Damaged)
+    }
+
+    pub(super) fn read(rest: &mut Cursor<'_>) -> Option<Self> {
+        let key = Secret::new(rest.array()?);
+        let list = List::read(rest).filter(|list| list.head.key == key_hash(&key))?;
+        Some(Self { list, key })
     }
 }
 

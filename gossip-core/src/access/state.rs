@@ -1,5 +1,6 @@
 //! The state of a node whose cluster has an admin, and the rule by which it takes a list.
 
+use alloc::string::ToString as _;
 use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
@@ -9,18 +10,18 @@ use rand_core::SeedableRng as _;
 use zeroize::Zeroizing;
 
 use super::card::Card;
-use super::crypto::{OneTimeKey, Realm, Secret, draw_secret, hash};
+use super::crypto::{OneTimeKey, Realm, Secret, draw_secret};
 use super::exchange::Exchange;
 use super::list::{Grant, List};
+use super::saved::{self, Record};
 use super::{AccessError, Invite, InviteId, Refusal, View, unix_seconds};
 use crate::identity::{Identity, NodeId};
 use crate::peer::Peer;
+use crate::reserved::key::ACCESS;
 use crate::seal::cipher::Key;
 use crate::seal::{KeyPair, Keyring};
 use crate::time::Instant;
 
-/// The first bytes of the saved state, with its format.
-const MAGIC: &[u8] = b"gossip-access-1\n";
 /// Maximum number of rival lists that are kept for a merge.
 const MAX_RIVALS: usize = 4;
 /// Maximum time for which a starting node asks whether its key is outdated, before it uses that key.
@@ -63,6 +64,8 @@ pub(crate) struct Access<P> {
     pub(super) card: Card,
     /// The list and its key, and the key under which the list travels.
     pub(super) held: Option<(Grant, Key)>,
+    /// The state under another admin. It is kept until the key changes, in case the new invite was a mistake.
+    former: Option<Record>,
     pub(super) rivals: Vec<List>,
     pub(super) refusal: Option<Refusal>,
     pub(super) phase: Phase,
@@ -82,8 +85,11 @@ impl<P: Peer> Access<P> {
     ) -> Result<Self, AccessError> {
         let (realm, ticket, first) = invite.verify()?;
         let mut rng = ChaCha20Rng::from_seed(seed);
-        let (secret, grant) =
-            restore(&realm, saved.unwrap_or_default())?.unwrap_or_else(|| (draw_secret(&mut rng), None));
+        let records = saved::decode(saved.unwrap_or_default())?;
+        let own = records.iter().find(|record| record.realm == realm.digest());
+        let former = records.iter().find(|record| record.realm != realm.digest()).cloned();
+        let secret = own.map_or_else(|| draw_secret(&mut rng), |record| record.secret.clone());
+        let grant = own.map(|record| record.grant.clone());
         let mut access = Self {
             door_key: realm.door_key(),
             card: ticket.card(&realm, KeyPair::new(&secret).id(), me, saved.is_some()),
@@ -92,6 +98,7 @@ impl<P: Peer> Access<P> {
             held: None,
             rivals: Vec::new(),
             refusal: None,
+            former,
             realm,
             secret,
             rng,
@@ -131,6 +138,9 @@ impl<P: Peer> Access<P> {
             return false;
         }
         let list_key = self.realm.list_key(&grant.key);
+        if self.is_running() && self.has_key() {
+            self.former = None;
+        }
         self.held = Some((grant, list_key));
         true
     }
@@ -164,9 +174,13 @@ impl<P: Peer> Access<P> {
         Keyring::from_keys([Some(&*key)]).unwrap_or_default()
     }
 
-    /// The own card, and the time for which the key-value store keeps it.
-    pub(crate) fn card(&self) -> (Vec<u8>, Duration) {
-        (self.card.encode(), Duration::from_secs(self.card.entry.lifetime().into()))
+    /// The name of the own card in the key-value store, the card, and the time for which the store keeps it.
+    ///
+    /// Each invite has its own name. So an expulsion also finds the invite of an earlier machine with this member's id.
+    pub(crate) fn card(&self) -> (Vec<u8>, Vec<u8>, Duration) {
+        let entry = self.card.entry;
+        let name = [ACCESS, entry.invite.id.to_string().as_bytes()].concat();
+        (name, self.card.encode(), Duration::from_secs(entry.lifetime().into()))
     }
 
     pub(crate) fn expelled(&self) -> &[Identity] {
@@ -192,7 +206,7 @@ impl<P: Peer> Access<P> {
         members: Vec<Identity>,
         max_members: usize,
     ) -> Result<View, AccessError> {
-        cards.retain(|card| card.names_admin(&self.realm) && card.member() != self.card.member());
+        cards.retain(|card| card.names_admin(&self.realm) && *card != self.card);
         Ok(View {
             cluster: self.realm.cluster.clone(),
             list: self.list().ok_or(AccessError::NoKey)?.clone(),
@@ -206,23 +220,10 @@ impl<P: Peer> Access<P> {
 
     /// `None` until the node has a list. So a wrong invite replaces no saved state.
     pub(crate) fn save(&self) -> Option<Zeroizing<Vec<u8>>> {
-        let grant = self.held.as_ref()?.0.expose();
-        let content = [&self.realm.digest()[..], &self.secret[..], &grant[..]];
-        Some(Zeroizing::new([&[MAGIC, &hash(&content)][..], &content].concat().concat()))
+        let (grant, _) = self.held.as_ref()?;
+        let own = Record { realm: self.realm.digest(), secret: self.secret.clone(), grant: grant.clone() };
+        Some(saved::encode(core::iter::once(&own).chain(&self.former)))
     }
-}
-
-/// Reads the saved secret and list. `None` if there are no bytes, or they are from the time of another admin.
-fn restore(realm: &Realm, saved: &[u8]) -> Result<Option<(Secret, Option<Grant>)>, AccessError> {
-    if saved.is_empty() {
-        return Ok(None);
-    }
-    let checked =
-        saved.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk).filter(|(sum, rest)| hash(&[rest]) == **sum);
-    let (_, content) = checked.ok_or(AccessError::Damaged)?;
-    let Some(content) = content.strip_prefix(&realm.digest()) else { return Ok(None) };
-    let (secret, grant) = content.split_first_chunk().ok_or(AccessError::Damaged)?;
-    Ok(Some((Secret::new(*secret), Some(Grant::decode(grant)?))))
 }
 
 impl<P> fmt::Debug for Access<P> {

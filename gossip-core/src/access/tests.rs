@@ -281,6 +281,22 @@ fn changed_invites_and_saved_bytes_are_refused() {
 }
 
 #[test]
+fn a_start_with_the_invite_of_another_admin_keeps_the_saved_access() {
+    let mut a = member("a", &founding());
+    change(&mut a, &[], Change::Rotate);
+    let restart = |before: &Member, invite: &Invite| {
+        Member::new(NOW, a.card.member(), invite, Some(&before.save().unwrap()), [0; 32], true).unwrap()
+    };
+    let wrong = Admin::new(KeyPair::new(&[9; 32]), "test").found(&[4; 32], &[5; 32], TODAY);
+    let mistaken = restart(&restart(&a, &wrong), &wrong);
+    let mut corrected = restart(&mistaken, &founding());
+    assert!(share_key(&a, &corrected) && corrected.card == a.card);
+
+    change(&mut corrected, &[], Change::Rotate);
+    assert_eq!(saved::decode(&corrected.save().unwrap()).unwrap().len(), 1);
+}
+
+#[test]
 fn endless_churn_leaves_the_list_bounded_and_reopens_nothing() {
     let [mut a, mut away] = ["a", "away"].map(|name| member(name, &founding()));
     let first = invite(&a, 0, None);

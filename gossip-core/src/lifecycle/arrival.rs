@@ -127,6 +127,8 @@ impl Arrival {
     pub(super) fn advance<P: Peer>(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, now: Instant) {
         match self.step {
             Step::Done => {}
+            #[cfg(feature = "access")]
+            _ if node.awaits_key() => self.check_at = Some(now + node.config().membership.probe_timeout),
             _ if node.members().live() <= 1 => self.wait_alone(node, contacts, now),
             Step::Meeting => {
                 self.step = Step::Copying(Copying {

@@ -72,6 +72,11 @@ impl<P: Peer> Node<P> {
         Some(self.access.as_ref()?.state.status(self.date().unwrap_or(0)))
     }
 
+    /// Whether the node may use no key yet, because it has none or is still asking for a newer one.
+    pub(crate) fn awaits_key(&self) -> bool {
+        self.access.as_ref().is_some_and(|access| !access.state.is_running())
+    }
+
     /// The members that the last change has expelled, each with its last known generation.
     pub fn expelled(&self) -> &[Identity] {
         self.access.as_ref().map_or(&[], |access| access.state.expelled())
@@ -84,7 +89,7 @@ impl<P: Peer> Node<P> {
     pub fn access_view(&self) -> Result<View, AccessError> {
         let access = self.access.as_ref().ok_or(AccessError::NoAdmin)?;
         let own_keys = self.kv().keys_after(None, b"", (Scope::Own(NodeId::from_bytes([0; 16])), b""));
-        let cards = own_keys.filter(|held| held.key() == ACCESS).filter_map(|held| {
+        let cards = own_keys.filter(|held| held.key().starts_with(ACCESS)).filter_map(|held| {
             Card::read(&mut Cursor::new(held.entry()?.value)).filter(|card| Scope::Own(card.member()) == held.scope())
         });
         let members = self.shared.table.rows().map(|row| row.member).collect();
@@ -229,13 +234,13 @@ impl<P: Peer> Node<P> {
     }
 
     fn renew_card(&mut self) {
-        let Some((card, lifetime)) = self.access.as_ref().map(|access| access.state.card()) else { return };
+        let Some((name, card, lifetime)) = self.access.as_ref().map(|access| access.state.card()) else { return };
         let own = Scope::Own(self.shared.me.id);
-        let is_fresh = self.kv().expires_in(own, ACCESS).is_some_and(|left| left + CARD_RENEWAL > lifetime);
-        if !is_fresh || self.kv().get(own, ACCESS).is_none_or(|stored| stored.value != card) {
+        let is_fresh = self.kv().expires_in(own, &name).is_some_and(|left| left + CARD_RENEWAL > lifetime);
+        if !is_fresh || self.kv().get(own, &name).is_none_or(|stored| stored.value != card) {
             let options = WriteOptions { expires: Some(lifetime), ..WriteOptions::default() };
             // The next review tries again. Meanwhile the admin's commands name this member as one without a card.
-            _ = self.kv_mut(self.shared.now).set_with(own, ACCESS, &card, &options);
+            _ = self.kv_mut(self.shared.now).set_with(own, &name, &card, &options);
         }
     }
 }

@@ -101,6 +101,8 @@ impl Files {
         let path = self.folder.join(ACCESS);
         match std::fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            Ok(bytes) if bytes.is_empty() => Err(Error::new(ErrorKind::Disk, format!("{} is empty", path.display()))
+                .hint("restore it from a backup, or remove it and start with an open invite")),
             read => {
                 read.map_err(|error| Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", path.display())))
             }

@@ -64,7 +64,7 @@ impl Key {
     /// Whether the committee or the tasks depend on the key. Such keys have room of their own.
     pub(crate) fn is_reserved(&self) -> bool {
         match self.owner() {
-            Some(_) => matches!(self.name(), WORK | CARD | OPINIONS | ACCESS),
+            Some(_) => matches!(self.name(), WORK | CARD | OPINIONS) || self.name().starts_with(ACCESS),
             None => self.name() == COMMITTEE,
         }
     }
