@@ -57,9 +57,10 @@ pub(crate) fn missing(cluster: &Cluster, at: u64, accepted: &[MessageId]) -> (us
 pub(crate) fn all_arrive(cluster: &mut Cluster, accepted: &[MessageId], seconds: u64) {
     let lost = |cluster: &Cluster| cluster.nodes.keys().map(|at| missing(cluster, *at, accepted).0).sum::<usize>();
     for _ in 0..seconds {
-        if lost(cluster) > 0 {
-            cluster.run(1);
+        if lost(cluster) == 0 {
+            break;
         }
+        cluster.run(1);
     }
     assert_eq!(lost(cluster), 0, "of {} messages", accepted.len());
     assert!(cluster.nodes.values().all(|node| node.stats().broadcast_gaps == 0));

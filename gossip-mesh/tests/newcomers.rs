@@ -42,7 +42,9 @@ fn a_declared_committee_waits_for_the_contacts_of_all_members() {
         [&["a", "x"], &["w"], &["w"], &["w"]],
         [&["a", "w", "x"]; 4],
     ];
-    for seed in 0..16 {
+    // The short form has each layout once, two of them with loss.
+    let seeds = if std::env::var_os("GOSSIP_LONG").is_some() { 0..16 } else { 2..6 };
+    for seed in seeds {
         Network::run(seed, async |net| {
             net.set_loss(if seed < 4 { 0.0 } else { 0.1 });
             let (_old, new) = start_beside_cluster(&net, layouts[seed as usize % 4]).await?;

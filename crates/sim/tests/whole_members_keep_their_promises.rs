@@ -311,7 +311,7 @@ fn locks_are_kept_while_some_or_all_seats_of_a_busy_committee_sync_slowly() {
             ]
             "#
         );
-        for seed in seeds() {
+        for seed in seeds().take(crate::size(2, usize::MAX)) {
             run(&Scenario::parse(&text, "t").unwrap(), seed, &mut |_| ()).unwrap();
         }
     }

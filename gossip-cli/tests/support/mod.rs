@@ -23,7 +23,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 ///
 /// The pause between attempts grows, to leave the processor to the agents and to other tests.
 pub(crate) fn poll_until<T, E>(mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
-    const LONGEST_PAUSE: Duration = Duration::from_millis(50);
+    const LONGEST_PAUSE: Duration = Duration::from_millis(160);
 
     let deadline = Instant::now() + PATIENCE;
     let mut pause = Duration::from_millis(10);

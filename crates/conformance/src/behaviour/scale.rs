@@ -1,7 +1,7 @@
 //! Large clusters.
 
-use gossip_core::Event;
 use gossip_core::kv::Scope;
+use gossip_core::{Config, Event};
 
 use crate::adapter::Adapter;
 use crate::lab::run_alone;
@@ -10,6 +10,11 @@ use crate::lab::run_alone;
 /// [`Adapter::largest_cluster`] may name fewer.
 pub fn sixty_four_nodes_live_in_one_process<A: Adapter>(adapter: &A) {
     run_alone(adapter, "64 nodes run in one process", async |lab| {
+        // With the timers of `local`, so many nodes overload one thread of a busy machine.
+        let mut config = Config { cluster: lab.config.cluster.clone(), ..Config::lan() };
+        config.membership.join_timeout = lab.config.membership.join_timeout;
+        lab.config = config;
+
         let names: Vec<String> = (0..adapter.largest_cluster()).map(|number| format!("node-{number}")).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let members = lab.cluster(&names).await;

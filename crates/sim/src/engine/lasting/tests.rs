@@ -144,6 +144,7 @@ fn drawn_scenarios_are_valid_and_have_each_fault() {
 }
 
 #[test]
+#[ignore = "long: it sweeps 17 scenarios"]
 fn drawn_scenarios_that_were_late_or_noisy_pass() {
     for (seed, trouble) in [
         (559, "the only holder of a payload goes deaf"),
