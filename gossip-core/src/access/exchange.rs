@@ -30,8 +30,6 @@ pub(crate) struct Arrival<'a, P> {
     pub(crate) unix_ms: u64,
     pub(crate) from: &'a P,
     pub(crate) lane: Lane,
-    /// Whether the uplink has room for pieces.
-    pub(crate) has_room: bool,
 }
 
 /// The step that a packet asks of the node.
@@ -152,7 +150,8 @@ impl<P: Peer> Access<P> {
         }
 
         let (grant, list_key) = self.held.as_ref()?;
-        if let (Message::Fetch(index), true) = (Message::decode(open_packet(list_key, packet)?)?, arrival.has_room) {
+        // The asker sets the pace. Pieces cannot wait for room on the uplink: measuring that needs a peer with the new key.
+        if let Message::Fetch(index) = Message::decode(open_packet(list_key, packet)?)? {
             let piece = Message::Piece(index, grant.list.bytes.chunks(PIECE_LEN).nth(index as usize)?);
             self.exchange.send(arrival.from, arrival.lane, seal_packet(list_key, &piece.encode(), self.rng.next_u64()));
         }
@@ -203,6 +202,10 @@ impl<P: Peer> Access<P> {
         let fetch = self.exchange.fetch.get_or_insert_with(|| Fetch::new(&self.realm, arrival.now, head.clone(), key));
         if fetch.head == head {
             fetch.add_source((arrival.from.clone(), arrival.lane));
+            // A further giver joins the running round, so that one on a thin link does not hold the fetch up.
+            if arrival.now < fetch.retry_at {
+                self.request_piece(arrival.from, arrival.lane);
+            }
         }
         Some(Effect::Progress)
     }

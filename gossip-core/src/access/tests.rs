@@ -53,8 +53,7 @@ fn expel(name: &str, all: bool) -> Change {
 }
 
 fn receive(at: &mut Member, unix_ms: u64, mut packet: Vec<u8>) -> Option<Effect> {
-    let effect =
-        at.handle_packet(&Arrival { now: NOW, unix_ms, from: &0, lane: Lane::Datagram, has_room: true }, &mut packet);
+    let effect = at.handle_packet(&Arrival { now: NOW, unix_ms, from: &0, lane: Lane::Datagram }, &mut packet);
     at.advance(NOW);
     effect
 }

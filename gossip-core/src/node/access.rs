@@ -141,8 +141,7 @@ impl<P: Peer> Node<P> {
         }
         self.shared.advance(now);
         let now = self.shared.now;
-        let arrival =
-            Arrival { now, unix_ms: self.date().unwrap_or(0), from, lane, has_room: self.may_send_non_urgent() };
+        let arrival = Arrival { now, unix_ms: self.date().unwrap_or(0), from, lane };
         let effect = self.access.as_mut()?.state.handle_packet(&arrival, packet);
         match effect {
             Some(Effect::NewKey) => self.use_new_key(),

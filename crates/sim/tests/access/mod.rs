@@ -76,6 +76,22 @@ fn figures_for_a_change_of_the_key_among_a_thousand() {
 }
 
 #[test]
+fn a_member_whose_uplink_seems_full_spreads_its_change() {
+    let mut cluster = Cluster::new(Lab::new(1));
+    let founding = cluster.founding.clone();
+    (0..12).for_each(|member| cluster.start(member, &founding, [0]));
+    cluster.run(20 * S);
+
+    // Nobody acknowledges these messages, because they leave under the new key.
+    cluster.change(0, Change::Rotate);
+    for number in 0..400 {
+        let to = cluster.lab.id(1 + number % 11);
+        cluster.with(0, |node, now| _ = node.send_to(now, to, 0, &[7; 1000]));
+    }
+    cluster.wait(3 * S, |cluster| cluster.keys(0..12).len() == 1);
+}
+
+#[test]
 fn a_member_without_udp_joins_and_follows_a_change() {
     let mut cluster = Cluster::new(Lab::new(1));
     cluster.config.transport.stream = Some(32 << 10);
