@@ -66,6 +66,16 @@ fn a_value_may_return_if_the_write_that_replaced_it_was_lost_with_a_disk() {
 }
 
 #[test]
+fn a_run_may_end_in_the_middle_of_a_key_rotation() {
+    assert_keeps_promises(draw_members(5006));
+}
+
+#[test]
+fn a_stand_in_without_a_majority_may_hold_a_task_from_its_disk() {
+    assert_keeps_promises(draw_members(5280));
+}
+
+#[test]
 fn a_snapshot_that_a_full_disk_refuses_after_a_start_is_repeated() {
     assert_keeps_promises(draw_members(301_391));
 }

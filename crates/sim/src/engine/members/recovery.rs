@@ -299,6 +299,7 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
         let lacks_contact = !cx.has_service() && cx.spec.join.via.iter().any(|via| cx.facts.presence[*via].is_gone);
         let lacks_seats = cx.lacks_members_for_seats();
         let has_missed_goodbyes = has_missed_goodbyes(cx, node);
+        let key_lines = cx.with(node, |_, core, _| core.keyring().map(|keyring| keyring.ids().count())).flatten();
         let is_current = |problem: &gossip_member::Problem| match problem.kind {
             Problem::SlowPaths | Problem::Limit => false,
             Problem::MembersDown | Problem::Partition => !has_missed_goodbyes,
@@ -308,6 +309,8 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
             Problem::MessagesLost => !cx.facts.has_gaps,
             // A dropped result does not come back, so the warning stays for an hour.
             Problem::ResultsDropped => cx.spec.member.as_ref().is_none_or(|member| member.task_memory.is_none()),
+            // Only the operator can finish a rotation, and the scenario may end before that.
+            Problem::KeyRotation => key_lines <= Some(1),
             // The operator has removed members that the configuration still asks for.
             Problem::Contact => !lacks_contact || has_crashed,
             Problem::CommitteeSeats => !lacks_seats || is_lost,

@@ -94,11 +94,15 @@ fn is_undecidable(cx: &mut Cx<'_>, node: usize, id: TaskId, job: &Job) -> bool {
     has_reason && cx.with(node, |services, _, _| services.tasks().is_held(id)) == Some(true)
 }
 
-/// Whether an owner holds a task without retries that it knows only from disks. A missing member may have started it.
+/// Whether an owner holds a task that it knows only from disks. A missing member may have started one without retries.
+/// A missing majority may have ended or cancelled any task, and no disk can show that it has not.
 fn awaits_missing_member(cx: &mut Cx<'_>, node: usize, id: TaskId, job: &Job) -> bool {
     let has_stayed_up =
         |keeper: &usize| cx.facts.is_healthy(*keeper) && job.lives[*keeper].is_some_and(|life| cx.runs(*keeper, life));
-    let has_reason = job.settings.retries == 0 && !job.settings.once && !job.first_keepers.iter().any(has_stayed_up);
+    let is_from_disks = !job.first_keepers.iter().any(has_stayed_up);
+    let may_have_started = job.settings.retries == 0 && !job.settings.once;
+    let may_have_ended = node != job.origin && cx.with(node, |_, core, _| core.has_majority()) == Some(false);
+    let has_reason = is_from_disks && (may_have_started || may_have_ended);
     has_reason && cx.with(node, |services, core, _| !core.hears_all() && services.tasks().is_held(id)) == Some(true)
 }
 
