@@ -97,8 +97,11 @@ impl<P: Peer> Exchange<P> {
 }
 
 impl<P: Peer> Access<P> {
-    /// Asks whether a peer has another key, unless it was asked just now.
+    /// Asks whether a peer has another key, unless it was asked just now, or a list is arriving.
     pub(crate) fn ask(&mut self, now: Instant, to: &P, lane: Lane) {
+        if self.is_running() && self.exchange.fetch.as_ref().is_some_and(Fetch::is_supplied) {
+            return;
+        }
         let questions = &mut self.exchange.questions;
         let same = questions.iter().position(|question| question.to == *to && question.lane == lane);
         if let Some(replaced) = same.or((questions.len() == MAX_PENDING).then_some(0)) {
@@ -163,7 +166,8 @@ impl<P: Peer> Access<P> {
         if ask.held != KeyHash::default() && !lists.any(|list| list.knows(&ask.held)) {
             self.ask(arrival.now, arrival.from, arrival.lane);
         }
-        let Some((grant, _)) = &self.held else { return Some(Effect::None) };
+        let is_ahead = self.exchange.fetch.as_ref().is_some_and(|fetch| fetch.head.key == ask.held);
+        let Some((grant, _)) = self.held.as_ref().filter(|_| !is_ahead) else { return Some(Effect::None) };
 
         let head = grant.list.head.clone();
         let answer = if ask.held == head.key {

@@ -59,6 +59,11 @@ impl<P: Clone + PartialEq> Fetch<P> {
         self.sources.truncate(MAX_SOURCES);
     }
 
+    /// Whether there are enough givers, and their pieces arrive.
+    pub(super) fn is_supplied(&self) -> bool {
+        self.sources.len() == MAX_SOURCES && usize::from(self.retries) < MAX_SOURCES
+    }
+
     /// Begins a round of requests, and returns the giver to ask. `None` means that the fetch has failed.
     pub(super) fn begin_round(&mut self, now: Instant) -> Option<(P, Lane)> {
         let source = self.sources.first().filter(|_| self.retries < MAX_RETRIES)?.clone();

@@ -217,6 +217,7 @@ impl<P: Peer> Node<P> {
         let Some(access) = &mut self.access else { return };
         let was_running = access.state.is_running();
         access.state.advance(now);
+        self.membership.is_fetching_key = access.state.is_fetching();
         if access.state.is_running() && !was_running {
             // Their joins were not sent.
             access.state.asked().for_each(|contact| self.membership.retry_join(&mut self.shared.cx(now), contact));

@@ -43,6 +43,11 @@ fn is_loop_slow<P: Peer>(cx: &Cx<'_, P>) -> bool {
 impl<P: Peer> Membership<P> {
     /// Starts a round.
     pub(super) fn ask_helpers(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+        // The silence is this node's own fault. Each further member that it called would offer the key, and fill its link.
+        #[cfg(feature = "access")]
+        if self.is_fetching_key {
+            return self.set_check_timer(cx, index, cx.config.membership.probe_interval);
+        }
         let helpers = self.choose_helpers(cx, index);
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         check.stage = Stage::Indirect;
