@@ -163,10 +163,6 @@ impl<P: Peer> Access<P> {
         self.phase == Phase::Running
     }
 
-    pub(crate) fn is_fetching(&self) -> bool {
-        self.exchange.fetch.is_some()
-    }
-
     pub(crate) fn has_key(&self) -> bool {
         self.held.is_some()
     }

@@ -108,9 +108,6 @@ pub(crate) struct Membership<P> {
     /// Until then this node declares no member down.
     #[cfg(feature = "access")]
     key_changes_until: Instant,
-    /// Whether this node knows of another key, and still fetches its list.
-    #[cfg(feature = "access")]
-    pub(crate) is_fetching_key: bool,
     /// Counts recent reports of failures that proved false.
     false_verdicts: FalseVerdicts,
     /// When a section last arrived from the address of a known member.
@@ -159,8 +156,6 @@ impl<P: Peer> Membership<P> {
             minority: Minority::default(),
             #[cfg(feature = "access")]
             key_changes_until: Instant::ZERO,
-            #[cfg(feature = "access")]
-            is_fetching_key: false,
             false_verdicts: FalseVerdicts::default(),
             last_heard_at: now,
             recent_failures: VecDeque::new(),

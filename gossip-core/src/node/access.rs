@@ -145,8 +145,8 @@ impl<P: Peer> Node<P> {
         let effect = self.access.as_mut()?.state.handle_packet(&arrival, packet);
         match effect {
             Some(Effect::NewKey) => self.use_new_key(),
-            Some(Effect::Progress) => self.membership.note_key_change(now),
-            Some(Effect::None) | None => {}
+            Some(Effect::Progress) if is_running => self.membership.note_key_change(now),
+            Some(Effect::Progress | Effect::None) | None => {}
         }
         if effect.is_some() && lane == Lane::Stream {
             self.relay.note_guest(from);
@@ -178,7 +178,7 @@ impl<P: Peer> Node<P> {
         self.seal.iter_mut().for_each(|seal| seal.forget_lines());
 
         let now = self.shared.now;
-        if self.shared.table.len() > 1 {
+        if !self.awaits_key() {
             self.membership.note_key_change(now);
         }
         for member in self.expelled().to_vec() {
@@ -217,7 +217,6 @@ impl<P: Peer> Node<P> {
         let Some(access) = &mut self.access else { return };
         let was_running = access.state.is_running();
         access.state.advance(now);
-        self.membership.is_fetching_key = access.state.is_fetching();
         if access.state.is_running() && !was_running {
             // Their joins were not sent.
             access.state.asked().for_each(|contact| self.membership.retry_join(&mut self.shared.cx(now), contact));

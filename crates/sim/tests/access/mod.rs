@@ -4,7 +4,7 @@ mod cluster;
 mod random;
 
 use gossip_core::access::Change;
-use gossip_core::{Event, Identity, Instant, Layer, MemberChange, Node};
+use gossip_core::{Event, Identity, Instant, Layer, MemberChange, Node, Status};
 use gossip_sim::lab::{Filter, Lab, Nat, NatKind};
 
 use self::cluster::{Cluster, S};
@@ -89,6 +89,23 @@ fn a_member_whose_uplink_seems_full_spreads_its_change() {
         cluster.with(0, |node, now| _ = node.send_to(now, to, 0, &[7; 1000]));
     }
     cluster.wait(3 * S, |cluster| cluster.keys(0..12).len() == 1);
+}
+
+#[test]
+fn a_silent_member_is_suspected_only_after_its_time_to_fetch_the_key() {
+    let mut cluster = Cluster::new(Lab::new(1));
+    let founding = cluster.founding.clone();
+    (0..5).for_each(|member| cluster.start(member, &founding, [0]));
+    cluster.run(20 * S);
+    cluster.change(0, Change::Rotate);
+    cluster.run(S);
+    cluster.crash(4);
+
+    let silent = cluster.lab.id(4);
+    let status = |cluster: &mut Cluster| cluster.with(0, |node, _| node.members().get(silent).unwrap().status);
+    cluster.run(8 * S);
+    assert_eq!(status(&mut cluster), Status::Alive);
+    cluster.wait(8 * S, |cluster| status(cluster) == Status::Down);
 }
 
 #[test]

@@ -43,10 +43,9 @@ fn is_loop_slow<P: Peer>(cx: &Cx<'_, P>) -> bool {
 impl<P: Peer> Membership<P> {
     /// Starts a round.
     pub(super) fn ask_helpers(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
-        // The silence is this node's own fault. Each further member that it called would offer the key, and fill its link.
         #[cfg(feature = "access")]
-        if self.is_fetching_key {
-            return self.set_check_timer(cx, index, cx.config.membership.probe_interval);
+        if cx.now < self.key_changes_until {
+            return self.await_new_key(cx, index);
         }
         let helpers = self.choose_helpers(cx, index);
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
@@ -96,6 +95,16 @@ impl<P: Peer> Membership<P> {
             timeout = ack_timeout(cx, index).saturating_sub(age);
         }
         self.set_check_timer(cx, index, timeout);
+    }
+
+    /// Only pings again, because one of the two may lack the new key. Helpers, relays and observers would fill the link on
+    /// which that key arrives.
+    #[cfg(feature = "access")]
+    fn await_new_key(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+        let Some(check) = self.checks.get_mut(cx.table, index) else { return };
+        check.silent_since = cx.now;
+        self.queue_ping(cx, index, None);
+        self.set_check_timer(cx, index, cx.config.membership.probe_interval);
     }
 
     /// Whether a member has responded in the last turns of a slow loop.

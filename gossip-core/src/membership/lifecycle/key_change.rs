@@ -12,7 +12,7 @@ use crate::time::Instant;
 const KEY_CHANGE_TIME: Duration = Duration::from_secs(10);
 
 impl<P: Peer> Membership<P> {
-    /// Puts this node's verdicts off, because it is being given a key or has just taken one.
+    /// Puts this node's suspicions and verdicts off, because it is being given a key or has just taken one.
     pub(crate) fn note_key_change(&mut self, now: Instant) {
         self.key_changes_until = now + KEY_CHANGE_TIME;
     }
