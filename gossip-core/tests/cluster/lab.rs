@@ -94,7 +94,9 @@ impl Cluster {
 
 /// A packet with a valid checksum, of the cluster with the empty label.
 pub fn packet(sender: Identity, full: bool, write: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
-    let (key, mut ids, mut buf) = (ClusterKey::new(""), Vec::new(), vec![0; 1200]);
+    let key = ClusterKey::new("");
+    let mut ids = Vec::new();
+    let mut buf = vec![0; 1200];
     let mut writer = Writer::new(&mut buf, &mut ids, &key, sender, full).expect("room for a header");
     write(&mut writer);
     let len = writer.finish(&key);
