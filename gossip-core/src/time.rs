@@ -39,8 +39,21 @@ impl Instant {
     /// This time less a duration, or [`Self::ZERO`] if the duration is longer.
     #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(crate) fn saturating_sub(self, duration: Duration) -> Self {
-        Self(self.0.saturating_sub(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)))
+        Self(self.0.saturating_sub(micros(duration)))
     }
+}
+
+/// Returns a duration in microseconds, at most `u64::MAX`. Each division of a `u128` would cost a 32-bit device 800
+/// bytes of flash.
+#[cfg_attr(feature = "fast", inline)]
+pub(crate) fn micros(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}
+
+/// As [`micros`], in whole milliseconds.
+#[cfg_attr(feature = "fast", inline)]
+pub(crate) fn millis(duration: Duration) -> u64 {
+    micros(duration) / 1000
 }
 
 /// The earliest of several deadlines.
@@ -69,7 +82,7 @@ impl Throttle {
 
     pub(crate) fn spend(&mut self, now: Instant, cost: Duration) {
         self.0.refill(now.0, 1);
-        self.0.spend(u64::try_from(cost.as_micros()).unwrap_or(u64::MAX));
+        self.0.spend(micros(cost));
     }
 }
 
@@ -78,7 +91,7 @@ impl Add<Duration> for Instant {
 
     #[cfg_attr(not(feature = "fast"), inline(never))]
     fn add(self, duration: Duration) -> Self {
-        Self(self.0.saturating_add(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)))
+        Self(self.0.saturating_add(micros(duration)))
     }
 }
 

@@ -65,7 +65,8 @@ pub fn init() {
 
 /// Calls `work` and counts its allocations and releases for a node.
 pub fn on_account<T>(node: usize, work: impl FnOnce() -> T) -> T {
-    let before = MEMORY.open.swap(node + 1, Relaxed);
+    let before = MEMORY.open.load(Relaxed);
+    MEMORY.open.store(node + 1, Relaxed);
     let done = work();
     MEMORY.open.store(before, Relaxed);
     done

@@ -208,6 +208,7 @@ impl Config {
     }
 
     /// Checks whether a node can run with this configuration, as [`crate::Node::new`] does.
+    #[cfg_attr(not(feature = "fast"), inline(never))]
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.cluster.len() > MAX_CLUSTER_LABEL {
             return Err(ConfigError { field: "cluster", must: "be at most 64 bytes long" });

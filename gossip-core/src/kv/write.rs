@@ -81,8 +81,12 @@ pub struct KvMut<'a, P: Peer> {
 /// A function that appends this node's signature to a value. It returns the value unchanged if the key needs none.
 type SignFn<'a> = &'a dyn Fn(Blob) -> Blob;
 
+/// A function that changes a key's content. It is called at most once. As a trait object it lets all kinds of write
+/// share their code.
+type ChangeFn<'a> = &'a mut dyn FnMut(&mut Content, &mut Pen<'_>, Stamp, SignFn<'_>);
+
 /// A write that has been applied to a copy of the key's item, but is not stored yet.
-struct PreparedWrite<R> {
+struct PreparedWrite {
     /// The item after the write.
     item: Item,
     /// This node's identity after the write. A write to an own key may raise the generation: see
@@ -96,8 +100,6 @@ struct PreparedWrite<R> {
     /// The item before the write, kept only if it is large. The broadcast can then carry just what the write changed.
     #[cfg(feature = "broadcast")]
     previous_large_item: Option<Item>,
-    /// The return value of the closure that changed the content.
-    change_result: R,
 }
 
 impl<'a, P: Peer> KvMut<'a, P> {
@@ -175,12 +177,13 @@ impl<'a, P: Peer> KvMut<'a, P> {
         value: Blob,
         options: &WriteOptions,
     ) -> Result<Version, KvError> {
-        let replace_content = |content: &mut Content, pen: &mut Pen<'_>, stamp, sign: SignFn<'_>| {
-            content.reset(pen);
-            content.register().set(pen, stamp, sign(value));
-        };
-        let (version, ()) = self.write(scope, key, options, replace_content)?;
-        Ok(version)
+        let mut value = Some(value);
+        self.write(scope, key, options, &mut |content, pen, stamp, sign| {
+            if let Some(value) = value.take() {
+                content.reset(pen);
+                content.register().set(pen, stamp, sign(value));
+            }
+        })
     }
 
     /// The short path of `set`, for a new key, or one with a plain value that this node wrote in its current run.
@@ -241,8 +244,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         }
 
         let options = WriteOptions { expires: None, ..*options };
-        let (version, ()) = self.write(scope, key, &options, |content, pen, _, _| content.reset(pen))?;
-        Ok(version)
+        self.write(scope, key, &options, &mut |content, pen, _, _| content.reset(pen))
     }
 
     /// Removes an own key whose owner is gone. Only the owner may write the key, so this node cannot store a tombstone.
@@ -298,7 +300,13 @@ impl<'a, P: Peer> KvMut<'a, P> {
     ) -> Result<(Version, R), KvError> {
         self.check(scope, key, 0)?;
         self.check_update_allowed(scope)?;
-        self.write(scope, key, options, |content, pen, _, _| change(content, pen))
+
+        let mut change = Some(change);
+        let mut result = None;
+        let version = self.write(scope, key, options, &mut |content, pen, _, _| {
+            result = change.take().map(|change| change(content, pen));
+        })?;
+        Ok((version, result.expect("a write has applied its change")))
     }
 
     /// Checks whether [`Self::update`] would accept a change, without writing it. `ahead` is the number of versions
@@ -316,8 +324,13 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.check(scope, key, 0)?;
         self.check_update_allowed(scope)?;
 
-        let change = |content: &mut Content, pen: &mut Pen<'_>, _, _: SignFn<'_>| change(content, pen);
-        let prepared = self.prepare_write(&Key::new(scope, key), ahead, &WriteOptions::default(), change)?;
+        let key = Key::new(scope, key);
+        let mut change = Some(change);
+        let prepared = self.prepare_write(&key, ahead, &WriteOptions::default(), &mut |content, pen, _, _| {
+            if let Some(change) = change.take() {
+                change(content, pen);
+            }
+        })?;
         Ok(prepared.version.counter - prepared.previous_counter)
     }
 
@@ -434,13 +447,13 @@ impl<'a, P: Peer> KvMut<'a, P> {
     }
 
     /// Applies `change` to the key's content, stores the result, and schedules it for the other members.
-    fn write<R>(
+    fn write(
         &mut self,
         scope: Scope,
         key: &[u8],
         options: &WriteOptions,
-        change: impl FnOnce(&mut Content, &mut Pen<'_>, Stamp, SignFn<'_>) -> R,
-    ) -> Result<(Version, R), KvError> {
+        change: ChangeFn<'_>,
+    ) -> Result<Version, KvError> {
         let key = Key::new(scope, key);
         let prepared = self.prepare_write(&key, 0, options, change)?;
         let PreparedWrite { item, previous_counter, version, .. } = prepared;
@@ -466,20 +479,20 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.state.store_item(&self.cx, &key, item);
         self.state.on_local_write(&mut self.cx, previous_counter, version);
         self.state.trim_remains(&self.cx, 0);
-        Ok((version, prepared.change_result))
+        Ok(version)
     }
 
     /// Applies `change` to a copy of the key's item, and gives the write its version. Nothing is stored.
     ///
     /// The write's counter skips `reserved_versions` values. [`Self::check_update`] uses that to test a write that will
     /// follow other writes which are not made yet.
-    fn prepare_write<R>(
+    fn prepare_write(
         &mut self,
         key: &Key,
         reserved_versions: u64,
         options: &WriteOptions,
-        change: impl FnOnce(&mut Content, &mut Pen<'_>, Stamp, SignFn<'_>) -> R,
-    ) -> Result<PreparedWrite<R>, KvError> {
+        change: ChangeFn<'_>,
+    ) -> Result<PreparedWrite, KvError> {
         if options.expires == Some(THIS_RUN) && key.owner().is_none() {
             return Err(KvError::NotOwnKey);
         }
@@ -501,7 +514,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
         let first_dot = Dot::new(writer, previous_counter.saturating_add(1));
         let sign = |value| self.state.own.sign(self.cx.hashes, key, &first_dot, value);
-        let (change_result, last_counter) = self
+        let last_counter = self
             .change_item(&mut item, writer, previous_counter, |content, pen| change(content, pen, stamp, &sign))
             .ok_or(KvError::Exhausted)?;
         item.expires = options.expires.map(|ttl| self.cx.now + ttl);
@@ -517,38 +530,37 @@ impl<'a, P: Peer> KvMut<'a, P> {
             was_visible,
             #[cfg(feature = "broadcast")]
             previous_large_item,
-            change_result,
         })
     }
 
-    /// Applies `change` as a write of `writer`. Returns its result and the last counter that it has used.
-    fn change_item<R>(
+    /// Applies `change` as a write of `writer`. Returns the last counter that it has used.
+    fn change_item(
         &self,
         item: &mut Item,
         writer: Identity,
         previous_counter: u64,
-        change: impl FnOnce(&mut Content, &mut Pen<'_>) -> R,
-    ) -> Option<(R, u64)> {
+        change: impl FnOnce(&mut Content, &mut Pen<'_>),
+    ) -> Option<u64> {
         #[cfg(feature = "values")]
         let was_hidden = is_hidden(item, self.cx.now);
         let first_value = |content: &Content| content.siblings()?.values().next().map(|(dot, ..)| *dot);
         let expiring_value = item.expires.and(item.content().as_register()).and_then(|_| first_value(item.content()));
 
-        item.write(writer, previous_counter, |content, pen| {
+        let ((), last_counter) = item.write(writer, previous_counter, |content, pen| {
             pen.allow_forgetting();
             #[cfg(feature = "values")]
             if was_hidden {
                 content.delete_expired(pen, &|other| !may_be_running(&self.cx, *other));
             }
-            let result = change(content, pen);
+            change(content, pen);
             // A member that misses this write takes the old plain value for gone when it expires.
             if expiring_value.is_some() && first_value(content) == expiring_value {
                 content.register().renew(pen);
             }
             #[cfg(feature = "values")]
             self.purge_unwitnessed(content);
-            result
-        })
+        })?;
+        Some(last_counter)
     }
 
     /// A deletion makes room, and so does a ledger. A write may then use half of the places that the other members keep

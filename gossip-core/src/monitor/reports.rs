@@ -8,7 +8,7 @@ use super::Lag;
 use crate::identity::NodeId;
 use crate::peer::Peer;
 use crate::protocol::Cx;
-use crate::time::{Instant, Throttle};
+use crate::time::{Instant, Throttle, millis};
 use crate::wire::progress::Lagging;
 
 /// Number of times that each member passes a report on.
@@ -127,7 +127,7 @@ impl Budget {
 
     /// Returns the number of bytes that may be sent now.
     pub(super) fn at(&self, now: Instant) -> usize {
-        let spent = self.0.debt(now).as_millis().div_ceil(Self::BYTE.as_millis());
+        let spent = millis(self.0.debt(now)).div_ceil(millis(Self::BYTE));
         Self::MAX.saturating_sub(spent as usize)
     }
 

@@ -145,7 +145,7 @@ type Part<T> = alloc::boxed::Box<T>;
 #[cfg(not(feature = "std"))]
 type Part<T> = T;
 
-#[cfg_attr(feature = "std", inline(never))]
+#[inline(never)]
 fn part<T>(make: impl FnOnce() -> T) -> Part<T> {
     let part = make();
     #[cfg(feature = "std")]

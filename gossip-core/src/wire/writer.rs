@@ -119,7 +119,20 @@ impl<'b> Writer<'b> {
     /// Writes a whole section or nothing.
     #[inline]
     pub fn section(&mut self, tag: u8, body: impl FnOnce(&mut Self) -> Result<(), NoSpace>) -> Result<(), NoSpace> {
-        let (mark, limit, begun) = (self.mark(), self.limit, self.begun);
+        if cfg!(feature = "fast") {
+            return self.section_of(tag, body);
+        }
+        // On a small device all sections share one copy of the code.
+        let mut body = Some(body);
+        let shared: &mut dyn FnMut(&mut Self) -> _ = &mut |writer| body.take().map_or(Ok(()), |body| body(writer));
+        self.section_of(tag, shared)
+    }
+
+    #[inline]
+    fn section_of(&mut self, tag: u8, body: impl FnOnce(&mut Self) -> Result<(), NoSpace>) -> Result<(), NoSpace> {
+        let mark = self.mark();
+        let limit = self.limit;
+        let begun = self.begun;
         let written = self.open(tag).and_then(|open| body(self).map(|()| self.close(open)));
         self.begun = begun || written.is_ok();
         if written.is_err() {

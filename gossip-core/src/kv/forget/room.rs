@@ -140,7 +140,10 @@ impl<P: Peer> KvState<P> {
         let may_go = |head: &Dot<Identity>| selects(head) && !self.is_unsent(cx, head) && !self.awaiting.has(head);
         let oldest = self.store.remains().oldest_first().take(count + MAX_PASSED_OVER);
         let selected = oldest.filter(|remnant| remnant.open().heads().iter().all(may_go)).take(count);
-        let keys: Vec<Key> = selected.map(|remnant| remnant.key.clone()).collect();
+        let mut keys: Vec<Key> = Vec::new();
+        for remnant in selected {
+            keys.push(remnant.key.clone());
+        }
         keys.iter().for_each(|key| self.forget_remains(cx, key));
         !keys.is_empty()
     }

@@ -203,6 +203,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
+    #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(in crate::kv) fn handle_answer(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, answer: &[u8]) {
         let Some(running) = self.comparison.running.as_mut().filter(|running| running.with == *from.addr) else {
             return;
@@ -213,10 +214,14 @@ impl<P: Peer> KvState<P> {
             return;
         }
         (running.due, running.retries) = (cx.now + patience(cx, from.addr), 0);
-        let (mut ours, mut wants) = (Vec::new(), Vec::new());
+        let mut ours = Vec::new();
+        let mut wants = Vec::new();
         let found: Vec<Found> = core::iter::from_fn(|| running.session.poll_found()).collect();
         for found in &found {
-            ours.extend(index.ours(found).take(cx.budget.cap_small(MAX_STATES).saturating_sub(ours.len())));
+            let room = cx.budget.cap_small(MAX_STATES).saturating_sub(ours.len());
+            for slot in index.ours(found).take(room) {
+                ours.push(slot);
+            }
             wants.extend(index.wants(found));
         }
         self.comparison.has_found_own |= !ours.is_empty();
@@ -244,8 +249,13 @@ impl<P: Peer> KvState<P> {
             return;
         };
         let index = self.store.index();
-        let wanted = wants.iter().flat_map(|want| index.wanted(want)).take(cx.budget.cap_small(MAX_STATES));
-        let wanted: Vec<Slot> = wanted.collect();
+        let mut wanted = Vec::new();
+        for want in &wants {
+            let room = cx.budget.cap_small(MAX_STATES) - wanted.len();
+            for slot in index.wanted(want).take(room) {
+                wanted.push(slot);
+            }
+        }
         self.tell_states(cx, from.addr.clone(), wanted);
     }
 
@@ -324,15 +334,22 @@ impl<P: Peer> KvState<P> {
         if !lacks_state && !item.is_deletion() {
             // A head that is gone may have prolonged the key. This state is sent after "gone", with the right expiry.
             let has_expiry = known.is_visible() && known.expires.is_some() && !self.expiring_by_date.contains(key);
-            told.extend((wants_answer && has_expiry && !gone.is_empty()).then(|| State::Of(key.clone())));
+            if wants_answer && has_expiry && !gone.is_empty() {
+                told.push(State::Of(key.clone()));
+            }
             // The member ignores a tombstone that a delta has skipped.
             let deleted = outlived.into_iter().filter(|_| known.is_deletion());
-            told.extend(gone.into_iter().chain(deleted).map(|dot| State::Gone(key.clone(), dot)));
+            for dot in gone.into_iter().chain(deleted) {
+                told.push(State::Gone(key.clone(), dot));
+            }
         }
-        told.extend((wants_answer && is_behind).then(|| State::Of(key.clone())));
+        if wants_answer && is_behind {
+            told.push(State::Of(key.clone()));
+        }
         outcome
     }
 
+    #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(in crate::kv) fn write_comparison(
         &mut self,
         cx: &mut Cx<'_, P>,

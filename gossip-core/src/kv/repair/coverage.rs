@@ -57,9 +57,12 @@ impl Coverage {
             return false;
         }
         let new = page.writers.iter().filter(|seen| Listed::Through(Some(seen.writer)) > listed);
-        let room = max_writers.saturating_mul(MAX_RUNS).saturating_sub(self.awaited.len());
-        let runs = new.flat_map(|seen| seen.runs().take(MAX_RUNS).map(move |run| (seen.writer, run)));
-        self.awaited.extend(runs.take(room));
+        for seen in new {
+            let room = max_writers.saturating_mul(MAX_RUNS).saturating_sub(self.awaited.len());
+            for run in seen.runs().take(room.min(MAX_RUNS)) {
+                self.awaited.push((seen.writer, run));
+            }
+        }
 
         let last = page.writers.iter().last().map(|seen| seen.writer);
         self.listed = listed.max(if page.cut { Listed::Through(last) } else { Listed::All });

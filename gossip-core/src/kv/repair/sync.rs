@@ -106,6 +106,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
+    #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(in crate::kv) fn handle_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         self.note_page(cx, from.addr);
         self.note_inquired_page(cx, from.addr, &page);

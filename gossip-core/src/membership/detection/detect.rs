@@ -28,7 +28,7 @@ use crate::membership::table::row::MemberIndex;
 use crate::membership::{Intent, Membership};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::time::Instant;
+use crate::time::{Instant, millis};
 use crate::wire::membership::Ping;
 use crate::wire::{Writer, tag};
 
@@ -69,7 +69,7 @@ impl<P: Peer> Membership<P> {
         }
 
         // On the wire a promise is in hundredths of a second, and 0 is none. `DEAF` says that this node hears nobody.
-        let to_hundredths = |time: Duration| u16::try_from(time.as_millis().div_ceil(10)).unwrap_or(0) % Ping::DEAF;
+        let to_hundredths = |time| u16::try_from(millis(time).div_ceil(10)).unwrap_or(0) % Ping::DEAF;
         let promise_field = if self.is_deaf(cx) { Ping::DEAF } else { promise.map_or(0, to_hundredths) };
         let to = Target::member(cx.table, index);
         self.intents.push(cx.stats, to, Intent::Ping { number, promise: promise_field });

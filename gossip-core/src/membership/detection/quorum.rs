@@ -25,6 +25,7 @@ use crate::membership::table::row::{ME, MemberIndex};
 use crate::membership::{Intent, Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
+use crate::time::millis;
 use crate::wire::membership::Suspicion;
 
 /// Number of pings that a suspect gets at four per probe interval. After that it gets one per interval.
@@ -100,7 +101,7 @@ impl<P: Peer> Membership<P> {
 
         self.queue_ping(cx, index, None);
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
-        let to_tenths = |time: Duration| u8::try_from(time.as_millis() / 100).unwrap_or(u8::MAX);
+        let to_tenths = |time| u8::try_from(millis(time) / 100).unwrap_or(u8::MAX);
         let silent = cx.now.since(check.silent_since);
         let suspicion = Suspicion { suspect: check.member, age: to_tenths(silent), patience: to_tenths(patience) };
 

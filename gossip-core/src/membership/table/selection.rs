@@ -66,6 +66,11 @@ impl<P: Peer> Table<P> {
 
     /// Picks up to `count` different live members to gossip with, never this node.
     pub(crate) fn pick(&self, rng: &mut Rng, count: usize, fits: impl Fn(MemberIndex) -> bool) -> Sample {
+        self.pick_of(rng, count, &fits)
+    }
+
+    /// All callers share this code.
+    fn pick_of(&self, rng: &mut Rng, count: usize, fits: &dyn Fn(MemberIndex) -> bool) -> Sample {
         let zone = self.notes(ME).zone();
         if zone.is_empty() && self.heaviest == 0 {
             return self.sample(rng, count, fits);

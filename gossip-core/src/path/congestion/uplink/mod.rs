@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use self::backlog::Backlog;
 use crate::lane::Lane;
-use crate::time::Instant;
+use crate::time::{Instant, micros};
 
 /// Shorter queues are ignored, as RFC 6817 §2.5 allows.
 const TOLERATED_DELAY: Duration = Duration::from_millis(100);
@@ -319,8 +319,9 @@ impl Uplink {
         for age in 0..MOMENTS {
             let (moment, bytes) = self.sent[(self.newest + MOMENTS - age) % MOMENTS];
             if moment <= at {
-                let (part, whole) = (at.since(moment).as_micros(), later.0.since(moment).as_micros().max(1));
-                return bytes + (u128::from(later.1 - bytes) * part.min(whole) / whole) as u64;
+                let whole = micros(later.0.since(moment)).max(1);
+                let part = micros(at.since(moment)).min(whole);
+                return bytes + (later.1 - bytes).saturating_mul(part) / whole;
             }
             later = (moment, bytes);
         }
