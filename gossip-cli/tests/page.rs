@@ -251,4 +251,9 @@ fn the_page_agrees_with_top_and_breaks_no_word() {
         browser.run("dispatchEvent(new Event('resize'))");
         assert_eq!(browser.run(include_str!("page/layout.js")), json!([]), "at {width} px");
     }
+
+    agent.run(&["committee", "web-1", "worker-pool-7f9c"]).ok();
+    browser.wait(
+        "document.querySelector('.event.seats > span')?.textContent === 'web-1, worker-pool-7f9c; before: web-1'",
+    );
 }

@@ -116,3 +116,16 @@ fn the_key_of_the_committee_is_not_counted() {
     agent.run(&["set", "k", "v"]).ok();
     assert_eq!(agent.ask(&["top"])["status"]["keys"], 1);
 }
+
+#[test]
+fn a_traceback_is_summed_up_with_its_last_line() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    let _worker = agent.stream_of_text(&["work", "--can", "fail", "--", "sh", "-c", "cat >&2; exit 1"]);
+    for (error, why) in
+        [("Traceback:\n  line 1\nNo file\n", "Traceback: … No file"), ("No file\n  line 1\n", "No file")]
+    {
+        assert_eq!(agent.run(&["submit", "--can", "fail", "--text", error, "--retries", "0", "--wait"]).code, 1);
+        assert_eq!(agent.ask(&["tasks"])["tasks"][0]["why"], format!("exit status: 1: {why}"));
+    }
+}

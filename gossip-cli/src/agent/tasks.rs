@@ -106,11 +106,25 @@ pub(super) fn state(record: &Record) -> TaskState {
     }
 }
 
-/// The first line of the reason why a task was not done.
+/// The reason why a task was not done, in one line.
 fn complaint(record: &Record) -> Option<String> {
     let State::Ended { outcome: Outcome::Failed | Outcome::Lost, result, .. } = &record.state else { return None };
-    let text = String::from_utf8_lossy(&result[..result.len().min(MAX_COMPLAINT)]);
-    text.lines().next().map(str::to_owned)
+    summary(result)
+}
+
+/// The first line of a text. If that only announces more, as in Python's tracebacks, the last line follows it.
+fn summary(text: &[u8]) -> Option<String> {
+    let line_of = |text: &[u8]| {
+        let start = String::from_utf8_lossy(&text[..text.len().min(MAX_COMPLAINT)]);
+        start.lines().next().map(str::to_owned)
+    };
+    let first = line_of(text)?;
+    if first.ends_with(':')
+        && let Some(line_end) = text.trim_ascii_end().iter().rposition(|byte| *byte == b'\n')
+    {
+        return Some(format!("{first} … {}", line_of(&text[line_end + 1..])?));
+    }
+    Some(first)
 }
 
 /// The reason why a task waits, if one of its workers rests from the skill. It names the rest that ends first.

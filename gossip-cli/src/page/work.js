@@ -14,7 +14,8 @@ async function sampleTasks() {
   fill("skills", skills.map(skillRow), "The tasks of this agent. Ended ones count while it remembers them.");
   const taskRows = tasks.map((/** @type {any} */ task) => taskRow(task, info.name));
   const selected = selectedTask();
-  fill("tasks", taskRows, `${tasksInWords(counts)}${more ? `; ${more} not listed` : ""}.`);
+  const rest = more ? `; ${more} not listed: gossip tasks --can SKILL shows more, and why they failed` : "";
+  fill("tasks", taskRows, `${tasksInWords(counts)}${rest}.`);
   // A new row replaces the old one, and must keep the selection of an id that is about to be copied.
   const cell = taskRows.find((/** @type {any} */ row) => row.firstChild.textContent === selected)?.firstChild;
   if (cell) getSelection()?.selectAllChildren(cell);
@@ -59,6 +60,7 @@ async function sampleCommittee() {
   const committee = await ask("/v1/committee");
   if (committee.mode === "none") return setText("committee", "");
   setText("committee", committeeInWords(committee));
+  noteSeats(committee);
 
   // After a failure the earlier rows stay, with the warning.
   const unconfirmed = () => ({ stale: true });
@@ -74,6 +76,20 @@ async function sampleCommittee() {
   const open = proposed.decisions?.filter((/** @type {any} */ it) => it.outcome === "open");
   const numbers = open ? `${open.length} open, ${proposed.decisions.length - open.length} closed.` : "";
   fill("votes", open?.slice(0, ROWS).map(voteRow) ?? rowsOf("votes"), numbers + warning(proposed), true);
+}
+
+/** The names of the seats in the last answer. */
+let lastSeats = "";
+
+/**
+ * Adds an event if the seats have changed.
+ * @param {{members: {name: string, seat: boolean}[]}} committee
+ */
+function noteSeats({ members }) {
+  const names = members.filter(({ seat }) => seat).map(({ name }) => shown(name, 40));
+  const seats = names.sort(order).join(", ");
+  if (lastSeats && seats !== lastSeats) addEvent("seats", `${seats}; before: ${lastSeats}`);
+  lastSeats = seats;
 }
 
 /** @param {{members: {name: string, seat: boolean, live: boolean}[], spare: number | null}} committee */

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use gossip_api::current::{self as api, GetInfo, WatchEvents, millis};
+use gossip_api::current::{self as api, EventKind, GetInfo, WatchEvents, millis};
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 use tokio::sync::mpsc;
@@ -34,6 +34,8 @@ const PAGE: usize = 10;
 const SILENCE: Duration = Duration::from_secs(5);
 /// Maximum time for which the screen stands still to subscribe to events. The next look tries again.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time for which events are collected before they are drawn. A drawing for each would fall behind a flood.
+const FRAME: Duration = Duration::from_millis(100);
 
 /// Shows the cluster until the user quits.
 pub(crate) async fn run(args: TopArgs, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
@@ -118,6 +120,9 @@ async fn watch(
             },
             look = looks.recv() => match look {
                 Some(Ok((cluster, rates))) => {
+                    if let Some(text) = cluster.work.seat_change(&view.cluster.work) {
+                        view.add(Entry { kind: EventKind::Mode, arrived: Instant::now(), text });
+                    }
                     (view.cluster, view.rates, view.error) = (cluster, rates, None);
                     if events.is_none() {
                         events = subscribe(client).await;
@@ -126,31 +131,44 @@ async fn watch(
                 Some(Err(failure)) => view.error = Some(failure.message),
                 None => return Ok(()),
             },
-            entry = next(&mut events) => match entry {
-                Some(entry) if !view.is_held => view.events.add(entry),
-                Some(_) => {}
-                None => events = None,
-            },
+            () = collect(&mut view, async || next(&mut events).await) => {}
             _ = ended.recv() => return Ok(()),
         }
     }
 }
 
-/// Waits for the next event and describes it. `None` means that the agent has stopped.
-async fn next(events: &mut Option<Stream<api::Event>>) -> Option<Entry> {
-    match events {
-        Some(lines) => loop {
-            let event = lines.next().await.ok()??;
-            if !matches!(*event, api::Event::Start { .. }) {
-                let text = text::without_line_end(&described(&event)).into();
-                return Some(Entry { kind: event.kind(), arrived: Instant::now(), text });
-            }
-        },
-        None => std::future::pending().await,
+/// Waits for an event, and adds it to the view with all that follow within a [`FRAME`].
+async fn collect(view: &mut View, mut next: impl AsyncFnMut() -> Entry) {
+    view.add(next().await);
+    let end = tokio::time::Instant::now() + FRAME;
+    while tokio::time::Instant::now() < end
+        && let Ok(entry) = tokio::time::timeout_at(end, next()).await
+    {
+        view.add(entry);
     }
 }
 
+/// Waits for the next event and describes it. The end of the stream is an event, too.
+async fn next(events: &mut Option<Stream<api::Event>>) -> Entry {
+    let Some(lines) = events else { return std::future::pending().await };
+    while let Ok(Some(event)) = lines.next().await {
+        if !matches!(*event, api::Event::Start { .. }) {
+            let text = text::without_line_end(&described(&event)).into();
+            return Entry { kind: event.kind(), arrived: Instant::now(), text };
+        }
+    }
+    *events = None;
+    let text = "the agent has stopped: events are missing until it is back".into();
+    Entry { kind: EventKind::Left, arrived: Instant::now(), text }
+}
+
 impl View {
+    fn add(&mut self, entry: Entry) {
+        if !self.is_held {
+            self.events.add(entry);
+        }
+    }
+
     /// Handles a key. Returns false if it quits.
     fn press(&mut self, key: KeyEvent) -> bool {
         match key.code {
@@ -185,6 +203,17 @@ mod tests {
             let message = looks.recv().await.unwrap().err().unwrap().message;
             assert!(message.ends_with(age), "{message}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_crash_behind_a_flood_is_in_the_next_frame() {
+        let (to, mut events) = mpsc::unbounded_channel();
+        for kind in std::iter::repeat_n(EventKind::Key, 1000).chain([EventKind::Member]) {
+            to.send(Entry { kind, arrived: Instant::now(), text: kind.to_string() }).unwrap();
+        }
+        let mut view = View::default();
+        collect(&mut view, async || events.recv().await.unwrap()).await;
+        assert!(view.events.lines(Instant::now()).next().unwrap().ends_with("member"));
     }
 
     #[test]

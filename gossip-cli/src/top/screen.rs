@@ -34,6 +34,8 @@ pub(super) struct View {
 
 /// Maximum number of lines with the names of seats.
 const SEAT_LINES: usize = 2;
+/// Number of lines that the events keep beside many problems, with their heading.
+const MIN_EVENT_LINES: u16 = 3;
 
 const BOLD: Style = Style::new().add_modifier(Modifier::BOLD);
 const DIM: Style = Style::new().add_modifier(Modifier::DIM);
@@ -45,11 +47,11 @@ const GOOD: Style = Style::new().fg(Color::Green);
 pub(super) fn draw(frame: &mut Frame<'_>, view: &mut View) {
     let area = frame.area();
     let mut health = title(view, area.width.into());
-    // Problems may take half of the screen. The events give way, so that the members keep a third.
+    // Problems may take half of the screen. The events give way to the members, down to their minimum.
     health.extend(problems(view, area.width.into(), (area.height / 2).into()));
     health.extend(committee(view, area.width.into()));
     let health_height = health.len() as u16;
-    let spare = area.height.saturating_sub(health_height + 3 + area.height / 3);
+    let spare = area.height.saturating_sub(health_height + 3 + area.height / 3).max(MIN_EVENT_LINES);
     let [top, traffic, members, events, help] = Layout::vertical([
         Constraint::Length(health_height),
         Constraint::Length(2),
@@ -124,7 +126,9 @@ fn draw_rates(frame: &mut Frame<'_>, rates: &Rates, area: Rect) {
 
 fn draw_events(frame: &mut Frame<'_>, events: &Events, area: Rect) {
     let [heading, list] = Layout::vertical([Constraint::Length(1), Constraint::Min(0)]).areas(area);
-    let lines: Vec<Line<'_>> = events.lines(Instant::now()).take(list.height.into()).map(Line::from).collect();
+    let earlier = Line::styled("`gossip report` shows earlier problems", DIM);
+    let lines = events.lines(Instant::now()).map(Line::from).chain([earlier]);
+    let lines: Vec<Line<'_>> = lines.take(list.height.into()).collect();
     frame.render_widget(Paragraph::new(Events::HEADING).style(HEADING), heading);
     frame.render_widget(Paragraph::new(lines), list);
 }
@@ -273,6 +277,29 @@ mod tests {
         view.cluster.status = Reply::read(json!({ "problems": vec![&problem; 9] })).unwrap();
         let text = words(&mut view);
         assert!(text.contains(&format!("`gossip status` shows {} more", 9 - text.matches(next).count())), "{text}");
+    }
+
+    #[test]
+    fn many_problems_leave_room_for_events() {
+        let problem = json!({ "problem": "a member is down", "next": "look" });
+        let mut view = View::default();
+        view.cluster.status = Reply::read(json!({ "problems": vec![&problem; 20] })).unwrap();
+        view.events.add(Entry { kind: EventKind::Member, arrived: Instant::now(), text: "member down d".into() });
+        let text = words(&mut view);
+        assert!(text.contains("member down d"), "{text}");
+    }
+
+    #[test]
+    fn a_seat_that_moves_is_named() {
+        let look = |names: [&str; 2]| {
+            let members = names.map(|name| filled!(CommitteeMember { name: name.into(), seat: true })).into();
+            let mut work = work::Work::default();
+            work.committee = Some(filled!(Committee { members }));
+            work
+        };
+        assert_eq!(look(["b", "a"]).seat_change(&look(["b", "c"])).unwrap(), "seats a, b; before: b, c");
+        assert_eq!(look(["b", "a"]).seat_change(&look(["a", "b"])), None);
+        assert_eq!(look(["b", "a"]).seat_change(&work::Work::default()), None);
     }
 
     #[test]

@@ -134,6 +134,20 @@ impl Work {
         Some(format!("{text}; {margin}"))
     }
 
+    /// Describes how the seats have changed since an earlier look. The text is escaped.
+    pub(super) fn seat_change(&self, earlier: &Self) -> Option<String> {
+        let before = earlier.seat_names()?;
+        let now = self.seat_names()?;
+        (now != before).then(|| printable(&format!("seats {now}; before: {before}")))
+    }
+
+    fn seat_names(&self) -> Option<String> {
+        let seats = self.committee.as_ref()?.members.iter().filter(|member| member.seat);
+        let mut names: Vec<&str> = seats.map(|seat| seat.name.as_str()).collect();
+        names.sort_unstable();
+        Some(names.join(", "))
+    }
+
     fn workers_in_words(&self, agent: &Info) -> Option<String> {
         let each = || self.workers.iter().map(|worker| BusySlots::of(worker, agent));
         let busy = BusySlots { slots: each().map(|it| it.slots).sum(), is_exact: each().all(|it| it.is_exact) };
@@ -146,7 +160,10 @@ impl Work {
     fn tasks_in_words(&self) -> Option<String> {
         let StateCounts { waiting, running, copies, ended, .. } = self.task_counts.as_ref()?;
         let all = format!("{waiting} waiting, {running} running, {copies} kept for other members, {ended} ended");
-        let more = if self.more_tasks > 0 { format!("; {} not listed", self.more_tasks) } else { String::new() };
+        let more = match self.more_tasks {
+            0 => String::new(),
+            more => format!("; {more} not listed: `gossip tasks --can SKILL` shows more, and why they failed"),
+        };
         (!self.tasks.is_empty()).then(|| all + &more)
     }
 }
