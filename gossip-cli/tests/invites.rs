@@ -162,3 +162,31 @@ fn an_agent_warns_of_an_empty_invite() {
     let a = Agent::launch(&site, "a", command);
     a.poll("the warning", |a| a.log().contains("GOSSIP_INVITE is set but empty").then_some(()));
 }
+
+#[test]
+fn a_member_does_not_lose_its_admin_in_silence() {
+    if lacks(Need::LoopbackRange) {
+        return;
+    }
+    let site = Site::new();
+    let keep = |invite: &str| {
+        site.file("invite", invite);
+        std::fs::set_permissions(site.path("invite"), std::fs::Permissions::from_mode(0o600)).unwrap();
+    };
+    let options = ["--invite-file", &site.arg("invite"), "--data-dir", &site.arg("data")];
+    let with_admin = gossip(&["invite", "--new", "127.0.42.93", "--admin", &site.arg("admin.key")]).ok().stdout;
+    keep(&with_admin);
+    let mut command = agent(&site, "a");
+    command.args(options);
+    let a = Agent::launch(&site, "a", command);
+    a.run(&["invite", "--add-key"]).refused(2, &["gossip rotate"]);
+
+    keep(&gossip(&["invite", "--new", "127.0.42.93"]).ok().stdout);
+    a.run(&["reload"]).refused(2, &["the invite has no admin"]);
+    a.kill();
+
+    keep(&with_admin);
+    site.file("data/access", "");
+    let restarted = gossip(&[&["--socket", &site.arg("a.sock"), "agent", "--name", "a"], &options[..]].concat());
+    assert!(restarted.code != 0 && restarted.stderr.contains("access is empty"), "{}", restarted.stderr);
+}

@@ -127,7 +127,7 @@ impl<P: Address> Mesh<P> {
     pub fn invite(&self) -> Result<Invite> {
         if self.access_status().is_some() {
             return Err(Error::invalid("this cluster has an admin, who alone can invite")
-                .hint("run `gossip invite --admin FILE`"));
+                .hint("`gossip invite --admin FILE` invites, and `gossip rotate --admin FILE` changes the key"));
         }
         self.invite_with_key()
     }

@@ -57,6 +57,19 @@ fn a_founding_returns_when_any_seat_may_fail() {
 }
 
 #[test]
+fn the_advice_on_a_missing_seat_keeps_automatic_replacement() {
+    Network::run(1, async |net| {
+        let [a, _b, c] = net.start(NAMES).await?;
+        resize(&a, 3).await?;
+        net.crash(&c).await;
+        net.sleep(20 * S).await;
+        let problem = a.problems().into_iter().find(|it| it.kind == Kind::CommitteeSeats).unwrap();
+        assert!(problem.next.contains("spare member") && !problem.next.contains("NAME"), "{problem:?}");
+        Ok(())
+    });
+}
+
+#[test]
 fn members_that_have_not_met_found_one_committee_later() {
     Network::run(2, async |net| {
         net.set_loss(1.0);

@@ -64,7 +64,12 @@ pub(crate) fn seats<P: Peer>(
     if !missing.is_empty() {
         let spare = count(committee.spare(node).unwrap_or(0), "more seat", "more seats");
         let message = format!("the committee lacks {}; {spare} may fail", names(node, &missing));
-        let next = "start the missing members, or name others with `gossip committee NAME NAME NAME`";
+        let next = if matches!(intent, Intent::Size(_)) {
+            "start the missing members, or wait until a spare member has taken the seat"
+        } else {
+            "start the missing members; `gossip committee --size N` lets spare members take their seats, \
+             and `gossip committee NAME NAME NAME` names fixed seats"
+        };
         return warning(message, next).map(|problem| problem.with_extent(missing.len()));
     }
     let mut voteless = seats.clone();
