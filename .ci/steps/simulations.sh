@@ -97,20 +97,21 @@ random_nodes() {
 
 random_lasting() {
     build_binary
-    "$gossip" sim random --lasting --seeds "$(seeds 60 1000)"
+    "$gossip" sim random --no-shrink --lasting --seeds "$(seeds 60 1000)"
 }
 
 random_members() {
     build_binary
-    "$gossip" sim random --members --seeds "$(seeds 60 2000)"
+    "$gossip" sim random --no-shrink --members --seeds "$(seeds 60 2000)"
     # Thirty simulated days take ten minutes with their build.
     ! $long || cargo test --locked --release -p gossip-sim --lib month:: -- --ignored --nocapture
     ! $long || cargo test --locked --release -p gossip-sim --test sim a_job_a_minute -- --ignored --nocapture
+    ! $long || cargo test --locked --release -p gossip-sim --test sim -- {access,autoscaler}::figures_for_ --ignored --nocapture
 }
 
 random_tasks() {
     build_binary
-    "$gossip" sim random --lasting --members --seeds "$(seeds 100 2000)"
+    "$gossip" sim random --no-shrink --lasting --members --seeds "$(seeds 100 2000)"
 }
 
 layers_committees() {
@@ -132,7 +133,7 @@ layers_tasks() {
 
 layers_aggregates() {
     ! $long || export GOSSIP_LONG=1
-    tests --lib --test sim figures_for_ -- --ignored --nocapture
+    tests --lib --test sim -- aggregates::figures_for_ figures_for_ten_thousand --ignored --nocapture
 }
 
 fuzz_targets() {

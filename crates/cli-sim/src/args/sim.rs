@@ -66,6 +66,9 @@ pub struct SimWeatherArgs {
     /// Seeds to draw networks from: N, or A..B with B included
     #[arg(long, value_name = "A..B", default_value = "1..20")]
     pub(crate) seeds: Seeds,
+    /// Only list the runs that miss a bound. The search for their smallest scenarios can take minutes
+    #[arg(long, conflicts_with = "save")]
+    pub(crate) no_shrink: bool,
     /// Directory to write a scenario file to for each run that misses a bound
     #[arg(long, value_name = "FOLDER")]
     pub(crate) save: Option<PathBuf>,

@@ -53,7 +53,7 @@ fn judge_drawn(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     outside.sort_by(|a, b| b.excess().total_cmp(&a.excess()));
     // A run is shrunk only if its scenario is shown or saved.
     let shown = if args.save.is_some() { outside.len() } else { SHOWN.min(outside.len()) };
-    let files = outside[..shown].iter().map(|run| file(&run.shrink())).collect::<Vec<_>>();
+    let files = if args.no_shrink { Vec::new() } else { smallest_files(&outside[..shown], json) };
     if let Some(folder) = &args.save {
         for (run, text) in outside.iter().zip(&files) {
             save(folder, run.conditions.seed(), text)?;
@@ -91,6 +91,19 @@ fn judge_drawn(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     } else {
         Err(Failure::failed(format!("{} of {count} networks missed a bound", outside.len())))
     }
+}
+
+/// Shrinks each run, and returns the texts of the scenarios.
+fn smallest_files(runs: &[Examination], json: bool) -> Vec<String> {
+    let mut files = Vec::new();
+    for run in runs {
+        if !json {
+            let seed = run.conditions.seed();
+            output::note(&format!("seed {seed} misses a bound: shrinking its scenario; --no-shrink skips that"));
+        }
+        files.push(file(&run.shrink()));
+    }
+    files
 }
 
 /// Runs a lasting scenario, or else the one that each seed draws, and shows all of its bounds.
