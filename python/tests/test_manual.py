@@ -72,9 +72,8 @@ class ManualTest(Case):
     async def test_the_recipes_of_the_job_queue(self) -> None:
         mesh = await self.member("a")
         declaring, submitting, _periodic, testing, _django = recipes("job-queue.md")
-        is_busy = mock.Mock(side_effect=[True, False, False])
         sources = [declaring, "mesh.offer(make_report)", submitting, testing]
-        names = await self.run_recipes(sources, mesh=mesh, printer_is_busy=is_busy)
+        names = await self.run_recipes(sources, mesh=mesh)
         self.assertEqual((names["report"].pages, (await names["found"].status()).attempt), (3, 2))
         with self.assertRaisesRegex(TaskFailed, "needs a page"):
             await soon(mesh.run(call(names["make_report"], names["report"].day, 0)))
