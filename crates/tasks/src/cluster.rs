@@ -367,11 +367,14 @@ impl Cluster {
     }
 
     fn choose_among(&self, origin: NodeId, members: impl Iterator<Item = NodeId>) -> Choice {
+        // A list that grows by doubling would be the peak of the heap in a large cluster.
+        let mut ranked = Vec::with_capacity(members.size_hint().0);
         let candidates = members.filter(|id| !self.passed_over.contains(id)).filter_map(|id| {
             let member = Identity::new(id, *self.live.get(&id)?);
             Some(Candidate { member, site: self.sites.get(&id), stays: self.stays(id) })
         });
-        choose(origin, candidates.collect())
+        ranked.extend(candidates);
+        choose(origin, ranked)
     }
 
     pub(crate) fn clear_replica_cache(&mut self) {
