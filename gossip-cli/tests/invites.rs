@@ -20,6 +20,12 @@ fn agent(site: &Site, name: &str) -> Command {
     command
 }
 
+/// Writes the file `invite`, which only its owner can read.
+fn write_invite(site: &Site, invite: &str) {
+    let file = site.file("invite", invite);
+    std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o600)).unwrap();
+}
+
 #[test]
 fn three_commands_make_an_encrypted_cluster_whose_members_invite_others() {
     if lacks(Need::LoopbackRange) {
@@ -75,23 +81,19 @@ fn after_a_key_change_by_invites_only_the_new_invite_works() {
         return;
     }
     let site = Site::new();
-    let keep = |invite: &str| {
-        site.file("invite", invite);
-        std::fs::set_permissions(site.path("invite"), std::fs::Permissions::from_mode(0o600)).unwrap();
-    };
     let start = |name| {
         let mut command = agent(&site, name);
         command.args(["--invite-file", &site.arg("invite")]);
         Agent::launch(&site, name, command)
     };
     let leaked = gossip(&["invite", "--new", "127.0.42.2"]).ok().stdout;
-    keep(&leaked);
+    write_invite(&site, &leaked);
     let [a, b] = ["a", "b"].map(start);
     b.wait_for_alive(&["a", "b"]);
     for (step, done) in [("--add-key", "remove the lines below"), ("--first-key", "nothing to do")] {
         let invited = a.run(&["invite", step]).ok();
         assert!(!invited.stderr.contains("warning"), "{}", invited.stderr);
-        keep(&invited.stdout);
+        write_invite(&site, &invited.stdout);
         if step == "--add-key" {
             a.run(&["reload"]).ok();
             let early = a.run(&["invite", "--first-key"]).ok().stderr;
@@ -107,7 +109,7 @@ fn after_a_key_change_by_invites_only_the_new_invite_works() {
     assert!(a.run(&["keyring"]).stderr.contains("ask each of them"));
     let c = start("c");
     c.wait_for_alive(&["a", "b", "c"]);
-    keep(&leaked);
+    write_invite(&site, &leaked);
     let _thief = start("thief");
     a.poll("a refuses the old key", |a| a.log().contains("seals its packets by a key").then_some(()));
     assert!(a.sees("thief").is_none());
@@ -169,23 +171,19 @@ fn a_member_does_not_lose_its_admin_in_silence() {
         return;
     }
     let site = Site::new();
-    let keep = |invite: &str| {
-        site.file("invite", invite);
-        std::fs::set_permissions(site.path("invite"), std::fs::Permissions::from_mode(0o600)).unwrap();
-    };
     let options = ["--invite-file", &site.arg("invite"), "--data-dir", &site.arg("data")];
     let with_admin = gossip(&["invite", "--new", "127.0.42.93", "--admin", &site.arg("admin.key")]).ok().stdout;
-    keep(&with_admin);
+    write_invite(&site, &with_admin);
     let mut command = agent(&site, "a");
     command.args(options);
     let a = Agent::launch(&site, "a", command);
     a.run(&["invite", "--add-key"]).refused(2, &["gossip rotate"]);
 
-    keep(&gossip(&["invite", "--new", "127.0.42.93"]).ok().stdout);
+    write_invite(&site, &gossip(&["invite", "--new", "127.0.42.93"]).ok().stdout);
     a.run(&["reload"]).refused(2, &["the invite has no admin"]);
     a.kill();
 
-    keep(&with_admin);
+    write_invite(&site, &with_admin);
     site.file("data/access", "");
     let restarted = gossip(&[&["--socket", &site.arg("a.sock"), "agent", "--name", "a"], &options[..]].concat());
     assert!(restarted.code != 0 && restarted.stderr.contains("access is empty"), "{}", restarted.stderr);
