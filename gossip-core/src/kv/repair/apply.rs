@@ -58,6 +58,8 @@ impl<P: Peer> KvState<P> {
         // The counters of the writes in refused entries. They stay unseen, so that anti-entropy sends them again.
         let mut refused: SmallVec<[u64; 4]> = SmallVec::new();
         for entry in delta.entries() {
+            // Both paths need expired keys to be gone. The previous entry may have had no lifetime left.
+            self.expire(cx);
             // Plain values in a row are marked as one range.
             if were_all_readable && refused.is_empty() && self.try_short_path(cx, &entry, first_unmarked) {
                 continue;
