@@ -198,3 +198,36 @@ fn a_full_member_table_gets_quiet() {
     let full = bytes_in_a_minute(6);
     assert!(full <= 3 * idle, "{full} bytes, and {idle} with room");
 }
+
+#[test]
+fn heavy_loss_does_not_start_one_roll_call_after_the_other() {
+    let probes = |cluster: &Cluster| cluster.nodes.values().map(|node| node.stats().probes).sum::<u64>();
+    let mut cluster = settled(50);
+    cluster.lost = |packet| cluster::is_lost(packet, 750);
+    cluster.run(20);
+
+    let before = probes(&cluster);
+    cluster.run(30);
+    let pings_per_second = (probes(&cluster) - before) / 50 / 30;
+    // Roll calls without a pause take 17.
+    assert!(pings_per_second < 14, "{pings_per_second}");
+}
+
+#[test]
+fn a_mass_failure_soon_after_a_false_alarm_is_known_in_time() {
+    let count = crate::size(60, 100);
+    for survivors in [1, 2] {
+        let mut cluster = settled(count);
+        cluster.cut = |a, b| a == 4 || b == 4;
+        cluster.run(10);
+        cluster.cut = |_, _| false;
+        cluster.run(15);
+        (survivors + 1..=count).for_each(|at| cluster.crash(at));
+
+        if survivors == 1 {
+            cluster.until(15, "none is alive", |cluster| count_at(cluster, 1, Status::Alive) == 1);
+        } else {
+            cluster.until(20, "both know the dead", lists_only_running);
+        }
+    }
+}

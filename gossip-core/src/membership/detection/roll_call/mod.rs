@@ -3,6 +3,8 @@
 
 pub(in crate::membership) mod state;
 
+use core::time::Duration;
+
 use self::state::RollCall;
 use super::checks::{MAX_CHECKS, Stage};
 use super::timing;
@@ -20,6 +22,9 @@ const STEPS_PER_INTERVAL: u32 = 8;
 const PROBES_PER_STEP: u32 = 4;
 /// Number of answers that ends a roll call early. Those survivors cover the table with their own roll calls.
 const ENOUGH_ANSWERS: u8 = 16;
+/// After a silent member has returned, a long silence takes this many times the patience, for this many probe intervals.
+const PATIENCES_AFTER_RETURN: u32 = 3;
+const INTERVALS_AFTER_RETURN: u32 = 64;
 
 impl<P: Peer> Membership<P> {
     /// Starts a roll call if many members have fallen silent since the last one. It is called once in a probe interval.
@@ -28,8 +33,8 @@ impl<P: Peer> Membership<P> {
             return;
         }
         let ended_at = self.roll_call.ended_at;
-        let patience = cx.config.membership.suspicion.patience;
-        let old_checks = self.checks.iter().filter(|check| check.opened_at > ended_at && check.age(cx.now) >= patience);
+        let min_age = self.long_silence(cx);
+        let old_checks = self.checks.iter().filter(|check| check.opened_at > ended_at && check.age(cx.now) >= min_age);
         let silent =
             old_checks.filter(|check| check.stage != Stage::Direct && !self.is_slow_but_alive(cx, check.index)).count();
         let failed = self.recent_failures.iter().rev().take_while(|at| **at > ended_at).count();
@@ -40,6 +45,15 @@ impl<P: Peer> Membership<P> {
             let next_row = cx.rng.below(rows_left);
             self.roll_call = RollCall { next_step_at: Some(cx.now), next_row, rows_left, answers: 0, ended_at };
         }
+    }
+
+    /// Returns the time after which a member counts as long silent. While silent members return, loss or lag is the
+    /// likely cause. The suspicions of one roll call would then start the next.
+    fn long_silence(&self, cx: &Cx<'_, P>) -> Duration {
+        let config = &cx.config.membership;
+        let lately = cx.now.saturating_sub(config.probe_interval * INTERVALS_AFTER_RETURN);
+        let may_return = self.minority.returned_at() > lately && !self.is_deaf(cx);
+        config.suspicion.patience * if may_return { PATIENCES_AFTER_RETURN } else { 1 }
     }
 
     /// Probes the next members of a roll call, if a step is due.
