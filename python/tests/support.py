@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import logging
 import os
+import signal
 import sys
 import tempfile
 import textwrap
@@ -48,6 +49,12 @@ async def eventually(check: Callable[[], Awaitable[object]]) -> None:
 def agent_pid(mesh: Mesh) -> int:
     assert mesh._agent and mesh._agent._process
     return mesh._agent._process.pid
+
+
+def pause_agent(mesh: Mesh) -> None:
+    """Returns once all threads of the agent have stopped. On a busy machine some still run after the signal."""
+    os.kill(agent_pid(mesh), signal.SIGSTOP)
+    os.waitpid(agent_pid(mesh), os.WUNTRACED)
 
 
 def without_pools() -> contextlib.AbstractContextManager[object]:

@@ -11,7 +11,7 @@ from unittest import mock
 
 from gossip_mesh import AgentUnreachable, Change, Error, InvalidInput, Mesh, Unconfirmed, _invite
 
-from .support import HAS_PROC, LOOPBACK, Case, agent_pid, eventually, soon, take
+from .support import HAS_PROC, LOOPBACK, Case, agent_pid, eventually, pause_agent, soon, take
 
 
 def ps(pid: int, column: str) -> str:
@@ -206,7 +206,7 @@ class AgentTest(Case):
 
     async def test_joining_fails_if_no_contact_answers(self) -> None:
         a = await self.member("a")
-        os.kill(agent_pid(a), signal.SIGSTOP)
+        pause_agent(a)
         self.addCleanup(os.kill, agent_pid(a), signal.SIGCONT)
         (self.folder / "local.toml").write_text('preset = "local"\n[membership]\njoin_timeout = "300ms"\n')
         with self.assertRaisesRegex(Unconfirmed, "cannot join"):

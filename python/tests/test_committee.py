@@ -10,7 +10,7 @@ from gossip_mesh import Busy, Conflict, LockLost
 from gossip_mesh._committee import _Lease
 from gossip_mesh._values import Json
 
-from .support import LONG, Case, agent_pid, eventually, soon
+from .support import LONG, Case, agent_pid, eventually, pause_agent, soon
 
 LEASE_SECONDS = 10
 
@@ -57,7 +57,7 @@ class CommitteeTest(Case):
         with mock.patch.object(_Lease, "next", watch_grants), self.assertRaisesRegex(LockLost, "not renewed"):
             async with a.lock("l"):
                 await soon(outlived_first_lease.wait())
-                os.kill(agent_pid(a), signal.SIGSTOP)
+                pause_agent(a)
                 stopped = asyncio.get_running_loop().time()
                 await soon(asyncio.Event().wait())
         # This bound is the guarantee itself: after the lease, another member may have the lock.
@@ -109,7 +109,7 @@ class CommitteeTest(Case):
             await a.set_committee("a", "b")
             self.assertIn("a has no data_dir", "".join(logged.output))
             await eventually(has_two_seats)
-            os.kill(agent_pid(b), signal.SIGSTOP)
+            pause_agent(b)
             self.addCleanup(os.kill, agent_pid(b), signal.SIGCONT)
             with mock.patch("gossip_mesh._committee._ANSWER_SECONDS", 0.01):
                 claim = asyncio.create_task(a.lock("l").__aenter__())

@@ -327,7 +327,7 @@ impl Agent {
 
     /// Sends a signal to the agent's process.
     pub(crate) fn signal(&self, signal: rustix::process::Signal) {
-        rustix::process::kill_process(rustix::process::Pid::from_child(&self.child), signal).expect("it runs");
+        send_signal(&self.child, signal);
     }
 
     /// Waits until the process ends by itself, and returns its exit code.
@@ -401,7 +401,7 @@ impl Lines {
 
     /// Sends a signal to the command.
     pub(crate) fn signal(&self, signal: rustix::process::Signal) {
-        rustix::process::kill_process(rustix::process::Pid::from_child(&self.0.child), signal).expect("it runs");
+        send_signal(&self.0.child, signal);
     }
 
     /// Waits until the command ends by itself, and returns its exit code.
@@ -452,5 +452,17 @@ pub(crate) fn expected_export(file: &Path) -> Value {
             Value::Object(elements.into_iter().map(named).collect())
         }
         other => other,
+    }
+}
+
+/// Sends a signal. After SIGSTOP it waits until all threads have stopped, which takes a while on a busy machine.
+fn send_signal(child: &Child, signal: rustix::process::Signal) {
+    use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+
+    let pid = Pid::from_child(child);
+    kill_process(pid, signal).expect("it runs");
+    if signal == Signal::STOP {
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        rustix::io::retry_on_intr(|| waitid(WaitId::Pid(pid), options)).expect("it is a child");
     }
 }
