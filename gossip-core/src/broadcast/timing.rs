@@ -47,7 +47,7 @@ pub(crate) fn kept_for_given<P: Peer>(cx: &Cx<'_, P>, settled_after: Duration) -
     cx.config.broadcast.history.max(settled_after * 8)
 }
 
-/// Returns the period whose messages are listed by id, for a new neighbour and when fingerprints differ. It is longer
+/// Returns the period whose messages are listed by id, for example for a new neighbour. It is longer
 /// than any message is in transit.
 pub(crate) fn recent<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     recent_given(settled_after(cx))

@@ -379,6 +379,16 @@ impl Log {
         difference == 0 || is_sum(difference, changes)
     }
 
+    /// Whether no message is recent, or near the age at which it leaves the fingerprint.
+    pub(crate) fn is_steady(&self, now: Instant, keeping: &Keeping) -> bool {
+        let recent = (Duration::ZERO, timing::recent_given(keeping.settled_after));
+        let leaving = (keeping.history * 4 / 5, keeping.settled_after * 2);
+        [recent, leaving].into_iter().all(|(age, margin)| {
+            let arrived_at = now.saturating_sub(age);
+            self.history.arrived(arrived_at.saturating_sub(margin), arrived_at + margin).next().is_none()
+        })
+    }
+
     /// The ranges held of each generation of each origin, ascending from `start`.
     pub(crate) fn digest_from(&self, start: Option<Identity>) -> impl Iterator<Item = Announcement> {
         let origins = self.origins.range(start.map_or(NodeId::from_bytes([0; 16]), |start| start.id)..);

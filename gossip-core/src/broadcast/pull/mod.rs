@@ -1,6 +1,6 @@
 //! Finds and fetches the messages that this node has missed (anti-entropy: Demers et al., PODC 1987).
 //!
-//! Pings and acks carry the fingerprint of the history. If a mismatch lasts, the two members `walk` through their
+//! Pings and acks carry the fingerprint of the history. After a mismatch, the two members `walk` through their
 //! *digests*. A digest lists a range of sequence numbers for each origin. Each side pulls the numbers that it lacks.
 //!
 //! Only settled messages are compared. A *full response* has [`MAX_PULLED`] messages, the most that one pull can

@@ -110,7 +110,7 @@ impl<P: Peer> Broadcast<P> {
         _ = packet.section(tag::MESSAGE_FINGERPRINT, |w| w.u32(fingerprint));
     }
 
-    /// Handles the hash of a member's history. A mismatch that lasts begins a walk.
+    /// Handles the hash of a member's history. A mismatch begins a walk, but has to last while this node's hash changes.
     pub(in crate::broadcast) fn handle_fingerprint(&mut self, cx: &mut Cx<'_, P>, from: &P, fingerprint: u32) {
         if self.log.agrees(cx.now, &Keeping::new(cx), fingerprint) {
             self.walk.mismatch_since = None;
@@ -121,10 +121,12 @@ impl<P: Peer> Broadcast<P> {
         }
         let mismatch_age = cx.now.since(*self.walk.mismatch_since.get_or_insert(cx.now));
         let settled_after = timing::settled_after(cx);
+        // Members change their fingerprints at slightly different times.
+        let may_be_skew = mismatch_age < timing::skew(settled_after) && !self.log.is_steady(cx.now, &Keeping::new(cx));
         if mismatch_age > settled_after * MISMATCH_LIFETIME_FACTOR {
             // By now the mismatch may have a new cause, such as messages in flight. Give those time to arrive.
             self.walk.mismatch_since = Some(cx.now);
-        } else if mismatch_age >= timing::skew(settled_after) && cx.now >= self.walk.next_at(cx) {
+        } else if !may_be_skew && cx.now >= self.walk.next_at(cx) {
             if self.walk.position.is_none() {
                 self.walk.idle_pages = 0;
                 self.walk.idle_walks = self.walk.idle_walks.saturating_add(1);
@@ -309,4 +311,27 @@ impl<P: Peer> Broadcast<P> {
 /// The lowest origin above this one.
 fn after(origin: Identity) -> Identity {
     Identity::new(origin.id, origin.generation.saturating_add(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broadcast::lab::Lab;
+
+    /// Whether the first mismatch begins a walk, if it comes so long after the node's last message.
+    fn walks_at_once(quiet: Duration) -> bool {
+        let mut lab = Lab::new(2);
+        lab.now = lab.now + Duration::from_secs(10);
+        lab.nodes[0].broadcasts_mut(lab.now).send(b"t", b"news").unwrap();
+        lab.now = lab.now + quiet;
+        let (broadcast, mut cx) = lab.parts(0);
+        broadcast.handle_fingerprint(&mut cx, &1, 7);
+        broadcast.walk.peer.is_some()
+    }
+
+    #[test]
+    fn a_node_with_a_steady_history_walks_at_the_first_mismatch() {
+        assert!(!walks_at_once(Duration::from_millis(100)));
+        assert!(walks_at_once(Duration::from_secs(10)));
+    }
 }
