@@ -1,7 +1,8 @@
 //! Behaviours of adapters over UDP whose stream lane is TCP at the same port, with the frames of
 //! [`gossip_handle::frame`]. [`crate::udp_behaviours`] creates a test for each function.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::io::{self, Write as _};
+use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use async_io::Async;
@@ -15,6 +16,7 @@ use socket2::{Domain, Socket, Type};
 use crate::adapter::Adapter;
 use crate::behaviour::{delivered_once, set_read_and_deleted};
 use crate::lab::{Lab, Member, live, run, status};
+use crate::machine;
 use crate::relay::{Faults, Relay};
 
 const SEED: u64 = 7;
@@ -113,6 +115,8 @@ where
 }
 
 /// A stranger that poses as a member never reads. Its connection is closed, and messages to others do not wait.
+///
+/// Some systems buffer a whole frame. No write blocks there, so the close is not checked.
 pub fn a_peer_that_never_reads_is_disconnected_and_holds_nobody_up<A>(adapter: &A)
 where
     A: Adapter<Peer = SocketAddr, Place = SocketAddr>,
@@ -138,7 +142,8 @@ where
         let _inboxes = [&victim, &other].map(|member| lab.handle(member).inbox(0, 512).expect("an inbox"));
         let sender = lab.handle(&node);
         let send = |to, data: &[u8]| sender.send_to(to, 0, data).expect("the node accepts the message");
-        let lost = send(victim.id, &vec![7; 1_000_000]);
+        let longest = vec![7; 1_000_000];
+        let lost = send(victim.id, &longest);
         for _ in 0..10 {
             let short = send(victim.id, b"short");
             let long = send(other.id, &[7; 60_000]);
@@ -148,6 +153,10 @@ where
             ];
             assert_eq!(delivered, [Ok(()); 2], "{}", lab.title());
         }
+        if lab.expect(system_buffers(&longest, lab.place(&node))) {
+            machine::skip("a system that buffers less than a frame");
+            return;
+        }
         lab.until(&node, "the peer that never reads is disconnected", |handle| {
             handle.transport().closed_not_reading == 1
         })
@@ -156,18 +165,35 @@ where
     });
 }
 
+/// Whether the system takes all these bytes for a peer that never reads. Tries a free port at the IP address of `host`.
+fn system_buffers(bytes: &[u8], host: SocketAddr) -> io::Result<bool> {
+    let listener = TcpListener::bind((host.ip(), 0))?;
+    let _peer = connect_with_small_buffers(listener.local_addr()?)?;
+    let (mut writer, _) = listener.accept()?;
+    writer.set_nonblocking(true)?;
+    match writer.write_all(bytes) {
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(false),
+        written => written.map(|()| true),
+    }
+}
+
+fn connect_with_small_buffers(address: SocketAddr) -> io::Result<TcpStream> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+    socket.set_recv_buffer_size(4096)?;
+    // The size of the other end's send buffer follows that of the segments.
+    #[cfg(target_os = "linux")]
+    socket.set_tcp_mss(1000)?;
+    socket.connect(&address.into())?;
+    Ok(socket.into())
+}
+
 /// Opens a connection to `node` in the name of `victim`.
-async fn impersonate<A>(lab: &Lab<'_, A>, node: &Member<A>, victim: &Member<A>) -> Async<std::net::TcpStream>
+async fn impersonate<A>(lab: &Lab<'_, A>, node: &Member<A>, victim: &Member<A>) -> Async<TcpStream>
 where
     A: Adapter<Peer = SocketAddr, Place = SocketAddr>,
 {
-    let socket = lab.expect(Socket::new(Domain::for_address(lab.place(node)), Type::STREAM, None));
-    lab.expect(socket.set_recv_buffer_size(4096));
-    // The size of the node's send buffer follows that of the segments.
-    #[cfg(target_os = "linux")]
-    lab.expect(socket.set_tcp_mss(1000));
-    socket.connect(&lab.place(node).into()).expect("the node accepts connections");
-    let mut stream = lab.expect(Async::new(std::net::TcpStream::from(socket)));
+    let stream = connect_with_small_buffers(lab.place(node)).expect("the node accepts connections");
+    let mut stream = lab.expect(Async::new(stream));
     stream.write_all(&Preamble { port: lab.place(victim).port() }.encode()).await.expect("the node reads the preamble");
     let mut greeting = [0; PREAMBLE_LEN];
     stream.read_exact(&mut greeting).await.expect("the node sends its preamble");
