@@ -106,6 +106,11 @@ impl Keeping {
     fn max_bytes(&self, history: &History) -> usize {
         if history.len() > self.max_messages { 0 } else { self.history_bytes }
     }
+
+    /// Age at which a message leaves the fingerprint. Other members may have dropped the oldest fifth already.
+    fn compared_until(&self) -> Duration {
+        self.history * 4 / 5
+    }
 }
 
 /// Properties of an arriving message.
@@ -363,8 +368,7 @@ impl Log {
     pub(crate) fn fingerprint(&mut self, now: Instant, keeping: &Keeping) -> u32 {
         self.forget_old(now, keeping);
         self.age(now, keeping);
-        // Other members may have dropped the oldest fifth already.
-        self.history.fingerprint(now, keeping.history * 4 / 5)
+        self.history.fingerprint(now, keeping.compared_until())
     }
 
     /// Whether a member with this fingerprint seems to keep the same messages. A message enters and leaves the
@@ -373,7 +377,7 @@ impl Log {
     pub(crate) fn agrees(&mut self, now: Instant, keeping: &Keeping, fingerprint: u32) -> bool {
         let difference = self.fingerprint(now, keeping) ^ fingerprint;
         let skew = timing::skew(keeping.settled_after);
-        let changes = [keeping.settled_after, keeping.history * 4 / 5].into_iter().flat_map(|age| {
+        let changes = [keeping.settled_after, keeping.compared_until()].into_iter().flat_map(|age| {
             self.history.arrived(now.saturating_sub(age + skew), now.saturating_sub(age.saturating_sub(skew)))
         });
         difference == 0 || is_sum(difference, changes)
@@ -382,7 +386,7 @@ impl Log {
     /// Whether no message is recent, or near the age at which it leaves the fingerprint.
     pub(crate) fn is_steady(&self, now: Instant, keeping: &Keeping) -> bool {
         let recent = (Duration::ZERO, timing::recent_given(keeping.settled_after));
-        let leaving = (keeping.history * 4 / 5, keeping.settled_after * 2);
+        let leaving = (keeping.compared_until(), keeping.settled_after * 2);
         [recent, leaving].into_iter().all(|(age, margin)| {
             let arrived_at = now.saturating_sub(age);
             self.history.arrived(arrived_at.saturating_sub(margin), arrived_at + margin).next().is_none()
