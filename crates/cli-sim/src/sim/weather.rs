@@ -51,9 +51,7 @@ fn judge_drawn(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
         examined.iter().map(|(run, details)| (run.conditions.seed(), explain(&run.outcome, details))).collect();
     let mut outside = examined.into_iter().map(|(run, _)| run).filter(|run| !run.holds()).collect::<Vec<_>>();
     outside.sort_by(|a, b| b.excess().total_cmp(&a.excess()));
-    // A run is shrunk only if its scenario is shown or saved.
-    let shown = if args.save.is_some() { outside.len() } else { SHOWN.min(outside.len()) };
-    let files = if args.no_shrink { Vec::new() } else { smallest_files(&outside[..shown], json) };
+    let files = smallest_files(&outside[..runs_to_shrink(args, outside.len())], json);
     if let Some(folder) = &args.save {
         for (run, text) in outside.iter().zip(&files) {
             save(folder, run.conditions.seed(), text)?;
@@ -90,6 +88,17 @@ fn judge_drawn(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
         Ok(())
     } else {
         Err(Failure::failed(format!("{} of {count} networks missed a bound", outside.len())))
+    }
+}
+
+/// A run is shrunk only if its scenario is shown or saved.
+fn runs_to_shrink(args: &SimWeatherArgs, missed: usize) -> usize {
+    if args.no_shrink {
+        0
+    } else if args.save.is_some() {
+        missed
+    } else {
+        missed.min(SHOWN)
     }
 }
 
@@ -151,8 +160,10 @@ fn explain(outcome: &Result<Vec<Bound>, RunError>, details: &Details) -> Vec<Str
         return lines;
     };
     for bound in outcome.iter().flatten().filter(|bound| !bound.holds()) {
-        let place = details.places.get(bound.metric).map_or("", String::as_str);
-        lines.push(format!("{}: {place}", describe(bound)));
+        lines.push(match details.places.get(bound.metric) {
+            Some(place) => format!("{}: {place}", describe(bound)),
+            None => describe(bound),
+        });
     }
     if !lines.is_empty() {
         lines.insert(0, faults.clone());
@@ -274,4 +285,38 @@ fn to_json(run: &Examination, file: Option<&String>, waits: &BTreeMap<u64, Strin
 fn bound_to_json(seed: u64, bound: &Bound) -> Value {
     let Bound { metric, measured, limit } = bound;
     json!({ "seed": seed, "metric": metric, "measured": measured, "limit": limit, "holds": bound.holds() })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        args: SimWeatherArgs,
+    }
+
+    #[test]
+    fn only_runs_that_are_shown_or_saved_are_shrunk() {
+        let shrunk = |line: &str, missed| runs_to_shrink(&Command::parse_from(line.split(' ')).args, missed);
+        assert_eq!(shrunk("random", 2), 2);
+        assert_eq!(shrunk("random", 9), 3);
+        assert_eq!(shrunk("random --save found", 9), 9);
+        assert_eq!(shrunk("random --no-shrink", 9), 0);
+    }
+
+    #[test]
+    fn a_finding_names_a_place_only_if_it_has_one() {
+        let outcome = Ok(vec![Bound { metric: "thin.bytes", measured: Some(2.0), limit: 1.0 }]);
+        let mut details = Details::default();
+        details.faults = Some("all healthy".into());
+        let finding = "thin.bytes is 2.000, but at most 1.000 is allowed here";
+        assert_eq!(explain(&outcome, &details)[1], finding);
+
+        details.places.insert("thin.bytes", "n3".into());
+        assert_eq!(explain(&outcome, &details)[1], format!("{finding}: n3"));
+    }
 }
