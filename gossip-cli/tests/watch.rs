@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::support::{Lines, Site};
+use gossip_adapter_tokio_udp::{Config, Options, bind};
+use gossip_core::kv::Scope;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -69,6 +71,34 @@ fn own_keys_are_watched_by_their_owners_name_and_by_their_own() {
     assert_eq!(key_and_value(&next(&own)).0, "@a/port");
     assert_eq!([next(&named), next(&named)].map(|line| key_and_value(&line).0), ["@a/host", "@a/port"]);
     assert_eq!([next(&all), next(&all)].map(|line| key_and_value(&line).0), ["port", "@a/host"]);
+}
+
+#[test]
+fn own_keys_keep_their_owners_name_while_its_new_run_has_not_told_it() {
+    let site = Site::new();
+    let cluster = site.folder.path().file_name().unwrap().display().to_string();
+    let a = site.start("a", &["--cluster", &cluster]);
+    let b = site.start("b", &["--cluster", &cluster, "--join", a.addr()]);
+    a.wait_for_alive(&["a", "b"]);
+    let streams = [a.stream(&["watch", "@b/"]), a.stream(&["watch"]), a.stream(&["events", "--only", "key"])];
+    for lines in &streams {
+        lines.next("the start", |line| line["event"] == "start");
+    }
+    b.run(&["leave"]).ok();
+
+    // This run has the id of b, and never tells a name.
+    let config = Config { cluster, ..Config::local() };
+    let identity = Options::named("b", config.clone()).identity;
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let node = runtime.block_on(bind("127.0.0.1:0".parse().unwrap(), Options::new(identity, config))).unwrap();
+    runtime.block_on(node.handle().join(a.addr().parse().unwrap())).unwrap();
+    a.wait_for_alive(&["a", &identity.id.to_string()[..8]]);
+    node.handle().set(Scope::Own(identity.id), b"port", b"7000").unwrap();
+
+    for lines in &streams {
+        assert_eq!(lines.next("the write", |line| line["value"] == "7000")["key"], "@b/port");
+    }
+    assert_eq!(a.run(&["list", "@b/"]).ok().stdout, "@b/port\t7000\n");
 }
 
 #[test]

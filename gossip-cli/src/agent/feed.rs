@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use gossip_api::current::{self as api, Divergence, EventKind, KeyChange, Split};
 use gossip_core::event_queue::Kind;
-use gossip_core::kv::KvEvent;
+use gossip_core::kv::{KvEvent, Scope};
 use gossip_core::{Event, MemberChange, MemberEvent, NodeId};
 use gossip_handle::EventFilter;
 use gossip_mesh::messages::StoredMessage;
@@ -32,6 +32,7 @@ pub(super) struct Subscription {
     handle: gossip_handle::Handle<SocketAddr>,
     events: gossip_mesh::Subscription<EventBatch>,
     local: Receiver<Line>,
+    shown: Shown,
 }
 
 /// An event, or messages from one run of a sender. Those are not yet JSON, because streams have a faster way to write them.
@@ -54,7 +55,9 @@ impl Feed {
     /// Subscribes to the events from now on. With `history` it begins with the recent messages.
     pub(super) fn subscribe(&self, filter: EventFilter, history: bool) -> Subscription {
         let events = self.mesh.event_batches(filter, history);
-        Subscription { handle: self.mesh.handle().clone(), events, local: self.local.subscribe() }
+        let handle = self.mesh.handle().clone();
+        let shown = handle.inspect(|node, _| Shown::with_members(&node.members()));
+        Subscription { handle, events, local: self.local.subscribe(), shown }
     }
 
     /// Passes an event of this program to the subscribers.
@@ -92,7 +95,7 @@ impl Subscription {
         }
     }
 
-    fn line(&self, event: &Event<SocketAddr>) -> Option<Line> {
+    fn line(&mut self, event: &Event<SocketAddr>) -> Option<Line> {
         let event = match *event {
             Event::Kv(ref change) => api::Event::Key(self.key(change)),
             Event::Join { contact, result } => api::Event::Join {
@@ -127,16 +130,22 @@ impl Subscription {
         Some(event.into())
     }
 
-    fn member(&self, event: &MemberEvent<SocketAddr>) -> Line {
+    fn member(&mut self, event: &MemberEvent<SocketAddr>) -> Line {
+        self.handle.inspect(|node, _| self.shown.refresh(event.id, &node.members()));
         let Profile { name, tags } = self.profile_of(event.id);
         let (change, id, addr) = (change_of(event.change), event.id.to_string(), event.addr.to_string());
         let (generation, incarnation) = (event.generation, event.incarnation);
         api::Event::Member { change, name, id, addr, generation, incarnation, tags }.into()
     }
 
-    fn key(&self, event: &KvEvent) -> KeyChange {
+    fn key(&mut self, event: &KvEvent) -> KeyChange {
         self.handle.inspect(|node, _| {
-            let key = Shown::default().key(event.scope, &event.key, &node.members());
+            let members = node.members();
+            // Hooks read until the agent stops, so an owner whose name came late must not keep its id.
+            if let Scope::Own(owner) = event.scope {
+                self.shown.refresh(owner, &members);
+            }
+            let key = self.shown.key(event.scope, &event.key, &members);
             // This is the newest value. If the key was written again meanwhile, another line follows.
             let held = node.kv().key(event.scope, &event.key);
             KeyChange { deleted: event.deleted, ..key_change(key, event.version, held.filter(|_| !event.deleted)) }

@@ -37,29 +37,52 @@ pub(super) fn forms_by_id<P: Peer>(text: &str, members: &Members<'_, P>) -> Vec<
     namesakes.map(|member| format!("@{}/{key}", member.id)).collect()
 }
 
-/// Shows keys in the form that [`parse`] reads. It remembers the names of owners, of which there are fewer than keys.
+/// Shows keys in the form that [`parse`] reads. An owner keeps its form, so that a reader sees one name for each key.
 #[derive(Default)]
 pub(super) struct Shown {
     owners: HashMap<NodeId, String>,
 }
 
 impl Shown {
+    /// Shows an owner as the user wrote it.
+    pub(super) fn with_owner(owner: Option<&str>) -> Self {
+        Self { owners: owner.map(|owner| (owner_named(owner), owner.into())).into_iter().collect() }
+    }
+
+    /// Begins with the names of all members. The node lacks the name of one that has just restarted, or is forgotten.
+    pub(super) fn with_members<P: Peer>(members: &Members<'_, P>) -> Self {
+        let names = members.iter().filter_map(|member| Some((member.id, proven_name(member.id, members)?)));
+        Self { owners: names.collect() }
+    }
+
+    /// Takes an owner's name if the node has it now. Drops forgotten members once they outnumber the known ones.
+    pub(super) fn refresh<P: Peer>(&mut self, owner: NodeId, members: &Members<'_, P>) {
+        if self.owners.len() > 2 * members.len() {
+            self.owners.retain(|id, _| *id == owner || members.get(*id).is_some());
+        }
+        if let Some(name) = proven_name(owner, members) {
+            self.owners.insert(owner, name);
+        }
+    }
+
     /// The key with its owner. Bytes that are not UTF-8 become U+FFFD.
     pub(super) fn key<P: Peer>(&mut self, scope: Scope, key: &[u8], members: &Members<'_, P>) -> String {
         let key = String::from_utf8_lossy(key);
         match scope {
             Scope::Shared => key.into_owned(),
             Scope::Own(owner) => {
-                let owner = self.owners.entry(owner).or_insert_with(|| {
-                    // A member can claim any name, so the name is shown only if it gives the owner's id.
-                    let name = members.get(owner).map(|member| Profile::decode(owner, member.metadata).name);
-                    name.filter(|name| owner_named(name) == owner && !name.contains('/'))
-                        .unwrap_or_else(|| owner.to_string())
-                });
+                let name_or_id = || proven_name(owner, members).unwrap_or_else(|| owner.to_string());
+                let owner = self.owners.entry(owner).or_insert_with(name_or_id);
                 format!("@{owner}/{key}")
             }
         }
     }
+}
+
+/// A member can claim any name, so the name counts only if it gives the member's id.
+fn proven_name<P: Peer>(id: NodeId, members: &Members<'_, P>) -> Option<String> {
+    let name = Profile::decode(id, members.get(id)?.metadata).name;
+    (owner_named(&name) == id && !name.contains('/')).then_some(name)
 }
 
 /// Number of keys without those that lists leave out: the committee's, and the internal own keys of known members.

@@ -57,12 +57,17 @@ impl Selection {
         if let Some(scope) = self.scope() {
             return (Some(scope), &self.prefix);
         }
-        let Some((owner, shown)) = self.prefix.strip_prefix('@').and_then(|rest| rest.split_once('/')) else {
+        let Some((owner, shown)) = self.split_owner() else {
             return (None, "");
         };
         // This character also stands for any bytes that are not UTF-8.
         let prefix = shown.split(char::REPLACEMENT_CHARACTER).next().unwrap_or_default();
         (Some(Scope::Own(keyname::owner_named(owner))), prefix)
+    }
+
+    /// The owner and the rest of a prefix `@OWNER/…`.
+    fn split_owner(&self) -> Option<(&str, &str)> {
+        self.prefix.strip_prefix('@').filter(|_| self.own.is_none())?.split_once('/')
     }
 
     /// The scope of the selected keys, if they all have the same.
@@ -99,7 +104,8 @@ pub(crate) struct Pages {
 
 impl Pages {
     pub(crate) fn new(selection: Selection) -> Self {
-        Self { selection, shown: Shown::default(), last: None }
+        let shown = Shown::with_owner(selection.split_owner().map(|(owner, _)| owner));
+        Self { selection, shown, last: None }
     }
 
     /// Passes the keys of the next page to `take` until it returns `false`. Returns whether there was such a page.

@@ -13,6 +13,7 @@ use crate::agent::api::error::ApiError;
 use crate::agent::api::http::stream::{self, Source, Stream, text};
 use crate::agent::api::state::State;
 use crate::agent::content::last_version;
+use crate::agent::keyname::Shown;
 use crate::agent::line::key_change;
 
 /// Length at which a page of the list ends, in bytes.
@@ -34,7 +35,12 @@ pub(crate) fn watch(
     let after = from.unwrap_or(now);
     check_kept(after, now, &changes)?;
     let first = WatchLine::Start { name: state.name.clone(), revision: format!("{run}-{after}") };
-    let (handle, pages) = (state.handle.clone(), Pages::new(selection));
+    let handle = state.handle.clone();
+    let mut pages = Pages::new(selection);
+    let (scope, _) = pages.selection.in_store();
+    if scope.is_none() {
+        pages.shown = handle.inspect(|node, _| Shown::with_members(&node.members()));
+    }
     let list = list.then(List::default);
     Ok(stream::start(&first, Watcher { handle, changes, pages, run, after, list }))
 }
