@@ -7,10 +7,14 @@ use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::time::Duration;
 
 use gossip_adapter_tokio_udp::{Config, Options, bind};
+use gossip_conformance::machine::{Need, lacks};
 
 #[tokio::test]
 async fn a_node_opens_its_sockets_at_the_new_address_and_is_listed_there() {
     static HOST: AtomicU8 = AtomicU8::new(1);
+    if lacks(Need::LoopbackRange) {
+        return;
+    }
     let any_port = SocketAddr::from(([127, 0, 0, 1], 0));
     let a = bind(any_port, Options::named("a", Config::lan())).await.unwrap();
     let mut options = Options::named("b", Config::lan());

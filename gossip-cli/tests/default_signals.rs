@@ -21,7 +21,9 @@ fn a_child_obeys_signals_that_the_test_has_blocked() {
 #[test]
 fn a_child_obeys_signals_that_were_ignored_when_the_tests_started() {
     let script = "trap '' HUP INT TERM; exec \"$0\" a_child_obeys_signals_that_the_test_has_blocked";
-    let output = child_command("sh").args(["-c", script]).arg(std::env::current_exe().unwrap()).output().unwrap();
+    // Under `.ci/as-mac` the path is a link to the program of whoever follows it.
+    let program = std::env::current_exe().unwrap().canonicalize().unwrap();
+    let output = child_command("sh").args(["-c", script]).arg(program).output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(report.contains(" 1 passed"), "{report}");
 }
