@@ -74,6 +74,18 @@ fn own_keys_are_watched_by_their_owners_name_and_by_their_own() {
 }
 
 #[test]
+fn own_keys_are_listed_and_watched_by_their_owners_id() {
+    let site = Site::new();
+    let a = site.start("a", &[]);
+    let prefix = format!("@{}/", gossip_core::NodeId::from_name("a"));
+    let lines = a.stream(&["watch", &prefix]);
+    started(&lines);
+    a.run(&["set", "--own", "port", "1"]).ok();
+    assert_eq!(a.run(&["list", &prefix]).ok().stdout, format!("{prefix}port\t1\n"));
+    assert_eq!(key_and_value(&next(&lines)).0, format!("{prefix}port"));
+}
+
+#[test]
 fn own_keys_keep_their_owners_name_while_its_new_run_has_not_told_it() {
     let site = Site::new();
     let cluster = site.folder.path().file_name().unwrap().display().to_string();

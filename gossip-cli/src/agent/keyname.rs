@@ -97,7 +97,40 @@ pub(crate) fn count_shown(node: &gossip_core::Node<std::net::SocketAddr>) -> usi
 
 #[cfg(test)]
 mod tests {
+    use gossip_core::{Config, Identity, Instant, Node};
+
     use super::*;
+
+    fn node_without_a_profile(id: NodeId) -> Node<u64> {
+        Node::new(Identity::new(id, 1), 1, Config::local(), [1; 32], Instant::ZERO).unwrap()
+    }
+
+    #[test]
+    fn a_late_name_replaces_the_id_and_outlasts_its_profile() {
+        let id = NodeId::from_name("web");
+        let mut node = node_without_a_profile(id);
+        let mut shown = Shown::default();
+        assert_eq!(shown.key(Scope::Own(id), b"port", &node.members()), format!("@{id}/port"));
+
+        let profile = Profile { name: "web".into(), tags: [].into() };
+        for metadata in [profile.encode(100).unwrap(), Vec::new()] {
+            node.set_metadata(Instant::ZERO, &metadata).unwrap();
+            shown.refresh(id, &node.members());
+            assert_eq!(shown.key(Scope::Own(id), b"port", &node.members()), "@web/port");
+        }
+    }
+
+    #[test]
+    fn forgotten_owners_do_not_pile_up() {
+        let node = node_without_a_profile(NodeId::from_name("web"));
+        let mut shown = Shown::default();
+        for number in 0..100 {
+            let owner = NodeId::from_name(&format!("pod-{number}"));
+            shown.refresh(owner, &node.members());
+            shown.key(Scope::Own(owner), b"port", &node.members());
+            assert!(shown.owners.len() <= 3, "{} owners", shown.owners.len());
+        }
+    }
 
     #[test]
     fn a_key_is_shared_own_or_another_members() {
