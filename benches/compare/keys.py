@@ -9,7 +9,7 @@ import redis.asyncio
 from gossip_mesh import Mesh
 
 from .meters import Drain, Step, disk_kilobytes, proc_sum, processor_cost
-from .servers import Gossip, Redis, wait_until
+from .servers import POLL_PAUSE, Gossip, Redis, wait_until
 from .trial import Figure, Row, Trial
 
 _VALUE = "v" * 100
@@ -28,7 +28,7 @@ async def _write(client: Mesh | redis.asyncio.Redis, keys: Iterator[str], batch:
     return batch
 
 
-async def writers(batch: int, cluster: Gossip | Redis) -> tuple[Sequence[Step], Drain]:
+async def writers(batch: int, cluster: Gossip | Redis, *, pause: float = POLL_PAUSE) -> tuple[Sequence[Step], Drain]:
     """Returns 32 clients of the first member, and the wait until all members have their writes."""
     keys = itertools.cycle(map(_key, range(20_000)))
     steps = [partial(_write, await cluster.client(0), keys, batch) for _ in range(32)]
@@ -39,7 +39,7 @@ async def writers(batch: int, cluster: Gossip | Redis) -> tuple[Sequence[Step], 
             return await cluster.is_ready()
         return len({(await mesh.api.call("GET /v1/info"))["kv"]["fingerprint"] for mesh in meshes}) == 1
 
-    return steps, partial(wait_until, "the last writes", all_have_all)
+    return steps, partial(wait_until, "the last writes", all_have_all, pause=pause)
 
 
 async def _writes(batch: int, cluster: Gossip | Redis, seconds: float) -> Figure:

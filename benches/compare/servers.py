@@ -21,9 +21,13 @@ HOST = "127.0.0.1"
 # Members link up within this time after their join. No route shows that.
 _LINK_UP_SECONDS = 2
 _NOT_YET = (OSError, Error, aetcd.ClientError, nats.errors.Error, redis.RedisError)
+# Seconds between two checks of a condition.
+POLL_PAUSE = 0.02
 
 
-async def wait_until(what: str, check: Callable[[], Awaitable[object]], seconds: float = 60) -> None:
+async def wait_until(
+    what: str, check: Callable[[], Awaitable[object]], seconds: float = 60, *, pause: float = POLL_PAUSE
+) -> None:
     deadline, reason = time.monotonic() + seconds, ""
     while time.monotonic() < deadline:
         try:
@@ -31,7 +35,7 @@ async def wait_until(what: str, check: Callable[[], Awaitable[object]], seconds:
                 return
         except _NOT_YET as error:
             reason = f": {error!r}"
-        await asyncio.sleep(0.02)
+        await asyncio.sleep(pause)
     raise TimeoutError(f"waited {seconds} s for {what}{reason}")
 
 

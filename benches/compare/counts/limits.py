@@ -23,7 +23,7 @@ LIMITS: dict[str, tuple[float | None, ...]] = {
     "delivery":               (19_000,   16_000,     5,       2,      0.72,   0.16),
     "delivery with a disk":   (19_000,   16_000,     5,       2,      0.72,   0.16),
     "pipelined delivery":     (60_000,   18_000,    30,       3,      1.5,    0.3),
-    "key in a batch":         (25_000,   18_000,    10,       4.5,    0.6,    0.1),
+    "key in a batch":         (22_000,   16_000,     8.5,     3,      0.6,    0.1),
     "key alone":              (62_000,   17_000,    25,       3.5,    5.2,    0.4),
     "agreed write":           (400_000, 330_000,   250,     210,    120,     21),
     "ping":                   (None,      4_300,   None,   None,     None,   None),

@@ -10,6 +10,9 @@ from .. import agreed, keys, messages
 from ..meters import Drain, Step, repeat
 from ..servers import Gossip
 
+# Seconds between two checks that all members have all keys. Each check costs an agent as much as 40 keys, and is counted.
+_DRAIN_PAUSE = 0.5
+
 
 @dataclass(frozen=True)
 class Clients:
@@ -47,7 +50,7 @@ async def _messages(cluster: Gossip, *, pipelines: bool = False) -> AsyncIterato
 
 @contextlib.asynccontextmanager
 async def _keys(batch: int, cluster: Gossip) -> AsyncIterator[Clients]:
-    writers, drain = await keys.writers(batch, cluster)
+    writers, drain = await keys.writers(batch, cluster, pause=_DRAIN_PAUSE)
     yield Clients(partial(repeat, writers), drain=drain)
 
 
