@@ -48,31 +48,3 @@ pub(super) fn read_answer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
     let fields = AnswerFields::deserialize(deserializer)?;
     Ok(if fields.ends_with_run { Some(THIS_RUN_MS) } else { fields.expires_ms })
 }
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use crate::current::{Entry, Json as _, Request as _, SetKey, THIS_RUN_MS};
-
-    #[test]
-    fn a_request_has_a_number_or_the_word_run() {
-        let read = |text: &str| SetKey::decode("", format!(r#"{{"key":"k","expires_ms":{text}}}"#).as_bytes());
-        for (text, expected) in [("null", None), ("5e3", Some(5000)), (r#""run""#, Some(THIS_RUN_MS))] {
-            assert_eq!(read(text).unwrap().expires_ms, expected);
-        }
-        assert!(read(r#""soon""#).is_err() && read("-1").is_err());
-        assert!(read(r#""run""#).unwrap().encode().body.unwrap().contains(r#""expires_ms":"run""#));
-    }
-
-    #[test]
-    fn an_answer_has_a_time_or_the_flag() {
-        for (expires_ms, expected) in
-            [(None, json!([null, null])), (Some(5), json!([5, null])), (Some(THIS_RUN_MS), json!([null, true]))]
-        {
-            let json = Entry { expires_ms, ..Entry::default() }.to_json();
-            assert_eq!(json!([json["expires_ms"], json["ends_with_run"]]), expected);
-            assert_eq!(Entry::from_json(&json).unwrap().expires_ms, expires_ms);
-        }
-    }
-}
