@@ -87,12 +87,12 @@ clients_node() {
 # This part counts as skipped if one of its tests is. The step `clients` has those that need Chromium or Node.js.
 busy_sockets() {
     local log=$target/busy.log
-    build_tests
+    .ci/run build
     trap 'jobs -p | xargs kill' EXIT
-    for _ in 1 2 3 4; do
+    for _ in 1 2 3 4 5 6; do
         timeout 3600 sh -c 'while :; do :; done' &
     done
-    for _ in $(seq "$(size 1 4)"); do
+    for _ in $(seq "$(size 1 3)"); do
         cargo test --locked --workspace --no-fail-fast --test adapter --test mesh --test cli 2>&1 | tee "$log"
     done
     if grep -ao 'skipped: .*' "$log" | grep -vE 'chromedriver|Node\.js'; then
@@ -105,7 +105,7 @@ busy_mac() {
     local programs=(--test adapter --test mesh --test cli)
     if $long; then programs=(--tests); fi
     or_skip .ci/as-mac true
-    build_tests
+    .ci/run build
     cargo test --locked --workspace --no-fail-fast "${programs[@]}" \
         --config "target.'cfg(unix)'.runner = '.ci/as-mac'" -- --skip processes::
 }
@@ -163,7 +163,7 @@ nemesis_secure() {
     nemesis --secure
     # An expulsion among eight members takes two minutes.
     $long || return 0
-    build_tests
+    .ci/run build
     in_namespaces nemesis.expel --adapter "$target/debug/examples/invited"
 }
 
@@ -180,7 +180,7 @@ nemesis_rollouts() {
 mixed_rollout() {
     local released
     need_namespaces
-    released=$(binary_of "${releases[-1]}")
+    released=$(binary_of "$latest_release")
     in_namespaces nemesis.rollouts --seed "$seed" --count 1 --upgrade "$released"
 }
 

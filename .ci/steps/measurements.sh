@@ -26,7 +26,7 @@ example() {
 load_idle() {
     local runtime
     GOSSIP_IDLE_AGENTS=$(size 16 64) GOSSIP_IDLE_SECONDS=$(size 5 60) tests --lib agent::idle -- --nocapture
-    for runtime in $(in_rotation tokio smol); do
+    for runtime in tokio smol; do
         example idle-nodes "$runtime" 64
     done
 }
@@ -63,13 +63,12 @@ run_comparison() {
 
 # COMPARE='--rows lock --rounds 1' measures less. GOSSIP_BIN names a binary that is built already.
 compare_servers() {
-    local program rows options
+    local program options
     for program in etcd nats-server redis-server strace; do
         need "$program" "Debian has etcd-server, nats-server, redis-server and strace"
     done
     [ -n "${GOSSIP_BIN:-}" ] || cargo build --locked --release -p gossip-cli -p gossip-bench-member
-    rows=$(in_rotation messages 'agreed|linearizable|lock' 'tasks|Python' 'writes|keys' | paste -sd '|')
-    read -ra options <<< "${COMPARE:---rows $rows --rounds $(size 1 5) --seconds $(size 0.3 1)}"
+    read -ra options <<< "${COMPARE:---rounds $(size 1 5) --seconds $(size 0.3 1)}"
     run_comparison compare "${GOSSIP_BIN:-$gossip}" "${options[@]}"
 }
 

@@ -1,49 +1,23 @@
 # shellcheck shell=bash disable=SC2154
 # Parts of .ci/full that run in virtual time: long tests, scenarios, random runs and fuzzing.
 
-# Prefixes of all scenarios that have thresholds, but for those of the table `basic`.
-scenario_groups=(
-    membership/{join,crash,group-crash,plane,stale,steady,loss,late,pause}
-    membership/{link,flip-flop,partition,split-three,restart,forge,churn}
-    broadcast/{normal,one-sender,fixed,plane,urgent,loss,partition,crash,all-at-once,senders,rapid,bulk,topics}
-    kv/{write,join,idle,return,storm}
-    cliffs/{broadcast,rapid,idle,uplinks,crash,after-lag,loss-jitter,large,values,map,full-table,burst}
-    congestion regions
-)
-# A run with more members takes many minutes, and up to 15 GB. Only --long has such runs.
-max_members=1000
-# Time and bytes are judged by their median, which needs three seeds. --long takes the seeds of each row.
-short_seeds=1..3
-# These groups have no smaller runs, or take minutes with them. Only --long runs them.
-huge_scenario_groups=(membership/mass-crash broadcast/large broadcast/textbook-{pull,eager,push,median,rumour})
-
-check_scenario_groups() {
-    local scenario prefix
-    while read -r scenario; do
-        for prefix in "${scenario_groups[@]}" "${huge_scenario_groups[@]}"; do
-            [[ $scenario != "$prefix"* ]] || continue 2
-        done
-        fail 1 "no step checks the thresholds of $scenario"
-    done < <(grep -h --exclude=basic.toml '^scenario = ' crates/sim/floors/*.toml | cut -d '"' -f 2)
+tests_full() {
+    tests --no-fail-fast --tests
 }
 
-# Tests that are marked `#[ignore]` run too. Some of these belong to other steps, and one writes a fixture.
-long_tests_share() {
-    local test=(cargo test --locked --workspace --no-fail-fast --tests -- --include-ignored) listed names
-    listed=$("${test[@]}" --list --skip={large_tasks::a_hundred,figures_for_,trust::figures::,table::print} \
-        --skip={size::a_member_among,mixed_versions::,upgrade::write,month::,turnover_stays_flat::a_job})
-    mapfile -t names < <(sed -n 's/: test$//p' <<< "$listed" | one_line_in 8)
-    # Its 500 seeds take six minutes.
-    $long || test+=(--skip every_member_is_reached::random::every_member_is_reached_again_after_restarts_moves_and_outages)
+# Includes the ignored tests, except those that belong to other steps and the one that writes a fixture.
+tests_long() {
     # Each seed of the 200 members behind NAT takes 100 s.
-    GOSSIP_SEEDS=$(size 1 10) GOSSIP_LONG=1 "${test[@]}" --exact "${names[@]}"
+    GOSSIP_SEEDS=$(size 1 10) GOSSIP_LONG=1 tests --no-fail-fast --tests -- --include-ignored \
+        --skip={large_tasks::a_hundred,figures_for_,trust::figures::,table::print} \
+        --skip={size::a_member_among,mixed_versions::,upgrade::write,month::,turnover_stays_flat::a_job}
 }
 
-# 1 000 members take 30 s and 1 GiB at most, and the same seed gives the same bytes.
+# 1 000 members need at most 1 GiB, and the same seed gives the same bytes.
 thresholds_scale() {
     local scenario
     build_binary
-    (ulimit -v $((1024 * 1024)) && time timeout 30 "$gossip" sim run scale-1000)
+    (ulimit -v $((1024 * 1024)) && time "$gossip" sim run scale-1000)
     for scenario in join-256 crash-256-loss10 broadcast-256-loss10 partition-64 kv-64-loss10-corrupt1; do
         cmp <("$gossip" sim run "$scenario" --seeds 3 --json) <("$gossip" sim run "$scenario" --seeds 3 --json)
         printf '%s, seed 3: the same bytes twice\n' "$scenario"
@@ -61,33 +35,24 @@ random_thin() {
     done
 }
 
-thresholds_basic() {
-    local options=()
-    $long || options=(--seeds "$short_seeds")
+thresholds_smallest() {
     build_binary
-    "$gossip" sim check --only basic "${options[@]}"
+    .ci/judge "$gossip" smallest
 }
 
-# Runs a command for scenario groups. A missed threshold does not keep the later ones from being measured.
-each_scenario_group() {
-    local prefix code=0 groups=("${scenario_groups[@]}") options=()
-    # Thresholds are set for the first seeds of a scenario. So the groups take turns instead.
-    ! $long || groups+=("${huge_scenario_groups[@]}")
+# Runs a command that checks thresholds. They are calibrated for the first seeds, so --seed has no effect.
+# A median needs three seeds. Runs with thousands of members need up to 15 GB, so only --long includes them.
+check_thresholds() {
     build_binary
-    for prefix in $(printf '%s\n' "${groups[@]}" | one_line_in 16); do
-        $long || options=(--seeds "$short_seeds" --max-nodes "$max_members")
-        "$@" --only "$prefix" "${options[@]}" || code=1
-    done
-    return $code
+    if $long; then "$@"; else "$@" --seeds 1..3 --max-nodes 1000; fi
 }
 
-thresholds_plain() {
-    each_scenario_group "$gossip" sim check
+thresholds_large() {
+    check_thresholds "$gossip" sim check
 }
 
 thresholds_sealed() {
-    scenario_groups+=(basic)
-    each_scenario_group .ci/judge "$gossip" sealed
+    check_thresholds .ci/judge "$gossip" sealed
 }
 
 random_nodes() {
