@@ -2,11 +2,28 @@
 
 use std::panic::catch_unwind;
 
+/// Selects the size of a test: `small` by default, or `full` if `GOSSIP_FULL` or `GOSSIP_LONG` is set.
+fn sized<T>(small: T, full: T) -> T {
+    if ["GOSSIP_FULL", "GOSSIP_LONG"].iter().any(|name| std::env::var_os(name).is_some()) { full } else { small }
+}
+
+/// Whether libFuzzer named this input by its hash. Regressions and seeds have descriptive names.
+fn is_generated(name: &str) -> bool {
+    name.len() == 40 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
 fn replay(target: &str, body: fn(&[u8])) {
+    replay_sample(target, 1, body);
+}
+
+/// Replays every named input, and one in `stride` of the generated ones. At full size it replays all inputs.
+fn replay_sample(target: &str, stride: usize, body: fn(&[u8])) {
     let inputs = gossip_fuzz_bodies::corpus(target).expect("the corpus");
     assert!(!inputs.is_empty(), "the corpus of {target} is empty");
 
-    let failed = inputs.iter().filter(|(_, bytes)| catch_unwind(|| body(bytes)).is_err());
+    let named = inputs.iter().filter(|(name, _)| !is_generated(name));
+    let generated = inputs.iter().filter(|(name, _)| is_generated(name)).step_by(sized(stride, 1));
+    let failed = named.chain(generated).filter(|(_, bytes)| catch_unwind(|| body(bytes)).is_err());
     let names: Vec<_> = failed.map(|(name, _)| name).collect();
     assert!(names.is_empty(), "{names:?} failed: see above. `fuzz/unpack.sh {target}` writes them to fuzz/found");
 }
@@ -18,7 +35,7 @@ fn access_stands_its_corpus() {
 
 #[test]
 fn aggregates_stands_its_corpus() {
-    replay("aggregates", gossip_fuzz_bodies::aggregates);
+    replay_sample("aggregates", 8, gossip_fuzz_bodies::aggregates);
 }
 
 #[test]
@@ -50,7 +67,7 @@ fn decode_stands_its_corpus() {
 #[cfg(unix)]
 #[test]
 fn files_stands_its_corpus() {
-    replay("files", gossip_fuzz_bodies::files);
+    replay_sample("files", 16, gossip_fuzz_bodies::files);
 }
 
 #[test]
@@ -93,32 +110,32 @@ fn invite_stands_its_corpus() {
 
 #[test]
 fn liar_stands_its_corpus() {
-    replay("liar", gossip_fuzz_bodies::liar);
+    replay_sample("liar", 32, gossip_fuzz_bodies::liar);
 }
 
 #[test]
 fn member_stands_its_corpus() {
-    replay("member", gossip_fuzz_bodies::member);
+    replay_sample("member", 32, gossip_fuzz_bodies::member);
 }
 
 #[test]
 fn node_stands_its_corpus_and_does_the_same_twice() {
-    replay("node", |input| assert_eq!(gossip_fuzz_bodies::node(input), gossip_fuzz_bodies::node(input)));
+    replay_sample("node", 32, |input| assert_eq!(gossip_fuzz_bodies::node(input), gossip_fuzz_bodies::node(input)));
 }
 
 #[test]
 fn payloads_stands_its_corpus() {
-    replay("payloads", gossip_fuzz_bodies::payloads);
+    replay_sample("payloads", 8, gossip_fuzz_bodies::payloads);
 }
 
 #[test]
 fn plain_stands_its_corpus() {
-    replay("plain", gossip_fuzz_bodies::plain);
+    replay_sample("plain", 3, gossip_fuzz_bodies::plain);
 }
 
 #[test]
 fn queries_stands_its_corpus() {
-    replay("queries", gossip_fuzz_bodies::queries);
+    replay_sample("queries", 8, gossip_fuzz_bodies::queries);
 }
 
 #[test]
@@ -128,7 +145,7 @@ fn reconcile_stands_its_corpus() {
 
 #[test]
 fn restore_stands_its_corpus() {
-    replay("restore", gossip_fuzz_bodies::restore);
+    replay_sample("restore", 4, gossip_fuzz_bodies::restore);
 }
 
 #[test]
@@ -143,7 +160,7 @@ fn sealed_stands_its_corpus() {
 
 #[test]
 fn seats_stands_its_corpus_and_decides() {
-    replay("seats", |input| assert!(gossip_fuzz_bodies::seats(input) > 0));
+    replay_sample("seats", 32, |input| assert!(gossip_fuzz_bodies::seats(input) > 0));
 }
 
 #[test]
@@ -158,5 +175,5 @@ fn stored_stands_its_corpus() {
 
 #[test]
 fn tasks_stands_its_corpus() {
-    replay("tasks", gossip_fuzz_bodies::tasks);
+    replay_sample("tasks", 16, gossip_fuzz_bodies::tasks);
 }
