@@ -53,6 +53,11 @@ impl Cluster {
 
     /// Runs until no packet is left at this moment, and returns their number.
     pub fn settle(&mut self) -> usize {
+        self.wake_all();
+        self.settle_active()
+    }
+
+    fn settle_active(&mut self) -> usize {
         for count in 0..MAX_BURST {
             self.transmit(Duration::ZERO);
             let Some((_, (lane, from, to, packet))) = self.packets.pop_first() else { return count };
@@ -67,19 +72,24 @@ impl Cluster {
     }
 
     pub fn run_next_deadline(&mut self) {
+        self.wake_all();
+        self.jump_to_deadline();
+    }
+
+    fn jump_to_deadline(&mut self) {
         self.now = self.due().map_or(self.now, |due| due.max(self.now)) + Duration::from_micros(10);
         self.handle_timeouts();
-        self.settle();
+        self.settle_active();
     }
 
     fn due(&self) -> Option<Instant> {
-        self.nodes.values().filter_map(Node::poll_timeout).min()
+        self.schedule.iter().filter_map(|activity| activity.deadline).min()
     }
 
     pub(super) fn run_deadlines(&mut self, end: Instant) {
         self.settle();
         while self.due().is_some_and(|due| due <= end) {
-            self.run_next_deadline();
+            self.jump_to_deadline();
         }
         self.now = self.now.max(end);
     }
@@ -94,6 +104,12 @@ impl Cluster {
 
 /// A packet with a valid checksum, of the cluster with the empty label.
 pub fn packet(sender: Identity, full: bool, write: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
+    let mut write = Some(write);
+    write_packet(sender, full, &mut |writer| write.take().expect("a single call")(writer))
+}
+
+/// Not generic, so that it is compiled once for all callers of [`packet`].
+fn write_packet(sender: Identity, full: bool, write: &mut dyn FnMut(&mut Writer<'_>)) -> Vec<u8> {
     let key = ClusterKey::new("");
     let mut ids = Vec::new();
     let mut buf = vec![0; 1200];
