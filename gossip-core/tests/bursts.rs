@@ -50,19 +50,25 @@ pub(crate) fn missing(cluster: &Cluster, at: u64, accepted: &[MessageId]) -> (us
             _ => (),
         }
     }
-    let lost = || accepted.iter().filter(|one| one.origin != id(at) && !delivered.contains(one));
-    (lost().count(), lost().filter(|one| !told.contains(&(one.origin, one.sequence))).count())
+    let me = id(at);
+    let lost: Vec<_> = accepted.iter().filter(|one| one.origin != me && !delivered.contains(one)).collect();
+    (lost.len(), lost.iter().filter(|one| !told.contains(&(one.origin, one.sequence))).count())
 }
 
 pub(crate) fn all_arrive(cluster: &mut Cluster, accepted: &[MessageId], seconds: u64) {
     let lost = |cluster: &Cluster| cluster.nodes.keys().map(|at| missing(cluster, *at, accepted).0).sum::<usize>();
-    for _ in 0..seconds {
-        if lost(cluster) == 0 {
-            break;
-        }
+    // Counting deliveries is much cheaper than matching their ids, so it comes first.
+    let has_enough = |cluster: &Cluster, at: u64| {
+        let me = id(at);
+        let delivered = cluster.events[&at].iter().filter(|event| matches!(event, Event::Broadcast(_))).count();
+        delivered >= accepted.iter().filter(|one| one.origin != me).count()
+    };
+
+    let end = cluster.now + Duration::from_secs(seconds);
+    while !cluster.nodes.keys().all(|at| has_enough(cluster, *at)) || lost(cluster) > 0 {
+        assert!(cluster.now < end, "{} deliveries of {} messages are missing", lost(cluster), accepted.len());
         cluster.run(1);
     }
-    assert_eq!(lost(cluster), 0, "of {} messages", accepted.len());
     assert!(cluster.nodes.values().all(|node| node.stats().broadcast_gaps == 0));
 }
 

@@ -34,7 +34,8 @@ fn fates(cluster: &Cluster, at: u64) -> Fates {
 
 /// Runs until the outcome of a message is known.
 fn fate(cluster: &mut Cluster, at: u64, id: DirectId) -> Result<(), Undelivered> {
-    cluster.until(30, "its fate", |cluster| fates(cluster, at).contains_key(&id));
+    let is_it = |event: &Event<u64>| matches!(event, Event::Sent { id: sent, .. } if *sent == id);
+    cluster.until(30, "its fate", |cluster| cluster.events.get(&at).is_some_and(|events| events.iter().any(is_it)));
     fates(cluster, at)[&id][0]
 }
 

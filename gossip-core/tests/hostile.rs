@@ -219,7 +219,7 @@ fn a_flood_of_members_stops_at_the_limit() {
     config.max_events = 64;
     let mut lab = Cluster::lab(2, &config);
     let claims = [Claim::Alive, Claim::Alive, Claim::Down { by: id(2) }, Claim::Left];
-    let mut members = (0_u64..100_000).map(|at| {
+    let mut members = (0_u64..crate::sized(30_000, 100_000)).map(|at| {
         let member = Identity::new(NodeId::from_name(&format!("forged {at}")), 1);
         // Many members share an address.
         record(member, 1, claims[(at % 4) as usize], 1000 + at % 1000)
@@ -261,10 +261,10 @@ fn a_flood_of_entries_and_messages_stops_at_the_limits() {
     config.kv.max_writers = 50;
     config.broadcast.history_bytes = 64 << 10;
     config.broadcast.max_origins = 50;
-    for seed in 1..=2 {
+    for seed in 1..=crate::sized(1, 2) {
         let mut lab = Cluster::lab(2, &config);
         let mut random = Random(seed);
-        for round in 0..3000 {
+        for round in 0..crate::sized(1500, 3000) {
             let writer = Identity::new(NodeId::from_name(&format!("w{}", random.number() % 200)), random.number() % 3);
             let bytes = random.bytes(20);
             let flood = packet(lab.identity(2), true, |w| flood(w, writer, &bytes, &mut random));

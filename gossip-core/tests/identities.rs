@@ -2,7 +2,7 @@
 
 #![cfg(all(feature = "broadcast", feature = "identities"))]
 
-use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use gossip_core::wire::membership::{Claim, Record};
@@ -22,7 +22,9 @@ pub(crate) fn secret(at: u64) -> [u8; 32] {
 }
 
 pub(crate) fn id(at: u64) -> NodeId {
-    KeyPair::new(&secret(at)).id()
+    // Deriving a public key is expensive, and the tests ask for ids in their inner loops.
+    static IDS: [OnceLock<NodeId>; 128] = [const { OnceLock::new() }; 128];
+    *IDS[at as usize].get_or_init(|| KeyPair::new(&secret(at)).id())
 }
 
 /// A node with the key pair of this number, which will join node 1.
@@ -43,7 +45,7 @@ fn node_with(at: u64, generation: u64, pass: &str, roster: &str, now: Instant) -
 }
 
 pub(crate) fn cluster(count: u64) -> Cluster {
-    let nodes: BTreeMap<_, _> = (1..=count).map(|at| (at, node(at, 5, "", Instant::ZERO))).collect();
+    let nodes = (1..=count).map(|at| (at, node(at, 5, "", Instant::ZERO))).collect();
     let mut lab = Cluster::lab_of(nodes);
     lab.run(10);
     assert!(all_alive(&lab, count));
@@ -155,22 +157,23 @@ fn no_member_has_the_last_word_about_another_one() {
 
 #[test]
 fn a_member_that_declares_all_others_down_costs_some_pings() {
-    let mut lab = cluster(24);
+    let count = crate::sized(8, 24);
+    let mut lab = cluster(count);
     let pings = |lab: &Cluster| lab.nodes.values().map(|node| node.stats().claims).sum::<u64>();
     let before = pings(&lab);
     for round in 0..50 {
         let mut lies = Vec::new();
-        for of in (1..=24).filter(|of| *of != LIAR) {
-            let by = if round % 2 == 0 { LIAR } else { 1 + of % 24 };
+        for of in (1..=count).filter(|of| *of != LIAR) {
+            let by = if round % 2 == 0 { LIAR } else { 1 + of % count };
             let record = record(&lab, of, Claim::Down { by: id(by) });
             lies.push((record, verdict(LIAR, of, &record)));
         }
         tell(&mut lab, &lies);
         lab.run(1);
-        assert!(lab.nodes.values().all(|node| node.members().live() == 24));
+        assert!(lab.nodes.values().all(|node| node.members().live() as u64 == count));
     }
-    // Its allowance is 32 verdicts, and one in 10 s. Each of 23 members checks these.
-    assert!((1..=23 * 40).contains(&(pings(&lab) - before)), "{}", pings(&lab) - before);
+    // Its allowance is 32 verdicts, and one in 10 s. Each other member checks these.
+    assert!((1..=(count - 1) * 40).contains(&(pings(&lab) - before)), "{}", pings(&lab) - before);
 }
 
 #[test]
@@ -239,16 +242,17 @@ fn members_that_leave_crash_return_and_change_are_believed() {
 
 #[test]
 fn each_statement_is_checked_once_by_each_member() {
-    let lab = cluster(64);
+    let count = crate::sized(24, 64);
+    let lab = cluster(count);
     let checks: Vec<_> = lab.nodes.values().map(|node| node.stats().signatures_checked).collect();
-    assert!(checks.iter().all(|checks| (63..=70).contains(checks)), "{checks:?}");
+    assert!(checks.iter().all(|checks| (count - 1..=count + 6).contains(checks)), "{checks:?}");
 }
 
 #[test]
 fn wrong_signatures_take_a_bounded_number_of_checks() {
     let mut lab = cluster(4);
     let before = lab.nodes[&1].stats().clone();
-    let lies = (0..5000).map(|number| {
+    let lies = (0..crate::sized(1500, 5000)).map(|number| {
         let record = Record { incarnation: 1000 + number, ..record(&lab, 2, Claim::Alive) };
         (
             record,
@@ -364,8 +368,8 @@ fn a_running_cluster_changes_over_one_member_at_a_time() {
 #[test]
 fn a_member_is_signed_even_if_others_pass_its_record_on_without_signatures() {
     let plain = Node::new(Identity::new(NodeId::from_name("n1"), 5), 1, Config::lan(), [1; 32], Instant::ZERO).unwrap();
-    let mut nodes: BTreeMap<_, _> = (2..=6).map(|at| (at, node(at, 5, "unsigned", Instant::ZERO))).collect();
-    nodes.insert(1, plain);
+    let mut nodes: Vec<_> = (2..=6).map(|at| (at, node(at, 5, "unsigned", Instant::ZERO))).collect();
+    nodes.push((1, plain));
     let mut lab = Cluster::lab_of(nodes);
     lab.run(20);
     assert!(all_alive(&lab, 6) && (2..=6).all(|at| (2..=6).all(|of| lab.nodes[&at].is_signed(id(of)))));

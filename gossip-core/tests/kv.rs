@@ -406,49 +406,51 @@ fn what_was_written_when_datagrams_were_larger_reaches_all_in_parts() {
     settle(&mut cluster, 6);
 }
 
-/// Members 1 to 4 with 20 000 keys of 16 bytes and values of 32. One key in a hundred has priority.
-fn loaded(config: &Config) -> Cluster {
+/// Members 1 to 4 with `keys` keys of 16 bytes and values of 32. One key in a hundred has priority.
+fn loaded(config: &Config, keys: usize) -> Cluster {
     let mut cluster = Cluster::joined(4, config);
     let now = cluster.now;
-    for number in 0..20_000_u32 {
+    for number in 0..keys as u64 {
         let key = format!("{}{number:010}", if number % 100 == 0 { "first/" } else { "other/" });
-        cluster.node(1 + u64::from(number) % 4).kv_mut(now).set(SHARED, key.as_bytes(), &[7; 32]).unwrap();
+        cluster.node(1 + number % 4).kv_mut(now).set(SHARED, key.as_bytes(), &[7; 32]).unwrap();
     }
-    settle(&mut cluster, 20_000);
+    settle(&mut cluster, keys);
     cluster
 }
 
 #[test]
 fn a_node_that_joins_is_told_everything_once() {
+    let keys = crate::sized(6000, 20_000);
     for stream in [None, Some(65_536)] {
         let mut config = Config::lan();
         config.transport.stream = stream;
-        let mut cluster = loaded(&config);
+        let mut cluster = loaded(&config, keys);
         (cluster.bytes, cluster.frames) = Default::default();
         cluster.start(5, 1, config.clone());
         let now = cluster.now;
         cluster.node(5).join(now, 1).unwrap();
-        settle(&mut cluster, 20_000);
+        settle(&mut cluster, keys);
         let frames = cluster.frames.iter().filter(|(_, to, _)| *to == 5).map(|(_, _, len)| *len as u64).sum::<u64>();
         let bytes = cluster.bytes.iter().filter(|((_, to), _)| *to == 5).map(|(_, bytes)| bytes).sum::<u64>() + frames;
         // This includes the other traffic to the node.
-        assert!(bytes < 20_000 * 48 * 6 / 5, "{bytes} bytes, stream lane {stream:?}");
+        assert!(bytes < keys as u64 * 48 * 6 / 5, "{bytes} bytes, stream lane {stream:?}");
     }
 }
 
 #[test]
 fn what_has_priority_comes_within_two_round_trips_to_the_first_member_that_is_met() {
+    let keys = crate::sized(6000, 20_000);
     let mut config = Config::lan();
     config.kv.priority = vec!["first/".into()];
-    let mut cluster = loaded(&config);
+    let mut cluster = loaded(&config, keys);
     cluster.start(5, 1, config);
     let now = cluster.now;
     cluster.node(5).join(now, 1).unwrap();
     cluster.until(5, "somebody is met", |cluster| cluster.nodes[&5].members().live() > 1);
     // Two round trips of 10 ms, and two steps of a millisecond.
     cluster.run_for(Duration::from_millis(22));
-    assert_eq!(cluster.nodes[&5].kv().prefix(SHARED, b"first/").count(), 200);
-    assert!(cluster.nodes[&5].kv().len() < 20_000);
+    assert_eq!(cluster.nodes[&5].kv().prefix(SHARED, b"first/").count(), keys / 100);
+    assert!(cluster.nodes[&5].kv().len() < keys);
 }
 
 #[cfg(feature = "broadcast")]

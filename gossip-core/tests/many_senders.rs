@@ -12,7 +12,8 @@ use crate::cluster::{Cluster, is_lost};
 const ABSENT: u64 = 1;
 
 fn started(history: u64) -> (Cluster, u64) {
-    let count = if std::env::var_os("GOSSIP_LONG").is_some() { 1000 } else { 150 };
+    // The senders must outnumber the 64 messages of one pull response.
+    let count = crate::size(crate::sized(72, 150), 1000);
     let mut config = Config::lan();
     config.broadcast.history = Duration::from_secs(history);
     // Short datagrams make many pages.

@@ -16,17 +16,19 @@ fn told(cluster: &Cluster, at: u64) -> Vec<(usize, usize, bool)> {
 
 #[test]
 fn both_halves_tell_that_they_are_one_and_that_it_is_over() {
-    let mut cluster = Cluster::joined(64, &Config::lan());
-    cluster.cut = |a, b| (a <= 32) != (b <= 32);
+    let count = crate::sized(32, 64);
+    let mut cluster = Cluster::joined(count as u64, &Config::lan());
+    cluster.cut = if count == 32 { |a, b| (a <= 16) != (b <= 16) } else { |a, b| (a <= 32) != (b <= 32) };
     cluster.run(60);
-    for at in 1..=64 {
+    for at in 1..=count as u64 {
         // One report. One or two members of the other side may not be held down yet at that time.
-        assert!(matches!(told(&cluster, at)[..], [(32..=34, 64, false)]), "at {at}: {:?}", told(&cluster, at));
+        let reports = told(&cluster, at);
+        assert!((0..=2).any(|late| reports == [(count / 2 + late, count, false)]), "at {at}: {reports:?}");
     }
     cluster.cut = |_, _| false;
     cluster.run(20);
-    for at in 1..=64 {
-        assert!(matches!(told(&cluster, at)[..], [_, (64, 64, true)]), "at {at}: {:?}", told(&cluster, at));
+    for at in 1..=count as u64 {
+        assert_eq!(told(&cluster, at)[1..], [(count, count, true)], "at {at}");
     }
 }
 

@@ -1,7 +1,6 @@
 //! A *lab* is a cluster without latency, whose clock jumps from one deadline to the next. It records all packets, and
 //! leaves the events in the nodes. The test can send from any address.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_core::wire::{ClusterKey, Writer};
@@ -13,8 +12,10 @@ use super::{Cluster, id};
 pub(super) const MAX_BURST: usize = 20_000;
 
 impl Cluster {
-    pub fn lab_of(nodes: BTreeMap<u64, Node<u64>>) -> Self {
-        Self { nodes, is_lab: true, ..Self::empty() }
+    pub fn lab_of(nodes: Vec<(u64, Node<u64>)>) -> Self {
+        let mut lab = Self { is_lab: true, ..Self::empty() };
+        lab.nodes.extend(nodes);
+        lab
     }
 
     /// Creates nodes 1 to `count`, which all know each other.
@@ -24,7 +25,7 @@ impl Cluster {
 
     /// As [`Self::lab`]. Each node is passed to `prepare` before it joins.
     pub fn lab_with(count: u64, config: &Config, seed: u8, prepare: impl Fn(&mut Node<u64>)) -> Self {
-        let mut lab = Self::lab_of(BTreeMap::new());
+        let mut lab = Self::lab_of(Vec::new());
         for at in 1..=count {
             let me = Identity::new(id(at), 1_700_000_000_000);
             let seed = [at as u8 + seed; 32];

@@ -116,7 +116,8 @@ fn a_new_member_inherits_the_doubts_of_its_contact() {
 #[test]
 fn all_keys_of_a_large_store_can_expire_at_once() {
     let mut cluster = cluster_of(1, None);
-    let carts = || (0..40_000).map(|number| format!("{number:05}"));
+    // A list of the minimum capacity holds two halves of 16 384 doubts each.
+    let carts = || (0..crate::sized(34_000, 40_000)).map(|number| format!("{number:05}"));
     for cart in carts() {
         cluster.insert(1, &cart, "apples", ttl(5));
         cluster.put(1, "gap");
