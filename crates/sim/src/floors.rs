@@ -197,7 +197,8 @@ mod tests {
         for (_, text) in TABLES {
             assert!(toml::from_str::<Table>(text).is_ok_and(|table| !table.row.is_empty()));
         }
-        for row in floors() {
+        let rows = floors();
+        for row in &rows {
             let scenario = row.scenario().unwrap_or_else(|error| panic!("{row:?}: {error}"));
             assert!(row.nodes.is_none_or(|nodes| nodes == scenario.nodes()) && row.seeds > 0, "{row:?}");
             for floor in &row.floors {
@@ -205,7 +206,7 @@ mod tests {
                 assert_eq!(bounds.iter().flatten().count(), 1, "{floor:?}");
             }
         }
-        assert!(builtin().iter().all(|(name, _)| floors().iter().any(|row| row.scenario == *name)));
+        assert!(builtin().iter().all(|(name, _)| rows.iter().any(|row| row.scenario == *name)));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use gossip_sim::{Scenario, Value, run};
 fn a_report_of_an_earlier_silence_causes_no_third_verdict() {
     let text = include_str!("../scenarios/membership/pause.toml").replace("nodes = 256", "nodes = 64\nkeyring = [1]");
     let scenario = Scenario::parse(&text, "pause").unwrap();
-    for seed in [6, 8] {
+    for seed in crate::sized(vec![6], vec![6, 8]) {
         let metrics = run(&scenario, seed, &mut |_| ()).unwrap().metrics;
         assert_eq!(metrics["accuracy.faulted_killed_max"].map(Value::as_f64), Some(2.0), "seed {seed}");
     }

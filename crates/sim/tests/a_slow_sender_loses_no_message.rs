@@ -19,7 +19,7 @@ const BESIDE_A_CRASH_LOOP: &str = r#"
 #[test]
 fn members_in_a_crash_loop_do_not_use_up_its_socket() {
     let scenario = Scenario::parse(BESIDE_A_CRASH_LOOP, "t.toml").unwrap();
-    for seed in 1..=3 {
+    for seed in 1..=crate::sized(1, 3) {
         let metrics = run(&scenario, seed, &mut |_| ()).unwrap().metrics;
         assert_eq!(metrics["working.messages_missing"].map(Value::as_f64), Some(0.0), "seed {seed}");
     }

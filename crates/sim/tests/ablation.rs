@@ -34,6 +34,32 @@ const FORGE: (&str, &[(&str, &str)]) = (
     ],
 );
 
+const SMALL_LOSS: (&str, &[(&str, &str)]) =
+    ("membership/loss", &[("nodes", "32"), ("duration", "120s"), ("network.loss", "0.4"), ("event.0.at", "90s")]);
+const SMALL_LATE: (&str, &[(&str, &str)]) = (
+    "membership/late",
+    &[
+        ("nodes", "32"),
+        ("duration", "110s"),
+        ("event.0.at", "15s"),
+        ("event.0.lag.fraction", "0.125"),
+        ("event.0.lag.lasts", "90s"),
+        ("event.1.at", "90s"),
+    ],
+);
+const SMALL_FORGE: (&str, &[(&str, &str)]) = (
+    "membership/forge",
+    &[
+        ("nodes", "24"),
+        ("duration", "100s"),
+        ("event.0.at", "20s"),
+        ("event.0.byzantine.lasts", "60s"),
+        ("event.1.at", "20s"),
+        ("event.1.byzantine.lasts", "60s"),
+        ("event.2.at", "80s"),
+    ],
+);
+
 /// A node returns after the others have forgotten it, and the deletions that they made in its absence.
 const RETURN: (&str, &[(&str, &str)]) = ("kv/return", &[]);
 /// The node returns before the others have forgotten it.
@@ -81,7 +107,7 @@ fn breaks(row: (&str, &[(&str, &str)]), without: &'static [Safeguard]) -> u64 {
 
 #[test]
 fn with_all_safeguards_the_rows_hold() {
-    for row in [LOSS, LATE, FORGE] {
+    for row in crate::sized([SMALL_LOSS, SMALL_LATE, SMALL_FORGE], [LOSS, LATE, FORGE]) {
         holds(row, &[]);
     }
 }
@@ -89,7 +115,7 @@ fn with_all_safeguards_the_rows_hold() {
 #[test]
 fn at_heavy_loss_live_nodes_are_killed_without_vetoes_and_confirmations() {
     let seed = breaks(HALF_LOST, &[Veto, Confirmations]);
-    assert_eq!(broken(HALF_LOST, &[], &[seed, seed + 1]), [""; 0]);
+    assert_eq!(broken(HALF_LOST, &[], &[seed, seed + 1][..crate::sized(1, 2)]), [""; 0]);
 }
 
 /// They suffice in 37 of the first 40 seeds.
@@ -102,8 +128,9 @@ fn at_heavy_loss_confirmations_alone_suffice_in_most_runs() {
 
 #[test]
 fn late_readers_kill_others_without_confirmations_and_abstention() {
-    breaks(LATE, &[Confirmations, Abstention]);
-    holds(LATE, &[Confirmations]);
+    let row = crate::sized(SMALL_LATE, LATE);
+    breaks(row, &[Confirmations, Abstention]);
+    holds(row, &[Confirmations]);
 }
 
 #[test]

@@ -126,11 +126,11 @@ fn all_members_soon_compute_the_same() {
     }
 }
 
-/// The causal context of so many writers fits no packet.
+/// Each writer takes more than 16 bytes, so the causal context does not fit into one packet.
 #[test]
 fn members_that_are_replaced_in_a_large_cluster_do_not_hold_up_the_answer() {
     for seed in 1..=crate::size(1, 4) {
-        let time = replaced(250, 6, Duration::from_millis(1200), true, seed);
+        let time = replaced(crate::sized(100, 250), 6, Duration::from_millis(1200), true, seed);
         assert!(time <= Duration::from_secs(4), "seed {seed}: {time:?}");
     }
 }

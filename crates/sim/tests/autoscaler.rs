@@ -6,9 +6,10 @@ use gossip_sim::autoscaler::Autoscaler;
 
 #[test]
 fn tasks_and_locks_go_on_beside_an_autoscaler() {
-    for seed in 0..crate::size(2, 4) {
+    for seed in 0..crate::size(crate::sized(1, 2), 4) {
         let step = Duration::from_secs(70);
-        let autoscaler = Autoscaler { max_passing: 5, have_disks: seed % 2 == 0, step, steps: 3, rollouts: 2 };
+        let (steps, rollouts) = crate::sized((4, 1), (3, 2));
+        let autoscaler = Autoscaler { max_passing: 5, have_disks: seed % 2 == 0, step, steps, rollouts };
         let figures = autoscaler.run(seed).unwrap_or_else(|fault| panic!("seed {seed}: {fault}"));
         assert!(figures.killed > 0 && figures.ended > 100, "seed {seed}: {figures:?}");
     }

@@ -24,7 +24,7 @@ kv = { on = "all", op = "remove", keys = 2, times = 5, every = "2s" }
 
 #[test]
 fn what_was_counted_and_added_is_there_and_what_was_removed_is_gone() {
-    for seed in 1..=10 {
+    for seed in 1..=crate::sized(3, 10) {
         let scenario = Scenario::parse(TEXT, "typed").unwrap_or_else(|error| panic!("{error}"));
         let report = run(&scenario, seed, &mut |_| ()).unwrap_or_else(|error| panic!("{error}"));
         for metric in ["kv.resurrected", "kv.lost", "kv.diverged"] {

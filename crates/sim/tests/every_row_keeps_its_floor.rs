@@ -5,8 +5,11 @@ use gossip_sim::{Report, Row, floors, run};
 /// Too large for a test in this profile. Another test runs it shortened, and `gossip sim floors` runs it in full.
 const LARGEST: &str = "scale-1000";
 
-/// The short form runs the first row of each of these.
-const SHORT: [&str; 7] = [
+/// By default, the test runs the first row of each of these scenarios. Their small clusters are cheap to simulate.
+const SMALL: [&str; 2] = ["regions/long-path", "regions/message"];
+
+/// With `GOSSIP_FULL`, it runs the first row of each of these.
+const FULL: [&str; 7] = [
     "join-256",
     "partition-64",
     "cliffs/broadcast",
@@ -22,8 +25,9 @@ fn every_row_keeps_its_floor() {
         row.table == "basic" && row.scenario != LARGEST || row.scenario == "cliffs/broadcast" || row.table == "regions"
     };
     let all = floors();
-    let short = SHORT.map(|name| all.iter().find(|row| row.scenario == name).expect(name));
-    for row in crate::size(short.to_vec(), all.iter().filter(is_run).collect()) {
+    let names = crate::sized(&SMALL[..], &FULL);
+    let short: Vec<_> = names.iter().map(|name| all.iter().find(|row| row.scenario == *name).expect(name)).collect();
+    for row in crate::size(short, all.iter().filter(is_run).collect()) {
         let scenario = row.scenario().unwrap_or_else(|error| panic!("{error}"));
         let run = |seed| run(&scenario, seed, &mut |_| ()).unwrap_or_else(|error| panic!("{error}"));
         let mut report = Report::new(&scenario, (1..=crate::size(1, 3)).map(run).collect());

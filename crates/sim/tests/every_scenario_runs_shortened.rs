@@ -34,10 +34,21 @@ fn floors(name: &str) -> &'static [(&'static str, f64)] {
     }
 }
 
+/// Shortens a scenario. By default it also gets 12 nodes instead of 32, where that is possible.
+fn shortened(name: &str, text: &str) -> Scenario {
+    let mut scenario = Scenario::parse(text, name).unwrap_or_else(|error| panic!("{error}"));
+    // A rumour is expected to miss some nodes, which requires a larger cluster.
+    if crate::sized(true, false) && scenario.nodes() > 12 && name != "broadcast/textbook-rumour" {
+        // This fails and leaves the scenario unchanged if its events need more nodes.
+        _ = scenario.set("nodes", "12");
+    }
+    scenario.shortened()
+}
+
 #[test]
 fn every_scenario_runs_shortened_and_keeps_what_holds_at_any_size() {
     for (name, text) in builtin() {
-        let scenario = Scenario::parse(text, name).unwrap_or_else(|error| panic!("{error}")).shortened();
+        let scenario = shortened(name, text);
         let report = run(&scenario, SEED, &mut |_| ()).unwrap_or_else(|error| panic!("{error}"));
         for (metric, most) in floors(name) {
             let value = report.metrics.get(metric).copied().flatten().map(Value::as_f64);

@@ -2,10 +2,11 @@
 
 use gossip_sim::{Scenario, Value, run};
 
-/// Returns the highest value of each metric in three runs.
+/// Returns the highest value of each metric in one run, or in three at the full size.
 fn worst<const N: usize>(text: &str, metrics: [&str; N]) -> [f64; N] {
     let scenario = Scenario::parse(text, "long").unwrap_or_else(|error| panic!("{error}"));
-    let runs = [1, 2, 3].map(|seed| run(&scenario, seed, &mut |_| ()).unwrap_or_else(|error| panic!("{error}")));
+    let run = |seed| run(&scenario, seed, &mut |_| ()).unwrap_or_else(|error| panic!("{error}"));
+    let runs: Vec<_> = (1..=crate::sized(1, 3)).map(run).collect();
     metrics.map(|name| runs.iter().map(|run| run.metrics[name].map_or(f64::MAX, Value::as_f64)).fold(0.0, f64::max))
 }
 

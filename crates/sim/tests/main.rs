@@ -17,6 +17,7 @@ mod every_scenario_runs_shortened;
 mod faults_are_what_they_say;
 mod histories;
 mod kv_storms;
+mod lasting_faults;
 mod layers_have_both_lanes;
 mod long_values_arrive;
 mod members_come_and_go;
@@ -35,4 +36,9 @@ mod world;
 /// Returns the size of a simulation: the short one, or the long one if `GOSSIP_LONG` is set.
 fn size<T>(short: T, long: T) -> T {
     if std::env::var_os("GOSSIP_LONG").is_some() { long } else { short }
+}
+
+/// Selects the size of a test: `small` by default, or `full` if `GOSSIP_FULL` or `GOSSIP_LONG` is set.
+fn sized<T>(small: T, full: T) -> T {
+    if ["GOSSIP_FULL", "GOSSIP_LONG"].iter().any(|name| std::env::var_os(name).is_some()) { full } else { small }
 }

@@ -150,13 +150,14 @@ fn members_that_restart_together_find_the_keys_although_a_clock_is_wrong() {
         ]
     "#;
     let scenario = Scenario::parse(text, "t").unwrap();
-    let faults: Vec<_> = (1..=40).filter_map(|seed| run(&scenario, seed, &mut |_| ()).err()).collect();
+    let faults: Vec<_> =
+        (1..=crate::sized(10, 40)).filter_map(|seed| run(&scenario, seed, &mut |_| ()).err()).collect();
     assert!(faults.is_empty(), "{faults:?}");
 }
 
 #[test]
 fn a_member_that_returns_with_its_disk_is_not_ready_with_a_deleted_value() {
-    for seed in [635, 765, 1171] {
+    for seed in crate::sized(vec![635], vec![635, 765, 1171]) {
         assert!(metric_of_drawn_run(seed, "member.ready_s") < 15.0);
     }
 }

@@ -6,7 +6,7 @@ fn held_down(events: &str) -> f64 {
     let network = r#"{ latency = { fixed = "10ms" }, jitter = "5ms", loss = 0.1, rate = "240kbit/s" }"#;
     let start =
         format!("name = \"slow\"\nnodes = 26\nduration = \"60s\"\nnetwork = {network}\njoin = {{ warm = true }}\n");
-    killed(&(start + events), crate::size(3, 10))
+    killed(&(start + events), crate::size(crate::sized(1, 3), 10))
 }
 
 /// Returns how many live members were held down in all runs.
@@ -39,7 +39,7 @@ fn members_that_pass_a_long_payload_on_are_not_held_down() {
         join = { warm = true }
         event = [{ at = "20s", broadcast = { from = "random", times = 2, every = "6s", bytes = 77000 } }]
     "#;
-    assert_eq!(killed(text, crate::size(3, 35)), 0.0);
+    assert_eq!(killed(text, crate::size(crate::sized(1, 3), 35)), 0.0);
 }
 
 #[test]

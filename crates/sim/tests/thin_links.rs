@@ -4,10 +4,10 @@ use gossip_sim::weather::judge;
 use gossip_sim::{Scenario, run};
 
 /// Runs a scenario with and without streams. A lost lock or an unanswered call ends a run with an error.
-fn assert_keeps_promises(text: &str) {
+fn assert_keeps_promises(text: &str, overrides: &[(&str, &str)]) {
     for stream in ["true", "false"] {
         let mut scenario = Scenario::parse(text, "t.toml").unwrap();
-        scenario.set_all([("network.stream", stream)]).unwrap();
+        scenario.set_all(overrides.iter().copied().chain([("network.stream", stream)])).unwrap();
         let report = run(&scenario, 1, &mut |_| ()).unwrap();
         assert!(report.metrics["member.probe_s"].is_some(), "{report:?}");
         let bytes = judge(&scenario, &report).into_iter().find(|bound| bound.metric == "thin.bytes");
@@ -17,17 +17,19 @@ fn assert_keeps_promises(text: &str) {
 
 #[test]
 fn a_thin_member_gets_its_first_lock() {
-    assert_keeps_promises(include_str!("../scenarios/thin/first-lock.toml"));
+    assert_keeps_promises(include_str!("../scenarios/thin/first-lock.toml"), &[]);
 }
 
 #[test]
 fn a_thin_follower_keeps_its_locks_beside_agreed_writes() {
-    assert_keeps_promises(include_str!("../scenarios/thin/thin-follower.toml"));
+    // The writes last for 15 s, which is longer than a lease.
+    let small = [("event.1.lock.lasts", "30s"), ("event.3.agreed.times", "240")];
+    assert_keeps_promises(include_str!("../scenarios/thin/thin-follower.toml"), crate::sized(&small[..], &[]));
 }
 
 #[test]
 fn five_writers_on_thin_uplinks_keep_their_locks() {
-    assert_keeps_promises(include_str!("../scenarios/thin/five-writers.toml"));
+    assert_keeps_promises(include_str!("../scenarios/thin/five-writers.toml"), &[]);
 }
 
 /// Needless repeats would take a third of the leader's uplink, and the others would fall behind by a lease.
@@ -35,7 +37,7 @@ fn five_writers_on_thin_uplinks_keep_their_locks() {
 fn five_writers_keep_their_locks_while_datagrams_wait_in_their_uplinks() {
     let mut scenario = Scenario::parse(include_str!("../scenarios/thin/five-writers.toml"), "t.toml").unwrap();
     scenario.set("network.stream", "false").unwrap();
-    for seed in [17, 18, 21] {
+    for seed in crate::sized(vec![17], vec![17, 18, 21]) {
         assert_eq!(run(&scenario, seed, &mut |_| ()).err().map(|error| error.to_string()), None);
     }
 }

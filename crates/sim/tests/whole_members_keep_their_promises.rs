@@ -1,18 +1,20 @@
 //! Random runs of whole members break no promise, and a scenario file replays each of them.
 
+use std::ops::RangeInclusive;
+
 use gossip_sim::weather::{Conditions, draw_lasting_members, draw_members, examine};
 use gossip_sim::{Scenario, run};
 
-/// The seeds to run: a few, or those of `MEMBER_SEEDS`, which is a range such as `1..200`.
-fn seeds() -> std::ops::RangeInclusive<u64> {
-    let chosen = std::env::var("MEMBER_SEEDS").unwrap_or_else(|_| "1..6".to_owned());
+/// Returns `small` by default, or six seeds at the full size. `MEMBER_SEEDS` overrides both with a range such as `1..200`.
+fn seeds(small: RangeInclusive<u64>) -> RangeInclusive<u64> {
+    let Ok(chosen) = std::env::var("MEMBER_SEEDS") else { return crate::sized(small, 1..=6) };
     let (first, last) = chosen.split_once("..").expect("MEMBER_SEEDS is a range");
     first.parse().unwrap()..=last.parse().unwrap()
 }
 
 #[test]
 fn random_runs_break_no_promise() {
-    let outcomes = seeds().map(|seed| examine(draw_members(seed), &mut |_| ()).outcome);
+    let outcomes = seeds(4..=6).map(|seed| examine(draw_members(seed), &mut |_| ()).outcome);
     let broken = outcomes.filter_map(Result::err).map(|error| error.to_string()).collect::<Vec<_>>();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }
@@ -21,7 +23,7 @@ fn random_runs_break_no_promise() {
 fn tasks_keep_their_promises_under_faults_that_stay() {
     // In the further seeds, a member lags, or meets its cluster one member at a time.
     let outcomes =
-        seeds().chain([72, 155, 414, 1640]).map(|seed| examine(draw_lasting_members(seed), &mut |_| ()).outcome);
+        seeds(1..=1).chain([72, 155, 414, 1640]).map(|seed| examine(draw_lasting_members(seed), &mut |_| ()).outcome);
     let broken = outcomes.filter_map(Result::err).map(|error| error.to_string()).collect::<Vec<_>>();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }
@@ -36,8 +38,9 @@ fn assert_keeps_promises(drawn: Conditions) {
 
 #[test]
 fn a_former_replica_that_was_away_gets_the_result_that_all_others_keep() {
-    assert_keeps_promises(draw_members(200_961));
-    assert_keeps_promises(draw_members(202_461));
+    for seed in crate::sized(vec![202_461], vec![200_961, 202_461]) {
+        assert_keeps_promises(draw_members(seed));
+    }
 }
 
 #[test]
@@ -107,8 +110,9 @@ fn every_seed_draws_a_scenario_and_each_event_is_drawn() {
 
 #[test]
 fn a_printed_scenario_replays_its_run() {
-    let drawn = draw_members(2);
-    let replay = || run(&Scenario::parse(&drawn.to_string(), "t").unwrap(), 2, &mut |_| ()).unwrap();
+    let seed = crate::sized(3, 2);
+    let drawn = draw_members(seed);
+    let replay = || run(&Scenario::parse(&drawn.to_string(), "t").unwrap(), seed, &mut |_| ()).unwrap();
     let report = replay();
     assert!(report.metrics["member.probe_s"].is_some(), "{report:?}");
     assert_eq!(report, replay());
@@ -236,7 +240,7 @@ fn two_members_with_key_pairs_that_have_declared_each_other_down_meet_again() {
             { at = "8s", partition = { groups = [["n0", "n1"]], lasts = "9s" } },
         ]
     "#;
-    for seed in seeds() {
+    for seed in seeds(1..=6) {
         let report = run(&Scenario::parse(text, "t").unwrap(), seed, &mut |_| ()).unwrap();
         assert!(report.metrics["member.cluster_s"].unwrap().as_f64() < 30.0, "{report:?}");
     }
@@ -298,7 +302,7 @@ fn locks_are_kept_while_all_members_fill_narrow_links_with_writes() {
             { at = "10s", agreed = { times = 250, every = "3ms", names = 20, bytes = 8000 } },
         ]
     "#;
-    for seed in seeds() {
+    for seed in seeds(1..=1) {
         run(&Scenario::parse(text, "t").unwrap(), seed, &mut |_| ()).unwrap();
     }
 }
@@ -321,7 +325,7 @@ fn locks_are_kept_while_some_or_all_seats_of_a_busy_committee_sync_slowly() {
             ]
             "#
         );
-        for seed in seeds().take(crate::size(2, usize::MAX)) {
+        for seed in seeds(1..=1).take(crate::size(2, usize::MAX)) {
             run(&Scenario::parse(&text, "t").unwrap(), seed, &mut |_| ()).unwrap();
         }
     }
@@ -371,7 +375,7 @@ fn locks_are_kept_while_all_members_write_more_than_a_narrow_link_carries() {
             { at = "10s", agreed = { on = "random", times = 250, every = "3ms", names = 20, bytes = 8000 } },
         ]
     "#;
-    for seed in [81, 109, 197, 873_598] {
+    for seed in crate::sized(vec![873_598], vec![81, 109, 197, 873_598]) {
         run(&Scenario::parse(text, "t").unwrap(), seed, &mut |_| ()).unwrap();
     }
 }

@@ -71,11 +71,13 @@ mod tests {
     fn losses_come_in_bursts_that_last_and_return_as_said() {
         let spec = Spec { loss: 1.0, lasts: Duration::from_millis(200), every: Duration::from_millis(1800) };
         let mut bursts = Bursts::new(&spec, 1);
-        let lost = (0..1_000_000).map(|at| bursts.loses(Instant::from_micros(at * 1000), 0, 1)).collect::<Vec<_>>();
+        let step_ms = crate::sized(5, 1);
+        let times = (0..1_000_000).step_by(step_ms).map(|at| Instant::from_micros(at * 1000));
+        let lost = times.map(|at| bursts.loses(at, 0, 1)).collect::<Vec<_>>();
         let share = lost.iter().filter(|lost| **lost).count() as f64 / lost.len() as f64;
         assert!((share - 0.1).abs() < 0.02, "{share}");
         let begun = lost.windows(2).filter(|pair| !pair[0] && pair[1]).count() as f64;
-        let length = share * lost.len() as f64 / begun;
+        let length = share * (lost.len() * step_ms) as f64 / begun;
         assert!((length - 200.0).abs() < 30.0, "{length} ms");
     }
 

@@ -293,7 +293,7 @@ mod tests {
 
     #[test]
     fn every_seed_draws_a_scenario_that_can_run_and_the_same_each_time() {
-        for seed in 0..2000 {
+        for seed in 0..crate::sized(200, 2000) {
             let drawn = draw(seed);
             let scenario = drawn.scenario().unwrap_or_else(|error| panic!("seed {seed}: {error}\n{drawn}"));
             assert!((2..=1000).contains(&scenario.nodes()));

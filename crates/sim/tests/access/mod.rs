@@ -66,7 +66,7 @@ fn change_the_key(seed: u64, members: usize) {
 
 #[test]
 fn a_change_of_the_key_costs_no_verdict() {
-    (0..2).for_each(|seed| change_the_key(seed, 30));
+    (0..crate::sized(1, 2)).for_each(|seed| change_the_key(seed, 30));
 }
 
 #[test]

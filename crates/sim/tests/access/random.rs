@@ -151,7 +151,7 @@ impl Run {
 
 #[test]
 fn random_runs_keep_the_invariants() {
-    for seed in 0..std::env::var("GOSSIP_SEEDS").map_or(8, |text| text.parse().unwrap()) {
+    for seed in 0..std::env::var("GOSSIP_SEEDS").map_or(crate::sized(3, 8), |text| text.parse().unwrap()) {
         println!("seed {seed}");
         let mut run = Run::new(seed);
         run.cluster.lab.network.loss = 0.05 * (seed % 3) as f64;
