@@ -40,7 +40,7 @@ fn sync(committee: &mut Committee<Registry>, node: &mut Node<u64>, now: Instant,
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(ProptestConfig::with_cases(crate::sized(40, 200)))]
 
     #[test]
     fn no_messages_break_a_member(lies: bool, steps in prop::collection::vec(step(), 0..60)) {

@@ -46,3 +46,9 @@ pub use trouble::Trouble;
 pub use voter::roll_call::Presence;
 pub use voter::stats::Stats;
 pub use wire::bytes::{Put, Reader};
+
+/// Selects the size of a test: `small` by default, or `full` if `GOSSIP_FULL` or `GOSSIP_LONG` is set.
+#[cfg(test)]
+fn sized<T>(small: T, full: T) -> T {
+    if ["GOSSIP_FULL", "GOSSIP_LONG"].iter().any(|name| std::env::var_os(name).is_some()) { full } else { small }
+}

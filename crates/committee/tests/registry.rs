@@ -65,6 +65,8 @@ fn read(registry: &Registry) -> Option<Registry> {
 }
 
 proptest! {
+    #![proptest_config(crate::sized(ProptestConfig::with_cases(64), ProptestConfig::default()))]
+
     #[test]
     fn one_holds_a_lock_and_nobody_is_forgotten(
         steps in prop::collection::vec((0..5_u8, command(), 0..9000_u64), 1..80),

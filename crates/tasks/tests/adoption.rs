@@ -50,7 +50,7 @@ fn run_up_to(cluster: &mut Cluster, millis: usize) {
 #[test]
 fn a_run_starts_once_through_any_restarts() {
     // In seed 446 the worker's request overtakes its advert.
-    for seed in 420..460 {
+    for seed in crate::sized(440..452, 420..460) {
         let size = 1 + seed as usize % 4;
         let mut cluster = Cluster::with_disks(seed, size);
         let submitter = cluster.world.below(size);

@@ -38,7 +38,7 @@ fn waiting_tasks_without_retries_survive_a_kill_of_their_owner_and_of_all() {
 
 #[test]
 fn no_task_without_retries_starts_on_both_sides_of_a_partition() {
-    for seed in 0..8 {
+    for seed in 0..crate::sized(4, 8) {
         let members = 2 + seed as usize % 4;
         let mut cluster = backlog(seed, members);
         work(&mut cluster, 0);
@@ -125,7 +125,8 @@ fn restarts_within_a_minority_do_not_end_its_hold() {
         cluster.world.start(member, settings, Some(contact));
     };
     // One of two members restarts after they have forgotten the other three, or again and again before that.
-    for (restarted, restart_after) in [(3, 300 * S), (4, 300 * S), (3, 50 * S), (4, 50 * S)] {
+    let cases = [(3, 300 * S), (4, 50 * S), (4, 300 * S), (3, 50 * S)];
+    for (restarted, restart_after) in cases.into_iter().take(crate::sized(2, 4)) {
         let mut cluster = Cluster::with_disks(1, 5);
         [3, 4].into_iter().for_each(|member| start(&mut cluster, member, 0));
         cluster.run(5 * S);

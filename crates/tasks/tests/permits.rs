@@ -32,7 +32,7 @@ fn with_committee(seed: u64, members: usize, horizons: u32) -> Cluster {
 
 #[test]
 fn orderly_stops_lose_no_task_that_has_a_permit() {
-    for seed in 1..=2 {
+    for seed in 1..=crate::sized(1, 2) {
         let mut cluster = with_committee(seed, 3, 1);
         (0..250).for_each(|_| _ = cluster.submit_task(0, 300 * MS, once()));
         (0..3).for_each(|member| work(&mut cluster, member));

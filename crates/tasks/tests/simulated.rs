@@ -4,9 +4,9 @@ use crate::cluster::{Cluster, MS, S, skill};
 use gossip_sim::world::Application;
 use gossip_tasks::{News, Outcome, State, Task};
 
-/// The environment variable `SEEDS` asks for more of them.
-fn number_of_seeds(otherwise: u64) -> u64 {
-    std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(otherwise)
+/// Returns 1 by default, or `full` at the full size. The environment variable `SEEDS` overrides both.
+fn number_of_seeds(full: u64) -> u64 {
+    std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(crate::sized(1, full))
 }
 
 /// Submits tasks at random members for this many steps of 100 ms. `disturb` is called before each step.
@@ -245,7 +245,7 @@ fn a_member_that_leaves_hands_its_tasks_over() {
 
 #[test]
 fn an_idle_cluster_pays_nothing_for_its_workers() {
-    let members = if std::env::var_os("GOSSIP_LONG").is_some() { 256 } else { 48 };
+    let members = if std::env::var_os("GOSSIP_LONG").is_some() { 256 } else { crate::sized(16, 48) };
     let mut cluster = Cluster::empty(1);
     for member in 0..members {
         cluster.start(member, 0);

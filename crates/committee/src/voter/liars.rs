@@ -84,7 +84,7 @@ pub(crate) fn bound<M: Machine>(committee: &Committee<M>, to: NodeId, height: u6
     committee.voter.lies.as_ref().map_or(height, |_| u64::from(to.as_bytes()[0] % 2) << 40)
 }
 
-/// Ten seconds of lies, broken links and losses. Then the network heals, and new commands have to reach all honest members.
+/// Injects lies, broken links and packet loss. Then the network heals, and new commands have to reach all honest members.
 /// Returns the number of members that are proved to have lied.
 fn trial(seed: u64, seats: usize, liars: usize) -> usize {
     const ASK: u64 = 1;
@@ -93,7 +93,7 @@ fn trial(seed: u64, seats: usize, liars: usize) -> usize {
     for liar in 0..liars {
         cluster.world.with(liar, |committee, _, _| committee.voter.lies = Some(Lies::default()));
     }
-    for step in 0..200 {
+    for step in 0..crate::sized(40, 200) {
         let honest = liars + cluster.world.below(seats - liars);
         cluster.ask(honest);
         let reader = liars + cluster.world.below(seats - liars);
@@ -120,7 +120,7 @@ fn trial(seed: u64, seats: usize, liars: usize) -> usize {
 #[test]
 fn liars_cannot_make_honest_members_disagree() {
     for seed in seeds(1) {
-        for (seats, liars) in [(4, 1), (7, 2)] {
+        for (seats, liars) in crate::sized(vec![(4, 1)], vec![(4, 1), (7, 2)]) {
             println!("seed {seed}, {liars} of {seats} lie");
             assert_eq!(trial(seed, seats, liars), liars, "all of them are proved to lie");
         }
@@ -129,7 +129,7 @@ fn liars_cannot_make_honest_members_disagree() {
 
 #[test]
 fn the_checks_notice_more_liars_than_a_committee_tolerates() {
-    for (seats, liars) in [(4, 2), (7, 3)] {
+    for (seats, liars) in crate::sized(vec![(4, 2)], vec![(4, 2), (7, 3)]) {
         let notices = |seed| {
             let ended = catch_unwind(AssertUnwindSafe(|| trial(seed, seats, liars)));
             let why = ended.err().and_then(|panic| panic.downcast::<String>().ok());

@@ -19,7 +19,7 @@ fn committees(cluster: &mut Cluster) -> usize {
 
 #[test]
 fn the_same_command_everywhere_founds_one_committee_and_succeeds() {
-    for seed in 1..=12 {
+    for seed in 1..=crate::sized(4, 12) {
         let all: Vec<usize> = (0..2 + seed as usize % 4).collect();
         let mut cluster = Cluster::new(seed, all.len() + 1);
         cluster.world.network.loss = (seed % 3) as f64 / 20.0;
@@ -34,7 +34,7 @@ fn the_same_command_everywhere_founds_one_committee_and_succeeds() {
 
 #[test]
 fn foundings_that_share_a_member_never_both_succeed_through_restarts() {
-    for seed in 1..=20 {
+    for seed in 1..=crate::sized(8, 20) {
         let mut cluster = Cluster::new(seed, 5);
         for _ in 0..4 {
             cluster.set_members(0, &[0, 1, 2]);

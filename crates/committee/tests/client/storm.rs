@@ -10,7 +10,7 @@ const MEMBERS: usize = 5;
 
 #[test]
 fn locks_have_one_holder_and_no_waiter_is_forgotten() {
-    for seed in seeds(3) {
+    for seed in seeds(crate::sized(1, 3)) {
         println!("seed {seed}");
         let mut cluster = Cluster::seated(seed, MEMBERS, 3);
         for _ in 0..400 {

@@ -9,7 +9,7 @@ use super::cluster::Cluster;
 
 /// Returns the number of decisions of each figure.
 fn decisions() -> usize {
-    crate::size(10, 100)
+    crate::size(crate::sized(2, 10), 100)
 }
 
 #[derive(Debug)]
@@ -79,7 +79,8 @@ fn figures() {
     println!("5 seats, 100 commands at once: {} ms", took.as_millis());
     assert!(took < Duration::from_millis(600), "{took:?}");
     for (name, limit, is_cut) in LINKS {
-        let mut pauses: Vec<Duration> = (1..=crate::size(2, RUNS)).map(|seed| broken_links(seed, is_cut)).collect();
+        let mut pauses: Vec<Duration> =
+            (1..=crate::size(2, RUNS)).map(|seed| broken_links(seed, limit, is_cut)).collect();
         pauses.sort_unstable();
         let (median, longest) = (percentile(&pauses, 50), percentile(&pauses, 100));
         println!("{name}: median of the longest pauses {median} ms, the longest {longest} ms");
@@ -111,13 +112,14 @@ fn many_at_once() -> Duration {
 }
 
 /// Asks for decisions all the time, and returns the longest time without one. Nobody has noticed the broken links at first.
-fn broken_links(seed: u64, is_cut: IsCut) -> Duration {
+fn broken_links(seed: u64, limit_ms: u128, is_cut: IsCut) -> Duration {
     let mut cluster = Cluster::new(seed, 5, 5);
     let links = (0..5).flat_map(|from| (0..5).map(move |to| (from, to)));
     cluster.world.cut(links.filter(|(from, to)| from != to && is_cut(*from, *to)));
     let mut last = cluster.world.now();
     let mut longest = Duration::ZERO;
-    for _ in 0..400 {
+    // Even the small run lasts a second longer than the longest pause that is allowed.
+    for _ in 0..crate::sized(limit_ms + 1000, 20_000) / 50 {
         let decided = cluster.decided();
         (1..5).for_each(|member| _ = cluster.ask(member));
         cluster.run(Duration::from_millis(50));

@@ -8,8 +8,7 @@ mod storm;
 
 use std::time::Duration;
 
-use cluster::{Cluster, seeds};
-use gossip_committee::registry::Registry;
+use cluster::{Chain, Cluster, seeds};
 use gossip_committee::{Committee, Mode};
 use gossip_core::{Config, Layer, Node};
 use gossip_sim::lab::{Lab, NoLayer};
@@ -31,14 +30,14 @@ fn a_command_is_decided_once_and_known_to_all() {
 
 #[test]
 fn crashes_splits_and_losses_change_no_decision() {
-    for seed in seeds(6) {
+    for seed in seeds(crate::sized(1, 6)) {
         storm(seed, [3, 5, 7][seed as usize % 3], Faults::default());
     }
 }
 
 #[test]
 fn members_that_lose_their_logs_never_vote_twice() {
-    for seed in seeds(4) {
+    for seed in seeds(crate::sized(1, 4)) {
         storm(seed, [3, 5][seed as usize % 2], Faults { disks: true, ..Faults::default() });
     }
 }
@@ -52,7 +51,7 @@ fn members_that_sign_decide_again_after_restarts() {
 
 #[test]
 fn the_committee_may_change_at_any_time() {
-    for seed in seeds(4) {
+    for seed in seeds(crate::sized(1, 4)) {
         storm(seed, 7, Faults { roster: true, ..Faults::default() });
     }
 }
@@ -85,7 +84,7 @@ fn a_cluster_without_a_committee_pays_nothing() {
         assert_eq!(lab.run(Duration::from_secs(60)), None);
         (lab.packets(), (0..8).map(|member| lab.bytes(member)).collect())
     }
-    let with = traffic(Committee::<Registry>::new);
+    let with = traffic(Committee::<Chain>::new);
     assert!(with.0 > 1000);
     assert_eq!(with, traffic(|_| NoLayer));
 }

@@ -182,10 +182,17 @@ mod tests {
     #[test]
     fn memory_is_bounded_and_ends_with_time() {
         let mut ends = Ends::default();
-        for number in 0..200_000 {
-            ends.add(Instant::ZERO, &mark(number % 3000 / (1 + number / 100_000 * 99), 2 * number..=2 * number));
-            assert!(ends.origins.len() <= MAX_ORIGINS && ends.ranges <= MAX_RANGES);
+        let template = mark(0, 0..=0);
+        let scattered = crate::sized(3000, 100_000);
+        let mut peaks = (0, 0);
+        // Many origins reach the limit on origins, and then a few reach the limit on ranges.
+        for number in 0..crate::sized(69_000, 200_000) {
+            let generation = if number < scattered { number % 3000 } else { 3000 + number % 65 };
+            let origin = Identity::new(template.origin.id, generation);
+            ends.add(Instant::ZERO, &Mark { origin, numbers: 2 * number..=2 * number, ..template });
+            peaks = (peaks.0.max(ends.origins.len()), peaks.1.max(ends.ranges));
         }
+        assert_eq!(peaks, (MAX_ORIGINS, MAX_RANGES));
         ends.forget(Instant::ZERO + KEEP_ENDS);
         assert_eq!((ends.origins.len(), ends.ranges), (0, 0));
     }
