@@ -189,15 +189,19 @@ fn check<V: Tried>(steps: &[Step]) -> Result<(), TestCaseError> {
     Ok(())
 }
 
+/// Takes a function pointer, so that the proptest runner is compiled only once.
+fn check_random_histories(check: fn(&[Step]) -> Result<(), TestCaseError>) {
+    let config =
+        ProptestConfig { cases: crate::sized(128, 400), failure_persistence: None, ..ProptestConfig::default() };
+    proptest!(config, |(steps in steps())| check(&steps)?);
+}
+
 macro_rules! laws {
     ($($name:ident: $value:ty),* $(,)?) => {
-        proptest! {
-            #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
-            $(#[test]
-            fn $name(steps in steps()) {
-                check::<$value>(&steps)?;
-            })*
-        }
+        $(#[test]
+        fn $name() {
+            check_random_histories(check::<$value>);
+        })*
     };
 }
 

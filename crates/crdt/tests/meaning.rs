@@ -136,18 +136,18 @@ fn the_extreme_value_wins() {
 
 #[test]
 fn a_key_that_is_written_and_removed_keeps_what_was_written_then() {
-    type Inner = OrMap<Writer, String, Counter<Writer>>;
-    let key = || String::from("key");
-    let mut both = two::<OrMap<_, String, Inner>>(|map, pen| {
-        map.update(pen, key(), |inner, pen| inner.update(pen, key(), |counter, pen| counter.add(pen, 5)));
+    type Inner = OrMap<Writer, u64, Counter<Writer>>;
+    const KEY: u64 = 7;
+    let mut both = two::<OrMap<_, u64, Inner>>(|map, pen| {
+        map.update(pen, KEY, |inner, pen| inner.update(pen, KEY, |counter, pen| counter.add(pen, 5)));
     });
-    both[0].write(ANN, |map, pen| assert!(map.remove(pen, &key())));
-    assert!(both[0].value().get(&key()).is_none() && both[0].value().iter().next().is_none());
+    both[0].write(ANN, |map, pen| assert!(map.remove(pen, &KEY)));
+    assert!(both[0].value().get(&KEY).is_none() && both[0].value().iter().next().is_none());
     both[1].write(FIRST, |map, pen| {
-        map.update(pen, key(), |inner, pen| inner.update(pen, key(), |counter, pen| counter.add(pen, 2)));
+        map.update(pen, KEY, |inner, pen| inner.update(pen, KEY, |counter, pen| counter.add(pen, 2)));
     });
     meet(&mut both);
-    let inner = both[0].value().get(&key()).and_then(|inner| inner.get(&key()));
+    let inner = both[0].value().get(&KEY).and_then(|inner| inner.get(&KEY));
     assert_eq!(inner.map(Counter::get), Some(2));
 }
 

@@ -2,19 +2,29 @@
 
 #![cfg(feature = "fast")]
 
+use std::sync::OnceLock;
+
 use crate::common::{CLEAN, Key, Network, Outcome, Random, Set, compare, index};
 use gossip_reconcile::{Index, Session};
 
-/// Two sets of `n` keys of 16 bytes. `differ` of the keys, one in `every`, are newer on one side or the other.
-fn pair(n: usize, differ: usize, every: usize) -> [Index<Key>; 2] {
+/// A set of `n` random keys of 16 bytes, and its index.
+fn indexed_set(n: usize) -> (Set, Index<Key>) {
     let mut random = Random(n as u64);
     let set: Set = (0..n).map(|_| ([random.next().to_be_bytes(), random.next().to_be_bytes()].concat(), 1)).collect();
-    let mut sides = [set.clone(), set];
-    let keys: Vec<Key> = sides[0].keys().skip((n - differ * every) / 2).step_by(every).take(differ).cloned().collect();
-    for (at, key) in keys.into_iter().enumerate() {
-        sides[at % 2].insert(key, 2);
+    let index = index(&set);
+    (set, index)
+}
+
+/// Two sets of `n` keys of 16 bytes. `differ` of the keys, one in `every`, are newer on one side or the other.
+fn pair(n: usize, differ: usize, every: usize) -> [Index<Key>; 2] {
+    // Cloning an index is much faster than building it.
+    static LARGE: OnceLock<(Set, Index<Key>)> = OnceLock::new();
+    let (set, index) = if n == 100_000 { LARGE.get_or_init(|| indexed_set(n)) } else { &indexed_set(n) };
+    let mut sides = [index.clone(), index.clone()];
+    for (at, key) in set.keys().skip((n - differ * every) / 2).step_by(every).take(differ).enumerate() {
+        sides[at % 2].insert(key.clone(), &2_u64.to_be_bytes());
     }
-    sides.map(|side| index(&side))
+    sides
 }
 
 fn cost(seed: u64, budget: usize, [a, b]: &[Index<Key>; 2]) -> Outcome {

@@ -42,7 +42,7 @@ fn damage(random: &mut Random, message: &mut Vec<u8>) {
 
 #[test]
 fn damaged_messages_do_no_harm() {
-    for seed in 0..60 {
+    for seed in 0..crate::sized(12, 60) {
         let mut random = Random(seed);
         let (a, b) = (set(&mut random, 600), set(&mut random, 500));
         let (questions, answers) = messages(&mut random, &a, &b);

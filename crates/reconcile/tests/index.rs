@@ -11,7 +11,7 @@ fn fresh() -> Index<Vec<u8>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: crate::sized(12, 24), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn it_holds_what_a_map_does(seed: u64, steps in 1_usize..4000, keys in 1_usize..2000, removals in 0_usize..60) {
