@@ -35,7 +35,7 @@ pub(crate) struct Begun {
     name: &'static str,
     since: Instant,
     bytes_before: u64,
-    limit: Duration,
+    pub(crate) limit: Duration,
 }
 
 impl Begun {

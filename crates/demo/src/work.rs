@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use gossip_cli_common::exit::Failure;
-use gossip_mesh::{BoxError, Mesh};
+use gossip_mesh::{BoxError, ErrorKind, Mesh};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout_at};
+use tokio::time::{sleep, timeout, timeout_at};
 
 use crate::checks::Progress;
 use crate::phases::{Begun, Demo};
@@ -73,7 +73,13 @@ impl Demo {
                 if index == 0 {
                     mesh.found_committee(names).await?;
                 }
-                let lock = mesh.lock("deploy").await?;
+                let lock = loop {
+                    match mesh.lock("deploy").await {
+                        // On a slow machine, founding the committee can take longer than `lock` waits for it.
+                        Err(error) if error.kind == ErrorKind::NotFound => sleep(BUSY).await,
+                        lock => break lock?,
+                    }
+                };
                 let is_higher = last_token.swap(lock.token(), SeqCst) < lock.token();
                 sleep(BUSY).await;
                 let is_alone = last_token.load(SeqCst) == lock.token();
@@ -87,8 +93,10 @@ impl Demo {
     async fn take_a_vote(&mut self) -> Result<(), Failure> {
         let begun = self.begin("vote", 15, "They vote on a proposal. All five count the same result, four to one.");
         let seats = self.seats()?;
+        // The voters are named, because some may still be waiting for their seats.
+        let voters: Vec<_> = seats.iter().map(Mesh::id).collect();
         let opened = async {
-            let id = seats[0].committee().propose("Release on Friday", 75, Duration::from_secs(60)).await?;
+            let id = seats[0].committee().propose_to(&voters, "Release on Friday", 75, begun.limit * 4).await?;
             seats[0].committee().vote(id, false, "not on a Friday").await.map(|()| id)
         };
         let id =
@@ -108,10 +116,10 @@ impl Demo {
         (0..SEATS).map(|index| self.fleet.mesh(index).cloned()).collect()
     }
 
-    /// Waits until all calls have ended, or the time of the phase is over.
+    /// Waits until all calls have ended, or none has ended within the time limit of the phase.
     async fn finish(&mut self, begun: &Begun, mut calls: Calls, what: &str) -> Result<(), Failure> {
         let mut progress = Progress { total: calls.len(), ..Progress::default() };
-        while let Ok(Some(ended)) = timeout_at(begun.deadline(), calls.join_next()).await {
+        while let Ok(Some(ended)) = timeout(begun.limit, calls.join_next()).await {
             match ended.unwrap_or_else(|panic| Err(panic.into())) {
                 Ok(()) => progress.done += 1,
                 Err(error) => progress.missing.push(error.to_string()),
