@@ -9,6 +9,7 @@ use gossip_conformance::machine::{Need, lacks, skip};
 use rustix::process::Signal;
 use serde_json::json;
 
+use crate::sized;
 use crate::support::{Agent, Site, gossip};
 
 pub(crate) const TOKEN: &str = "correct-horse-battery";
@@ -62,7 +63,7 @@ fn the_read_only_port_serves_a_few_routes_and_refuses_all_others() {
         assert_eq!(agent.http_get(path).status, 403, "{path}");
     }
     assert_eq!(agent.http("GET", "/v1/members", &[("Origin", "http://example.net")], "").status, 403);
-    assert!(agent.ask(&["info"])["http_refused"]["read_only"].as_u64() > Some(100));
+    assert!(agent.info()["http_refused"]["read_only"].as_u64() > Some(100));
 }
 
 #[test]
@@ -118,7 +119,7 @@ fn the_full_port_asks_for_its_token_and_a_reload_changes_it() {
     let reload = |token: &str, outcome: &str| {
         token_file(&site, token);
         agent.signal(Signal::HUP);
-        agent.poll("the reload", |agent| (agent.ask(&["info"])["reloads"][outcome] == 1).then_some(()));
+        agent.poll("the reload", |agent| (agent.info()["reloads"][outcome] == 1).then_some(()));
     };
     reload("", "failed");
     assert_eq!((write(&bearer), write("Bearer ")), (200, 401));
@@ -238,7 +239,7 @@ fn the_socket_for_applications_does_their_work_and_no_operators() {
         run(refused).refused(2, &["socket for applications"]);
     }
     assert_eq!(agent.ask(&["committee"])["mode"], "normal");
-    assert_eq!(agent.ask(&["info"])["http_refused"]["app_socket"], 12);
+    assert_eq!(agent.info()["http_refused"]["app_socket"], 12);
 }
 
 #[test]
@@ -246,7 +247,7 @@ fn a_request_far_above_a_limit_gets_its_refusal() {
     let site = Site::new();
     let agent = site.start("a", &["--http", "127.0.0.1:0"]);
     let marked = [("Content-Type", "application/json")];
-    assert_eq!(agent.http("POST", "/v1/tasks", &marked, &"x".repeat(100 << 20)).status, 413);
+    assert_eq!(agent.http("POST", "/v1/tasks", &marked, &"x".repeat(sized(24, 100) << 20)).status, 413);
 
     let tasks = vec![r#"{"can":"x"}"#; 200_000].join(",");
     let mut client = crate::support::client::Client::new(&site.path("a.sock")).unwrap();

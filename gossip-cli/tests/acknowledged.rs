@@ -1,15 +1,11 @@
 //! `set --wait` and `delete --wait` are answered when other members have the write, and list those with and without it.
 
-use crate::support::{Agent, Ended, Site};
+use crate::support::{Agent, Ended, Site, with_growing_timeout};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-/// A wait for a silent member takes this long. The other members answer within it, also on a busy machine.
-const TIMEOUT: &str = "3s";
-
 /// Starts agents `a` to `e`, which know each other, and which wait a minute before they hold a silent member down.
 fn five(site: &Site, more: &[&str]) -> Vec<Agent> {
-    site.file("gossip.toml", "preset = \"local\"\n[membership.suspicion]\npatience = \"60s\"\n");
     let mut agents = vec![site.start("a", more)];
     for name in ["b", "c", "d", "e"] {
         agents.push(site.start(name, &["--join", agents[0].addr()]));
@@ -18,8 +14,14 @@ fn five(site: &Site, more: &[&str]) -> Vec<Agent> {
     agents
 }
 
-fn timed_out(ended: &Ended) {
-    assert_eq!(ended.code, 4, "{ended:?}");
+/// Runs a write that has to time out, with enough time for its output to contain `acknowledged`.
+#[track_caller]
+fn timed_out(agent: &Agent, args: &[&str], acknowledged: &str) -> Ended {
+    with_growing_timeout(250, |timeout| {
+        let ended = agent.run(&[args, &["--timeout", timeout]].concat());
+        assert_eq!(ended.code, 4, "{ended:?}");
+        if ended.stdout.contains(acknowledged) { Ok(ended) } else { Err(ended) }
+    })
 }
 
 #[test]
@@ -43,8 +45,7 @@ fn who_is_stopped_is_named_and_a_majority_does_without_it() {
     let site = Site::new();
     let agents = five(&site, &[]);
     agents[3].signal(Signal::STOP);
-    let all = agents[0].run(&["--json", "set", "k", "v", "--wait", "all", "--timeout", TIMEOUT]);
-    timed_out(&all);
+    let all = timed_out(&agents[0], &["--json", "set", "k", "v", "--wait", "all"], r#"["b","c","e"]"#);
     assert_eq!(all.json()["acks"], json!({ "enough": false, "have": ["b", "c", "e"], "missing": ["d"] }));
     let error: Value = serde_json::from_str(&all.stderr).unwrap();
     assert!(error["error"].as_str().unwrap().contains("missing: d"), "{error}");
@@ -54,15 +55,14 @@ fn who_is_stopped_is_named_and_a_majority_does_without_it() {
     assert_eq!(most["acks"]["enough"], true);
     assert!(most["acks"]["have"].as_array().unwrap().len() >= 2, "{most}");
     agents[0].run(&["set", "k", "v", "--wait", "3"]).ok();
-    let text = agents[0].run(&["set", "k", "v", "--wait", "4", "--timeout", TIMEOUT]);
-    timed_out(&text);
+    let text = timed_out(&agents[0], &["set", "k", "v", "--wait", "4"], "3 of 4");
     let lines: Vec<&str> = text.stdout.lines().collect();
     assert_eq!(lines[1..], ["acknowledged by 3 of 4: b c e", "missing: d"]);
 
     // A write goes on spreading after the command has stopped waiting for it.
     agents[3].signal(Signal::CONT);
     let version = text.stdout.lines().next().unwrap();
-    agents[3].wait("the last write", |agent| (agent.ask(&["get", "k"])["version"] == version).then_some(()));
+    agents[3].poll("the last write", |agent| (agent.ask(&["get", "k"])["version"] == version).then_some(()));
 }
 
 #[test]
@@ -70,8 +70,7 @@ fn who_is_killed_while_it_is_awaited_is_named() {
     let site = Site::new();
     let mut agents = five(&site, &[]);
     agents.remove(4).kill();
-    let answer = agents[0].run(&["--json", "set", "k", "v", "--wait", "all", "--timeout", TIMEOUT]);
-    timed_out(&answer);
+    let answer = timed_out(&agents[0], &["--json", "set", "k", "v", "--wait", "all"], r#"["b","c","d"]"#);
     assert_eq!(answer.json()["acks"]["missing"], json!(["e"]));
 }
 

@@ -8,6 +8,10 @@ const NAMES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 /// Waits until an agent's answer covers these values, and compares the functions with a plain computation.
 #[track_caller]
 fn agrees(agent: &Agent, values: &[f64]) {
+    // Polling the socket first saves most starts of the command.
+    agent.poll("the values", |agent| {
+        (agent.try_get("/v1/aggregates?name=load")?["quality"]["covered"] == values.len()).then_some(())
+    });
     let answer = agent.poll(&format!("{} values", values.len()), |agent| {
         let answer = agent.ask(&["aggregate", "mean", "load"]);
         let covered = |field: &str| answer["quality"][field].as_u64() == Some(values.len() as u64);
@@ -33,7 +37,7 @@ fn agrees(agent: &Agent, values: &[f64]) {
 
 #[test]
 fn eight_agents_agree_with_a_plain_computation_while_one_is_killed_and_one_is_paused() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let mut agents = vec![site.start("a", &["--tag", "role=db"])];
     for name in &NAMES[1..] {
         let contact = agents[0].addr().to_string();
@@ -62,7 +66,7 @@ fn eight_agents_agree_with_a_plain_computation_while_one_is_killed_and_one_is_pa
 
 #[test]
 fn an_agent_that_hears_nobody_fails_its_health_check() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let agent = site.start("a", &[]);
     assert!(agent.run(&["status"]).ok().stdout.starts_with("a: everything is all right\n"));
     let other = site.start("b", &["--join", agent.addr()]);

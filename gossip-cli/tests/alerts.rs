@@ -73,7 +73,7 @@ fn an_agent_raises_its_soft_limit_of_open_files() {
 
 #[test]
 fn the_next_step_of_a_key_change_names_members_that_are_down() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let [old, new] = ["old", "new"].map(|name| {
         crate::support::gossip(&["keygen", &site.arg(name)]).ok();
         std::fs::read_to_string(site.path(name)).unwrap()
@@ -84,5 +84,5 @@ fn the_next_step_of_a_key_change_names_members_that_are_down() {
     b.kill();
     site.file("old", new + &old);
     a.run(&["reload"]).ok();
-    a.poll("the advice", |a| a.ask(&["keyring"])["next"].as_str()?.ends_with("before they return: b").then_some(()));
+    a.poll("the advice", |a| a.get("/v1/keyring")["next"].as_str()?.ends_with("before they return: b").then_some(()));
 }

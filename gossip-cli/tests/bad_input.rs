@@ -1,8 +1,6 @@
 //! Bad input leads to a clear error and the right exit code, and changes nothing.
 
-use crate::support;
 use std::net::UdpSocket;
-use std::time::Instant;
 
 use crate::support::{Site, gossip};
 
@@ -112,15 +110,11 @@ fn random_bytes_are_dropped_and_counted() {
             .collect();
         socket.send_to(&bytes, agent.addr()).unwrap();
     }
-    let deadline = Instant::now() + support::PATIENCE;
-    loop {
-        let stats = agent.ask(&["info"])["stats"].clone();
+    agent.poll("100 dropped packets", |agent| {
+        let stats = agent.info()["stats"].take();
         let dropped = ["dropped_checksum", "dropped_version", "dropped_malformed"].iter();
-        if dropped.map(|name| stats[*name].as_u64().unwrap()).sum::<u64>() == 100 {
-            break;
-        }
-        assert!(Instant::now() < deadline, "{stats}");
-    }
+        (dropped.map(|name| stats[*name].as_u64().unwrap()).sum::<u64>() == 100).then_some(())
+    });
     agent.run(&["set", "still", "alive"]).ok();
 }
 

@@ -48,7 +48,7 @@ impl Drop for Background<'_> {
 }
 
 fn ids(agent: &Agent) -> BTreeSet<String> {
-    let tasks = agent.ask(&["tasks"])["tasks"].take();
+    let tasks = agent.get("/v1/tasks")["tasks"].take();
     tasks.as_array().unwrap().iter().map(|task| task["task"].as_str().unwrap().to_owned()).collect()
 }
 
@@ -80,7 +80,7 @@ fn results_keep_the_order_of_the_lines_on_request() {
     let script = "line=$(cat); while [ $line = slow ] && [ ! -e $0 ]; do sleep 0.05; done; echo $line";
     let _worker = agent.stream(&["work", "--can", "echo", "--slots", "3", "--", "sh", "-c", script, &gate]);
     let mut batch = Background::batch(&site, "slow\nb\nc\n", &["--wait", "-k"]);
-    agent.poll("the quick tasks", |agent| (agent.ask(&["info"])["tasks"]["done"] == 2).then_some(()));
+    agent.poll("the quick tasks", |agent| (agent.info()["tasks"]["done"] == 2).then_some(()));
     site.file("gate", "");
     assert!(batch.ended(&agent).success());
     assert_eq!(batch.read("out"), "slow\nb\nc\n");
@@ -89,7 +89,7 @@ fn results_keep_the_order_of_the_lines_on_request() {
 #[test]
 fn a_long_line_is_reported_by_its_number_and_every_task_is_named() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = \"local\"\n[tasks]\nmax_payload = 60000\n");
+    site.configure("[tasks]\nmax_payload = 60000\n");
     let agent = site.start("a", &[]);
     let input = format!("{}\n{}\nlast\n", "x\n".repeat(40), "x".repeat(60_001));
     let file = site.file("lines", &input);
@@ -106,7 +106,7 @@ fn a_long_line_is_reported_by_its_number_and_every_task_is_named() {
 #[test]
 fn a_batch_says_that_it_waits_for_room_and_goes_on() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = \"local\"\n[tasks]\nmax_tasks = 2\n");
+    site.configure("[tasks]\nmax_tasks = 2\n");
     let agent = site.start("a", &[]);
     let mut batch = Background::batch(&site, "1\n2\n3\n4\n5\n", &[]);
     batch.wait_for_note(&agent, "waits for room: 2 tasks");
@@ -133,7 +133,7 @@ fn waiting_outlasts_a_restart_of_the_agent() {
     batch.wait_for_note(&other, "the agent has stopped; waiting");
     // The other member has taken the tasks over.
     let _worker = other.stream(&["work", "--can", "echo", "--", "cat"]);
-    other.poll("the runs", |other| (other.ask(&["info"])["tasks"]["started"] == 3).then_some(()));
+    other.poll("the runs", |other| (other.info()["tasks"]["started"] == 3).then_some(()));
     let agent = start();
     assert!(batch.ended(&agent).success(), "{}", batch.read("err"));
     assert_eq!(batch.read("out"), "1\n2\n3\n");
@@ -223,8 +223,8 @@ fn one_request_submits_many_tasks_and_one_ends_them() {
     assert!(first[0]["task"] == first[2]["task"] && ids(&agent).len() == 2, "{first:?}");
     assert_eq!([&first[3]["exit"], &first[4]["exit"]], [2, 1]);
 
-    let _worker = agent.stream(&["work", "--can", "echo", "--slots", "2", "--", "sleep", "100"]);
-    agent.poll("the runs", |agent| (agent.ask(&["info"])["tasks"]["running"] == 2).then_some(()));
+    let _worker = agent.stream(&["work", "--can", "echo", "--slots", "2", "--", "sleep", "600"]);
+    agent.poll("the runs", |agent| (agent.info()["tasks"]["running"] == 2).then_some(()));
     let end = |line: &Value| json!({ "task": line["task"], "result": "b\"" });
     let ends = agent
         .http_json("POST", "/v1/tasks/ends", &json!({ "tasks": first[..3].iter().map(end).collect::<Vec<_>>() }))

@@ -5,15 +5,13 @@
 
 use std::time::{Duration, Instant};
 
+use crate::sized;
 use crate::support::{Agent, Site};
 use serde_json::{Map, Value, json};
 
 const NAMES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 /// Indexes of the agents that edit.
 const EDITORS: [usize; 3] = [0, 3, 7];
-/// Numbers of keys that each editor writes and deletes, and that no other editor touches.
-const EDITED: usize = 30;
-const DELETED: usize = 10;
 /// Number of keys that all editors write.
 const CONTESTED: usize = 10;
 
@@ -23,6 +21,13 @@ const SIZES: [usize; 11] = [71, 228, 243, 255, 265, 280, 295, 310, 330, 384, 559
 const ENTRIES: usize = 463;
 /// Sizes of additional entries that do not fit one datagram.
 const LONG: [usize; 4] = [1_500, 2_200, 3_000, 20_000];
+
+/// Returns the keys that an editor writes and those that it deletes. No other editor touches them.
+fn own_keys(keys: &[String], editor: usize) -> (&[String], &[String]) {
+    let edited = sized(6, 30);
+    let count = edited + sized(2, 10);
+    keys[editor * count..][..count].split_at(edited)
+}
 
 /// Returns an entry of about `size` bytes as compact JSON, some of its text not ASCII.
 fn entry(number: usize, size: usize) -> Value {
@@ -40,7 +45,7 @@ fn entry(number: usize, size: usize) -> Value {
     entry
 }
 
-/// Returns a catalogue with the number and the sizes of the real entries, and with the long ones.
+/// Returns a catalogue with the sizes of the real entries, and with the long ones.
 fn generated() -> Value {
     let tenths = SIZES.len() - 1;
     let size = |number: usize| {
@@ -48,7 +53,7 @@ fn generated() -> Value {
         let (tenth, rest) = (at / ENTRIES, at % ENTRIES);
         SIZES[tenth] + (SIZES[tenth + 1] - SIZES[tenth]) * rest / ENTRIES
     };
-    let entries = (0..ENTRIES).map(|number| entry(number, size(number)));
+    let entries = (0..sized(50, ENTRIES)).map(|number| entry(number, size(number)));
     entries.chain(LONG.iter().enumerate().map(|(at, size)| entry(ENTRIES + at, *size))).collect()
 }
 
@@ -71,7 +76,7 @@ fn eight(site: &Site) -> Vec<Agent> {
 
 /// Returns the number of bytes that all agents have sent so far.
 fn sent(agents: &[Agent]) -> u64 {
-    agents.iter().map(|agent| agent.ask(&["info"])["stats"]["bytes_sent"].as_u64().unwrap()).sum()
+    agents.iter().map(|agent| agent.info()["stats"]["bytes_sent"].as_u64().unwrap()).sum()
 }
 
 fn export(agent: &Agent) -> Value {
@@ -80,20 +85,20 @@ fn export(agent: &Agent) -> Value {
 
 /// Waits until all agents export the same, which `is_right` must accept. Returns the export and the time since `since`.
 fn until_equal(agents: &[Agent], since: Instant, is_right: impl Fn(&Map<String, Value>) -> bool) -> (Value, Duration) {
-    for agent in agents {
-        agent.wait("all that was written", |agent| is_right(export(agent).as_object().unwrap()).then_some(()));
-    }
-    let export = agents[7].poll("that all export the same", |last| {
+    let export = agents[7].poll("that all export what was written", |last| {
+        let fingerprint = |agent: &Agent| agent.info()["kv"]["fingerprint"].take();
+        let newest = fingerprint(last);
+        agents.iter().all(|agent| fingerprint(agent) == newest).then_some(())?;
         let expected = export(last);
-        agents.iter().all(|agent| export(agent) == expected).then_some(expected)
+        (is_right(expected.as_object()?) && agents[..7].iter().all(|agent| export(agent) == expected))
+            .then_some(expected)
     });
     (export, since.elapsed())
 }
 
 /// Edits as one of the editors: writes its own keys and those that all editors write, and deletes others.
 fn edit(agent: &Agent, site: &Site, keys: &[String], editor: usize) {
-    let own = &keys[editor * (EDITED + DELETED)..][..EDITED + DELETED];
-    let (edited, deleted) = own.split_at(EDITED);
+    let (edited, deleted) = own_keys(keys, editor);
     let contested = &keys[keys.len() - CONTESTED..];
     let edits: Map<String, Value> =
         edited.iter().chain(contested).map(|key| (key.clone(), edit_of(editor, key))).collect();
@@ -138,21 +143,23 @@ fn what_one_imports_and_three_edit_at_the_same_time_is_the_same_on_eight() {
     let edited = start.elapsed();
     let (held, equal) = until_equal(&agents, start, |held| {
         let own = |editor: usize| {
-            let (edited, deleted) = keys[editor * (EDITED + DELETED)..][..EDITED + DELETED].split_at(EDITED);
+            let (edited, deleted) = own_keys(&keys, editor);
             edited.iter().all(|key| held.get(key) == Some(&edit_of(editor, key)))
                 && deleted.iter().all(|key| !held.contains_key(key))
         };
         let contested = |key: &String| (0..EDITORS.len()).any(|editor| held.get(key) == Some(&edit_of(editor, key)));
         (0..EDITORS.len()).all(own) && keys[keys.len() - CONTESTED..].iter().all(contested)
     });
+    let (edits, deletions) = own_keys(&keys, 0);
+    let (edits, deletions) = (edits.len(), deletions.len());
     println!(
-        "3 x ({EDITED} edits, {CONTESTED} of the same keys, {DELETED} deletions): done after {edited:.2?}, the same on eight after \
+        "3 x ({edits} edits, {CONTESTED} of the same keys, {deletions} deletions): done after {edited:.2?}, the same on eight after \
          {equal:.2?}, {} bytes sent by all",
         sent(&agents) - before,
     );
-    assert_eq!(held.as_object().unwrap().len(), keys.len() - EDITORS.len() * DELETED);
+    assert_eq!(held.as_object().unwrap().len(), keys.len() - EDITORS.len() * deletions);
     let untouched = |key: &&String| held.get(*key) == expected.get(*key);
-    assert_eq!(keys.iter().filter(untouched).count(), keys.len() - EDITORS.len() * (EDITED + DELETED) - CONTESTED);
+    assert_eq!(keys.iter().filter(untouched).count(), keys.len() - EDITORS.len() * (edits + deletions) - CONTESTED);
     for agent in &agents[1..] {
         assert_eq!(agents[0].ask(&["diff", &agent.name])["equal"], true, "{}", agent.name);
     }

@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use crate::support::{Agent, PATIENCE, Site, gossip, number, until};
+use crate::sized;
+use crate::support::{Agent, PATIENCE, Site, gossip, number, poll_until, until, with_growing_timeout};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -40,9 +41,13 @@ fn a_lock_has_one_holder_and_gives_its_command_a_rising_token() {
     assert_eq!(agents[0].run(&["lock", "l", "--", "sh", "-c", "exit 42"]).code, 42);
     agents[0]
         .poll("the end of the last claim", |agent| (agent.ask(&["locks"]) == json!({ "locks": [] })).then_some(()));
-    let held = agents[0].stream(&["lock", "l", "--", "sh", "-c", "echo '{}'; exec sleep 60"]);
+    let held = agents[0].stream(&["lock", "l", "--", "sh", "-c", "echo '{}'; exec sleep 600"]);
     held.next("the lock", |_| true);
-    agents[1].run(&["lock", "l", "--timeout", "3s", "--", "true"]).refused(6, &["a", "gossip locks"]);
+    let waiter = with_growing_timeout(250, |timeout| {
+        let ended = agents[1].run(&["lock", "l", "--timeout", timeout, "--", "true"]);
+        if ended.code == 4 { Err(ended) } else { Ok(ended) }
+    });
+    waiter.refused(6, &["a", "gossip locks"]);
 }
 
 #[test]
@@ -116,7 +121,7 @@ fn an_agreed_key_has_one_value_everywhere_and_is_compared_before_it_is_set() {
 
 #[test]
 fn without_a_majority_the_committee_is_read_only_and_says_so() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let mut agents = committee(&site, &["a", "b", "c"]);
     agents[0].run(&["set", "--agreed", "k", "before"]).ok();
     let events = agents[0].stream(&["events", "--only", "mode"]);
@@ -140,7 +145,7 @@ fn without_a_majority_the_committee_is_read_only_and_says_so() {
 
 #[test]
 fn lists_say_when_no_majority_has_confirmed_them() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let mut agents = committee(&site, &["a", "b"]);
     agents[0].poll("a confirmed list", |a| a.ask(&["locks"]).get("stale").is_none().then_some(()));
     agents.remove(1).kill();
@@ -168,7 +173,7 @@ fn a_committee_grows_to_its_size_with_members_of_a_tag() {
 
 #[test]
 fn members_that_may_lie_sign_what_they_say() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let ring = site.arg("ring");
     gossip(&["keygen", &ring]).ok();
     let mut agents: Vec<Agent> = Vec::new();
@@ -209,8 +214,9 @@ fn locks_protect_files_while_agents_fail() {
     const LOCKS: usize = 5;
     const WRITE: &str =
         "echo \"$GOSSIP_LOCK_TOKEN begin\" >> \"$0\"; sleep 0.02; echo \"$GOSSIP_LOCK_TOKEN end\" >> \"$0\"";
-    let (clients, seconds) = (number("COMMITTEE_CLIENTS", 10) as usize, number("COMMITTEE_SECONDS", 1));
-    let site = Site::new();
+    let (clients, seconds) =
+        (number("COMMITTEE_CLIENTS", sized(5, 10)) as usize, number("COMMITTEE_SECONDS", sized(0, 1)));
+    let site = Site::with_failure_detection();
     let mut agents = committee(&site, &NAMES);
     let files: Vec<String> = (0..LOCKS).map(|lock| site.file(&format!("lock{lock}"), "")).collect();
     let calm = AtomicBool::new(false);
@@ -230,7 +236,8 @@ fn locks_protect_files_while_agents_fail() {
             let (calm, turn) = (&calm, &turn);
             scope.spawn(move || {
                 while !calm.load(Relaxed) {
-                    turn(client);
+                    // Back off while the client's agent is down.
+                    _ = poll_until(|| (turn(client).code == 0 || calm.load(Relaxed)).then_some(()).ok_or(()));
                 }
                 let ended = turn(client);
                 assert_eq!(ended.code, 0, "client {client} is forgotten: {}", ended.stderr);
@@ -239,7 +246,7 @@ fn locks_protect_files_while_agents_fail() {
         let mut count = 0;
         let mut progress = || {
             turns.try_iter().for_each(|()| count += 1);
-            (0..5).for_each(|_| turns.recv_timeout(4 * PATIENCE).expect("more turns"));
+            (0..5).for_each(|_| turns.recv_timeout(PATIENCE).expect("more turns"));
         };
         let end = Instant::now() + Duration::from_secs(seconds);
         let mut rounds = 0;
@@ -250,7 +257,7 @@ fn locks_protect_files_while_agents_fail() {
             progress();
             if rounds % 3 == 0 {
                 agents[failing].signal(Signal::STOP);
-                agents[contact].wait("its failure", |agent| (agent.status_of(NAMES[failing])? == "down").then_some(()));
+                agents[contact].poll("its failure", |agent| (agent.status_of(NAMES[failing])? == "down").then_some(()));
                 progress();
                 agents[failing].signal(Signal::CONT);
             } else {
@@ -298,7 +305,7 @@ fn members_vote_about_a_proposal() {
     for agent in &agents[..2] {
         agent.run(&["vote", &id, "yes", "--reason", "it is time"]).ok();
     }
-    let decision = agents[2].wait("both votes", |agent| {
+    let decision = agents[2].poll("both votes", |agent| {
         let decision = agent.ask(&["decisions"])["decisions"][0].clone();
         (decision["votes"].as_array()?.iter().filter(|vote| vote["vote"] == "yes").count() == 2).then_some(decision)
     });
@@ -331,7 +338,7 @@ fn a_lock_can_be_tried_once_and_shows_no_arguments() {
     for zero in ["0", "0s"] {
         assert_eq!(agent.run(&["lock", "l", "--timeout", zero, "--", "echo", "ran"]).ok().stdout, "ran\n");
     }
-    let hold = ["--", "/bin/sh", "-c", "echo '{}'; exec sleep 60", "password"];
+    let hold = ["--", "/bin/sh", "-c", "echo '{}'; exec sleep 600", "password"];
     let held =
         [&["lock", "l"][..], &["elect", "r\\s", "--note", "x\\y"]].map(|how| agent.stream(&[how, &hold].concat()));
     held.iter().for_each(|held| drop(held.next("the lock", |_| true)));
@@ -349,7 +356,7 @@ fn a_lock_can_be_tried_once_and_shows_no_arguments() {
 /// Holds a lock at an agent while `fault` happens, and returns the holder's error.
 fn loss(site: &Site, name: &str, fault: impl FnOnce()) -> String {
     let (socket, begun) = (site.arg(&format!("{name}.sock")), site.path(&format!("{name}.begun")));
-    let script = format!("touch '{}'; exec sleep 60", begun.display());
+    let script = format!("touch '{}'; exec sleep 600", begun.display());
     std::thread::scope(|scope| {
         let holder = scope.spawn(|| gossip(&["--socket", &socket, "lock", name, "--", "sh", "-c", &script]));
         until("the start of the holder", || begun.exists() || holder.is_finished());
@@ -373,7 +380,7 @@ fn a_lost_lock_names_the_agent_that_has_stopped() {
 #[test]
 #[ignore = "long: waits for leases to end"]
 fn a_lost_lock_names_the_majority_or_the_silent_agent_and_waiters_go_on() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let agents = committee(&site, &["a", "b"]);
     let mut waiters = Vec::new();
     let wait = || agents[0].stream(&["lock", "a", "--", "echo", "{}"]);
@@ -397,7 +404,7 @@ fn a_lost_lock_names_the_majority_or_the_silent_agent_and_waiters_go_on() {
 fn a_holder_that_was_stopped_keeps_its_lock_unless_the_renewals_are_old() {
     let sites = [Site::new(), Site::new()];
     let agents = sites.each_ref().map(|site| committee(site, &["a"]).remove(0));
-    let script = "trap 'echo 1; exit' TERM; echo 0; sleep 60 & wait";
+    let script = "trap 'echo 1; exit' TERM; echo 0; sleep 600 & wait";
     let hold = |agent: &Agent, name: &str| {
         let holder = agent.stream(&["lock", name, "--", "sh", "-c", script]);
         holder.next("the lock", |_| true);

@@ -1,6 +1,6 @@
 //! Writes that require a certain state of their key, and keys that expire.
 
-use crate::support::Site;
+use crate::support::{Site, with_growing_timeout};
 use serde_json::json;
 
 #[test]
@@ -48,13 +48,17 @@ fn a_key_that_expires_is_gone_everywhere() {
     let changes = b.stream(&["watch"]);
     changes.next("the start", |line| line["event"] == "start");
     a.run(&["set", "stays", "v", "--expires", "1h"]).ok();
-    a.run(&["incr", "lease", "--expires", "300ms"]).ok();
-    b.wait("the key", |agent| (agent.run(&["get", "stays"]).code == 0).then_some(()));
+    // The key must not expire before it reaches b.
+    with_growing_timeout(300, |expires| {
+        a.run(&["incr", "lease", "--expires", expires, "--wait", "all"]).ok();
+        b.try_get("/v1/key?key=lease").ok_or("b does not have the key")
+    });
+    b.poll("the key", |agent| agent.try_get("/v1/key?key=stays"));
     let left = b.ask(&["get", "stays"])["expires_ms"].as_u64().expect("a time");
     assert!((3_000_000..=3_600_000).contains(&left), "{left}");
     changes.next("its end", |line| line["key"] == "lease" && line["deleted"] == true);
     for agent in [&a, &b] {
-        agent.wait("its end", |agent| (agent.run(&["get", "lease"]).code == 1).then_some(()));
+        agent.poll("its end", |agent| (agent.run(&["get", "lease"]).code == 1).then_some(()));
     }
     // A write without an expiry makes the key stay.
     a.run(&["set", "stays", "w"]).ok();

@@ -35,7 +35,7 @@ fn the_member_list_survives_so_that_no_contact_is_needed_again() {
     assert_eq!(a.ended(), 0);
     let again = start(&site);
     again.wait_for_alive(&["a", "b"]);
-    b.wait("a back", |agent| (agent.sees("a")?["generation"] == again.generation()).then_some(()));
+    b.poll("a back", |agent| (agent.sees("a")?["generation"] == again.generation()).then_some(()));
 }
 
 #[test]

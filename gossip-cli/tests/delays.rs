@@ -26,7 +26,7 @@ fn a_delay_outlives_a_restart_and_a_retry_by_hand_has_none() {
 fn a_worker_asks_for_a_later_try_or_for_none() {
     let site = Site::new();
     let agent = site.start("a", &[]);
-    let _worker = agent.stream(&["work", "--can", "x", "--slots", "2", "--", "sleep", "100"]);
+    let _worker = agent.stream(&["work", "--can", "x", "--slots", "2", "--", "sleep", "600"]);
     let mut client = Client::new(&site.path("a.sock")).unwrap();
     let mut end = |more: Value| {
         let task = agent.ask(&["submit", "--can", "x", "--text", "x"])["task"].clone();
@@ -50,7 +50,7 @@ fn a_worker_asks_for_a_later_try_or_for_none() {
 #[test]
 fn delayed_tasks_have_a_limit_of_their_own() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = \"local\"\n[tasks]\nmax_tasks = 1\nmax_delayed = 1\n");
+    site.configure("[tasks]\nmax_tasks = 1\nmax_delayed = 1\n");
     let agent = site.start("a", &[]);
     let delayed = ["submit", "--can", "x", "--text", "x", "--delay", "1h"];
     agent.run(&delayed).ok();

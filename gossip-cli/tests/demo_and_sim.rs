@@ -1,5 +1,6 @@
 //! The demonstration and the simulator as commands.
 
+use crate::sized;
 use crate::support::{Site, gossip};
 
 const TINY: &str = "name = \"tiny\"\nnodes = 3\nduration = \"20s\"\npreset = \"lan\"\n\
@@ -7,8 +8,8 @@ const TINY: &str = "name = \"tiny\"\nnodes = 3\nduration = \"20s\"\npreset = \"l
 
 #[test]
 fn a_small_demonstration_reaches_its_end_and_reports_every_phase() {
-    let report = gossip(&["demo", "--nodes", "8", "--json"]).ok().json();
-    assert_eq!((&report["ok"], &report["nodes"]), (&true.into(), &8.into()));
+    let report = gossip(&["demo", "--nodes", sized("6", "8"), "--json"]).ok().json();
+    assert_eq!((&report["ok"], &report["nodes"]), (&true.into(), &sized(6, 8).into()));
     let phases: Vec<&str> = report["phases"].as_array().unwrap().iter().map(|p| p["phase"].as_str().unwrap()).collect();
     assert_eq!(phases, ["join", "import", "broadcast", "delete", "crash", "return"]);
     let work: Vec<_> = report["work_phases"].as_array().unwrap().iter().map(|p| p["phase"].as_str().unwrap()).collect();

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 /// Starts two agents that wrote keys in earlier runs, before they met, and that compare them only on request.
 fn apart(site: &Site) -> (Agent, Agent) {
-    site.file("gossip.toml", "preset = \"local\"\n[broadcast]\nenabled = false\n[kv]\nsync_interval = \"1h\"\n");
+    site.configure("[broadcast]\nenabled = false\n[kv]\nsync_interval = \"1h\"\n");
     let started = |name: &str| site.start(name, &["--data-dir", &site.arg(&format!("{name}-data"))]);
     for name in ["a", "b"] {
         let agent = started(name);
@@ -48,7 +48,7 @@ fn what_differs_is_named_once_and_exchanged() {
     assert!(answer["exchange"]["bytes_sent"].as_u64() > Some(0), "{answer}");
     assert!(ended.stderr.contains("5 keys differ from b"), "{}", ended.stderr);
 
-    b.wait("both values", |agent| (agent.ask(&["siblings", "both"])["siblings"].as_array()?.len() == 2).then_some(()));
+    b.poll("both values", |agent| (agent.ask(&["siblings", "both"])["siblings"].as_array()?.len() == 2).then_some(()));
     let text = b.run(&["diff", "a"]).ok().stdout;
     assert!(text.starts_with("the same as a: found by fingerprint") && text.lines().count() == 1, "{text}");
     assert_eq!(a.ask(&["diff", "b"])["equal"], true);

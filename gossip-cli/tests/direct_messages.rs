@@ -1,5 +1,6 @@
 //! Commands `send` and `inbox`, between agents.
 
+use crate::support::client::Client;
 use crate::support::{Agent, Site};
 use serde_json::Value;
 
@@ -95,25 +96,32 @@ fn what_cannot_be_sent_is_refused_with_the_reason() {
 #[test]
 fn a_member_that_is_gone_is_why_a_message_is_not_delivered() {
     let site = Site::new();
-    let [a, b, c] = three(&site);
-    b.kill();
-    let ended = a.run_with_input(&["send", "b"], "x");
-    ended.refused(1, &["not delivered to b", "hint"]);
-    assert!(ended.stderr.contains("failed") || ended.stderr.contains("did not answer"), "{}", ended.stderr);
+    // A message to a member that is already down would be rejected instead of sent, so b must not be declared down.
+    let timeouts = "membership.suspicion.patience = '10m'\ndirect.timeout = '500ms'";
+    site.file("gossip.toml", format!("preset = 'local'\n{timeouts}"));
+    let a = site.start("a", &[]);
+    site.configure("");
+    let [b, c] = ["b", "c"].map(|name| site.start(name, &["--join", a.addr()]));
+    [&a, &c].iter().for_each(|agent| agent.wait_for_alive(&["a", "b", "c"]));
+
     c.run(&["leave"]).ok();
-    a.wait("c left", |agent| (agent.status_of("c").as_deref() == Some("left")).then_some(()));
+    a.poll("c left", |agent| (agent.status_of("c").as_deref() == Some("left")).then_some(()));
     a.run_with_input(&["send", "c"], "x").refused(1, &["not delivered to c", "has left"]);
-    let info = a.ask(&["info"]);
+
+    b.kill();
+    a.run_with_input(&["send", "b"], "x").refused(1, &["not delivered to b", "did not answer", "hint"]);
+    let info = a.info();
     assert_eq!((&info["stats"]["direct_failed"], &info["direct"]["pending"]), (&1.into(), &0.into()));
 }
 
 #[test]
 fn an_inbox_that_is_full_refuses_and_holds_no_query_up() {
     let site = Site::new();
-    let agent = site.start("a", &["--http", "127.0.0.1:0", "--on-query", "x=echo y"]);
-    let send = |number: u32| {
+    let agent = site.start("a", &["--on-query", "x=echo y"]);
+    let mut client = Client::new(&site.path("a.sock")).unwrap();
+    let mut send = |number: u32| {
         let body = serde_json::json!({ "to": "a", "data": number.to_string() });
-        agent.http_json("POST", "/v1/send", &body).status
+        client.send("POST", "/v1/send", &body.to_string()).unwrap().0
     };
     assert!((0..1024).all(|number| send(number) == 200));
     assert_eq!(send(1024), 409);

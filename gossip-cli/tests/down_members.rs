@@ -15,11 +15,11 @@ fn joined(site: &Site, names: &[&str]) -> Vec<Agent> {
 
 #[test]
 fn a_member_that_is_down_tells_who_accused_it_who_confirmed_and_when() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let mut agents = joined(&site, &["a", "b", "c", "d"]);
     agents.pop().unwrap().kill();
     for agent in &agents {
-        agent.wait("d down", |agent| (agent.status_of("d").as_deref() == Some("down")).then_some(()));
+        agent.poll("d down", |agent| (agent.status_of("d").as_deref() == Some("down")).then_some(()));
     }
     let reasons: Vec<_> = agents.iter().map(|agent| agent.ask(&["members", "--why", "d"])["members"].clone()).collect();
     for reason in &reasons {
@@ -44,7 +44,7 @@ fn a_live_member_is_said_to_be_heard_and_an_unknown_one_is_refused() {
     let site = Site::new();
     let agents = joined(&site, &["a", "b"]);
     agents[0].poll("b measured", |agent| {
-        let why = &agent.ask(&["members", "--why", "b"])["members"][0]["why"];
+        let why = &agent.get("/v1/members?why=b")["members"][0]["why"];
         (why["verdict"].is_null() && why["pinged_ms"].is_u64() && why["round_trip_us"].is_u64()).then_some(())
     });
     let text = agents[0].run(&["members", "--why"]).ok().stdout;
@@ -57,17 +57,17 @@ fn a_live_member_is_said_to_be_heard_and_an_unknown_one_is_refused() {
 
 #[test]
 fn a_member_that_is_down_is_made_to_leave_everywhere_and_a_live_one_is_not() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let mut agents = joined(&site, &["a", "b", "c"]);
     agents[0].run(&["force-leave", "b"]).refused(1, &["not down", "hint", "gossip leave"]);
     agents[0].run(&["force-leave", "a"]).refused(1, &["this agent", "gossip leave"]);
     agents[0].run(&["force-leave", "nobody"]).refused(1, &["nobody", "hint"]);
     agents.pop().unwrap().kill();
-    agents[0].wait("c down", |agent| (agent.status_of("c").as_deref() == Some("down")).then_some(()));
+    agents[0].poll("c down", |agent| (agent.status_of("c").as_deref() == Some("down")).then_some(()));
     let answer = agents[0].ask(&["force-leave", "c"]);
     assert_eq!((&answer["name"], &answer["left"]), (&"c".into(), &true.into()));
     for agent in &agents {
-        agent.wait("c left", |agent| (agent.status_of("c").as_deref() == Some("left")).then_some(()));
+        agent.poll("c left", |agent| (agent.status_of("c").as_deref() == Some("left")).then_some(()));
     }
     let text = agents[0].run(&["members", "--why", "c"]).ok().stdout;
     assert!(text.contains("marked as left; before, held down"), "{text}");
@@ -77,7 +77,7 @@ fn a_member_that_is_down_is_made_to_leave_everywhere_and_a_live_one_is_not() {
 
 #[test]
 fn members_that_a_restarted_agent_misses_are_down_and_can_be_removed_together() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let data = site.arg("data");
     let mut first = site.start("a", &["--data-dir", &data]);
     let others = ["b", "c", "d"].map(|name| site.start(name, &["--join", first.addr()]));
@@ -86,6 +86,8 @@ fn members_that_a_restarted_agent_misses_are_down_and_can_be_removed_together() 
     first.ended();
     others.into_iter().for_each(Agent::kill);
 
+    // Former members are shown as down after this timeout.
+    site.file("gossip.toml", "preset = 'local'\nmembership.join_timeout = '1s'");
     let again = site.start("a", &["--data-dir", &data]);
     again.poll("d down", |agent| (agent.status_of("d").as_deref() == Some("down")).then_some(()));
     assert!(again.run(&["status"]).stdout.contains("in a minority, with 1 of 4"));

@@ -14,8 +14,9 @@ use std::time::{Duration, Instant};
 use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};
 
+use crate::sized;
 use crate::support::client::{Client, request};
-use crate::support::{Agent, PATIENCE, Site, number};
+use crate::support::{Agent, Site, number};
 use serde_json::{Value, json};
 
 /// Number of clients that write at a time.
@@ -184,7 +185,7 @@ fn kill_while_it_starts(site: &Site, looks: u64) {
 
 #[test]
 fn no_kill_at_any_point_loses_an_answered_write_or_prevents_the_next_start() {
-    let kills = number("GOSSIP_KILLS", 10);
+    let kills = number("GOSSIP_KILLS", sized(5, 10));
     let seed = number("GOSSIP_SEED", u64::from(std::process::id()) ^ 0x5eed);
     println!("{kills} kills, GOSSIP_SEED={seed}");
     let site = Site::new();
@@ -246,7 +247,7 @@ fn measure(socket: &Path, clients: usize, writes: usize) -> (Vec<Duration>, Dura
 
 #[test]
 fn many_clients_share_the_trips_to_the_disk() {
-    let writes = number("GOSSIP_WRITES", 256) as usize;
+    let writes = number("GOSSIP_WRITES", sized(64, 256)) as usize;
     let site = Site::new();
     let _agent = start(&site);
     for clients in [1, 16, 64] {
@@ -284,7 +285,7 @@ fn a_full_disk_refuses_writes_answers_reads_and_recovers() {
     for args in [&["set", "after", "2"][..], &["set", "--own", "after", "2"], &["delete", "before"]] {
         agent.run(args).refused(1, &["nothing was written", "is full", "make room", "reads go on"]);
     }
-    let disk = agent.ask(&["info"])["disk"].clone();
+    let disk = agent.info()["disk"].clone();
     assert!(
         disk["refusing"] == true && disk["last_error"].as_str().is_some_and(|why| why.contains("is full")),
         "{disk}"
@@ -292,10 +293,7 @@ fn a_full_disk_refuses_writes_answers_reads_and_recovers() {
     assert_eq!(agent.run(&["get", "before"]).ok().stdout, "1\n");
     agent.run(&["get", "after"]).refused(1, &["no key"]);
     std::fs::remove_file(&rival).expect("the file is there");
-    let deadline = Instant::now() + PATIENCE;
-    while agent.run(&["set", "after", "2"]).code != 0 {
-        assert!(Instant::now() < deadline, "writes are still refused: {}", agent.log());
-    }
+    agent.poll("an accepted write", |agent| (agent.run(&["set", "after", "2"]).code == 0).then_some(()));
     assert_eq!(agent.run(&["get", "after"]).ok().stdout, "2\n");
 }
 

@@ -8,6 +8,7 @@ use gossip_core::Keyring;
 use crate::support::{Agent, Site, gossip};
 
 fn encrypted_agent(site: &Site) -> (Agent, Keyring) {
+    site.configure("");
     gossip(&["keygen", &site.arg("keyring")]).ok();
     let keyring = Keyring::parse(&std::fs::read_to_string(site.path("keyring")).unwrap()).unwrap();
     (site.start("agent", &["--keyring", &site.arg("keyring")]), keyring)
@@ -44,7 +45,7 @@ fn a_whole_member_in_a_plain_loop_works_locks_and_leaves() {
 
     drop(stop);
     member.join().unwrap();
-    assert_eq!(agent.status_of("embedded").as_deref(), Some("left"));
+    agent.poll("the leave", |agent| agent.status_of("embedded").filter(|status| status == "left"));
     assert!(!agent.run(&["locks"]).ok().stdout.contains("embedded"));
 }
 

@@ -1,9 +1,9 @@
 //! Events of an agent, for readers and for the handlers that it runs.
 
 use std::fs::File;
-use std::io::Write as _;
+use std::io::{self, Write as _};
 
-use crate::support::{Agent, Site};
+use crate::support::{Agent, Site, with_growing_timeout};
 
 #[test]
 fn a_stream_of_one_kind_shows_nothing_else() {
@@ -29,13 +29,13 @@ fn a_handler_runs_on_events_of_its_kind_and_can_ask_its_agent() {
     let command = format!("message='{}' set seen -", env!("CARGO_BIN_EXE_gossip"));
     let agent = site.start("a", &["--on-event", &command]);
     agent.run(&["publish", "t", "--text", "hello"]).ok();
-    let seen = agent.wait("the handler's key", |agent| {
+    let seen = agent.poll("the handler's key", |agent| {
         let ended = agent.run(&["get", "seen"]);
         (ended.code == 0).then_some(ended.stdout)
     });
     let event: serde_json::Value = serde_json::from_str(&seen).unwrap();
     assert_eq!((&event["event"], &event["payload"]), (&"message".into(), &"hello".into()));
-    agent.poll("the handler counted", |agent| (agent.ask(&["info"])["on_event"]["succeeded"] == 1).then_some(()));
+    agent.poll("the handler counted", |agent| (agent.info()["on_event"]["succeeded"] == 1).then_some(()));
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn a_handler_finds_its_event_and_its_agent() {
     let command = format!("message=(cat; echo $GOSSIP_EVENT $GOSSIP_NAME $GOSSIP_SOCKET) > '{}'", site.arg("out"));
     let agent = site.start("a", &["--on-event", &command]);
     agent.run(&["publish", "t", "--text", "hello"]).ok();
-    agent.poll("the handler counted", |agent| (agent.ask(&["info"])["on_event"]["succeeded"] == 1).then_some(()));
+    agent.poll("the handler counted", |agent| (agent.info()["on_event"]["succeeded"] == 1).then_some(()));
     let out = std::fs::read_to_string(site.path("out")).unwrap();
     let (event, context) = out.split_once('\n').unwrap();
     assert_eq!(serde_json::from_str::<serde_json::Value>(event).unwrap()["payload"], "hello");
@@ -56,7 +56,7 @@ fn a_handler_need_not_read_its_event() {
     let site = Site::new();
     let agent = site.start("a", &["--on-event", "message=exec <&-"]);
     agent.run(&["publish", "t", "--text", &"x".repeat(1000)]).ok();
-    agent.poll("the handler counted", |agent| (agent.ask(&["info"])["on_event"]["succeeded"] == 1).then_some(()));
+    agent.poll("the handler counted", |agent| (agent.info()["on_event"]["succeeded"] == 1).then_some(()));
 }
 
 #[test]
@@ -65,13 +65,20 @@ fn a_handler_that_takes_too_long_is_killed_with_all_that_it_started() {
     let pipe = site.path("pipe");
     crate::support::make_fifo(&pipe);
     let command = format!("message=exec > '{}'; echo begun; sleep 1000 & sleep 1000", pipe.display());
-    let table = format!("[agent]\non_event = [\"{command}\"]\non_event_seconds = 1\n");
-    site.file("gossip.toml", format!("preset = \"local\"\n{table}"));
-    let agent = site.start("a", &[]);
-    agent.run(&["publish", "t", "--text", "p"]).ok();
-    // The pipe ends only when no process is left that could write to it.
-    assert_eq!(std::fs::read_to_string(&pipe).unwrap(), "begun\n");
-    agent.poll("the kill counted", |agent| (agent.ask(&["info"])["on_event"]["timed_out"] == 1).then_some(()));
+    with_growing_timeout(1000, |timeout| {
+        site.configure(&format!("[agent]\non_event = [\"{command}\"]\non_event_seconds = '{timeout}'\n"));
+        let agent = site.start("a", &[]);
+        // With this writer, opening the reader does not block even if the handler is killed before it has begun.
+        let writer = File::options().read(true).write(true).open(&pipe).unwrap();
+        let reader = File::open(&pipe).unwrap();
+        agent.run(&["publish", "t", "--text", "p"]).ok();
+        agent.poll("the kill counted", |agent| (agent.info()["on_event"]["timed_out"] == 1).then_some(()));
+        drop(writer);
+
+        // The pipe ends only when no process is left that could write to it.
+        let output = io::read_to_string(reader).unwrap();
+        if output == "begun\n" { Ok(()) } else { Err(output) }
+    });
 }
 
 #[test]
@@ -79,7 +86,7 @@ fn a_handler_that_fails_is_counted_and_logged() {
     let site = Site::new();
     let agent = site.start("a", &["--on-event", "message=exit 7"]);
     agent.run(&["publish", "t", "--text", "hello"]).ok();
-    agent.poll("the failure counted", |agent| (agent.ask(&["info"])["on_event"]["failed"] == 1).then_some(()));
+    agent.poll("the failure counted", |agent| (agent.info()["on_event"]["failed"] == 1).then_some(()));
     assert!(agent.log().contains("exit 7"), "{}", agent.log());
 }
 
@@ -106,13 +113,13 @@ fn handlers_that_are_too_slow_cost_events_and_nothing_else() {
     crate::support::make_fifo(&pipe);
     // Each handler waits until the test writes to the pipe.
     let command = format!("message=read x < '{}'", pipe.display());
-    let limits = "on_event_at_once = 2\non_event_waiting = 3\n";
-    site.file("gossip.toml", format!("preset = \"local\"\n[agent]\non_event = [\"{command}\"]\n{limits}"));
+    let limits = "on_event_at_once = 2\non_event_waiting = 3\non_event_seconds = 600\n";
+    site.configure(&format!("[agent]\non_event = [\"{command}\"]\n{limits}"));
     let agent = site.start("a", &[]);
     for _ in 0..9 {
         agent.run(&["publish", "t", "--text", "p"]).ok();
     }
-    let counted = |agent: &Agent| agent.ask(&["info"])["on_event"].clone();
+    let counted = |agent: &Agent| agent.info()["on_event"].clone();
     agent.poll("the rest dropped", |agent| (counted(agent)["dropped"] == 4).then_some(()));
     let now = counted(&agent);
     assert_eq!((&now["running"], &now["waiting"]), (&2.into(), &3.into()));
@@ -125,7 +132,7 @@ fn handlers_that_are_too_slow_cost_events_and_nothing_else() {
 
 #[test]
 fn of_two_agents_of_one_name_the_later_goes_on_and_the_other_says_why_it_ends() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let contact = site.start("contact", &[]);
     let mut first = site.start("twin", &["--join", contact.addr()]);
     contact.wait_for_alive(&["twin"]);

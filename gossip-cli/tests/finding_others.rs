@@ -19,7 +19,7 @@ fn a_name_that_comes_late_is_found_and_one_that_never_comes_delays_nobody() {
     if lacks(Need::MountNamespace) {
         return;
     }
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let a = site.start("a", &[]);
     let port = a.addr().rsplit(':').next().unwrap();
     site.file("hosts", "127.0.0.1 localhost\n");
@@ -65,7 +65,7 @@ fn a_contact_in_the_configuration_is_as_good_and_changes_without_a_restart() {
     let site = Site::new();
     let a = site.start("a", &[]);
     let b = site.start("b", &[]);
-    site.file("gossip.toml", format!("preset = \"local\"\n[agent]\njoin = [\"{}\"]\n", a.addr()));
+    site.configure(&format!("[agent]\njoin = [\"{}\"]\n", a.addr()));
     b.signal(rustix::process::Signal::HUP);
     b.wait_for_alive(&["a", "b"]);
     let c = site.start("c", &[]);
@@ -74,17 +74,17 @@ fn a_contact_in_the_configuration_is_as_good_and_changes_without_a_restart() {
 
 #[test]
 fn a_member_that_the_others_see_elsewhere_says_so() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let a = site.start("a", &[]);
     let b = site.start("b", &["--advertise", "127.0.0.7", "--join", a.addr()]);
-    let seen = b.wait("where it is seen", |agent| agent.ask(&["info"])["seen_at"].as_str().map(ToString::to_string));
+    let seen = b.poll("where it is seen", |agent| agent.info()["seen_at"].as_str().map(ToString::to_string));
     assert!(seen.starts_with("127.0.0.1:"), "{seen}");
     assert!(b.log().contains(&seen) && b.log().contains(b.addr()), "{}", b.log());
 }
 
 #[test]
 fn an_address_that_is_used_again_does_not_make_two_clusters_one() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let a = site.start("a", &[]);
     let addr = unused_addr().to_string();
     let b = site.start("b", &["--bind", &addr, "--join", a.addr()]);
@@ -92,27 +92,27 @@ fn an_address_that_is_used_again_does_not_make_two_clusters_one() {
     let strangers = a.stream(&["events", "--only", "stranger"]);
     strangers.next("the start", |line| line["event"] == "start");
     b.kill();
-    a.wait("b down", |agent| (agent.status_of("b")? == "down").then_some(()));
+    a.poll("b down", |agent| (agent.status_of("b")? == "down").then_some(()));
     let other = site.start("other", &["--bind", &addr]);
     assert_eq!(strangers.next("a stranger", |line| line["event"] == "stranger")["addr"], addr.as_str());
     assert_eq!((a.status_of("other"), other.status_of("a")), (None, None));
-    let cluster = a.ask(&["info"])["cluster_id"].clone();
+    let cluster = a.info()["cluster_id"].clone();
     assert!(cluster.is_string());
     // The other agent is let in when it asks to join.
     other.run(&["join", a.addr()]).ok();
     a.wait_for_alive(&["a", "other"]);
-    assert_eq!(other.ask(&["info"])["cluster_id"], cluster);
+    assert_eq!(other.info()["cluster_id"], cluster);
 }
 
 #[test]
 fn a_member_that_lost_its_memory_is_known_by_its_name() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let a = site.start("a", &[]);
     let addr = unused_addr().to_string();
     let b = site.start("b", &["--bind", &addr, "--join", a.addr()]);
     a.wait_for_alive(&["a", "b"]);
     b.kill();
-    a.wait("b down", |agent| (agent.status_of("b")? == "down").then_some(()));
+    a.poll("b down", |agent| (agent.status_of("b")? == "down").then_some(()));
     // The restarted agent has no contact, only its former name and address.
     let b = site.start("b", &["--bind", &addr]);
     b.wait_for_alive(&["a", "b"]);

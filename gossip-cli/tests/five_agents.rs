@@ -1,8 +1,8 @@
 //! Five agents as processes: they find each other, share a catalogue, and notice members that die or leave.
 
-use crate::support;
 use crate::support::{Agent, Site, catalogue, expected_export};
 use rustix::process::Signal;
+use serde_json::Value;
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 
@@ -32,8 +32,8 @@ fn what_one_imports_another_exports() {
     assert_eq!(imported["imported"].as_u64().unwrap() as usize, expected.as_object().unwrap().len());
 
     let count = expected.as_object().unwrap().len();
-    agents[4].wait("the whole catalogue", |agent| {
-        (agent.ask(&["info"])["kv"]["entries"].as_u64() == Some(count as u64)).then_some(())
+    agents[4].poll("the whole catalogue", |agent| {
+        (agent.info()["kv"]["entries"].as_u64() == Some(count as u64)).then_some(())
     });
     let export = agents[4].run(&["export"]).ok();
     assert!(export.json() == expected, "the export differs from what was imported");
@@ -44,13 +44,13 @@ fn what_one_imports_another_exports() {
 
 #[test]
 fn a_killed_agent_is_down_everywhere_and_returns_under_a_new_generation() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let mut agents = five(&site);
     let victim = agents.pop().unwrap();
     let before = victim.generation();
     victim.kill();
     for agent in &agents {
-        agent.wait("e down", |agent| (agent.status_of("e").as_deref() == Some("down")).then_some(()));
+        agent.poll("e down", |agent| (agent.status_of("e").as_deref() == Some("down")).then_some(()));
         let shown = agent.ask(&["members"]);
         assert!(!shown.to_string().contains("\"name\":\"e\""), "members without --all shows who is down");
     }
@@ -59,7 +59,7 @@ fn a_killed_agent_is_down_everywhere_and_returns_under_a_new_generation() {
     let again = site.start("e", &["--join", &contact, "--data-dir", &site.arg("e.data")]);
     assert!(again.generation() > before);
     for agent in &agents {
-        agent.wait("e back", |agent| {
+        agent.poll("e back", |agent| {
             let member = agent.sees("e")?;
             (member["status"] == "alive" && member["generation"] == again.generation()).then_some(())
         });
@@ -118,7 +118,7 @@ fn an_agent_joins_and_leaves_on_command() {
     first.wait_for_alive(&["a", "b"]);
     assert_eq!(second.ask(&["leave"])["left"], true);
     assert_eq!(second.ended(), 0);
-    first.wait("b left", |agent| (agent.status_of("b").as_deref() == Some("left")).then_some(()));
+    first.poll("b left", |agent| (agent.status_of("b").as_deref() == Some("left")).then_some(()));
 }
 
 #[test]
@@ -126,10 +126,7 @@ fn agents_of_different_clusters_refuse_and_count_each_others_packets() {
     let site = Site::new();
     let first = site.start("a", &["--cluster", "one"]);
     let second = site.start("b", &["--cluster", "two", "--join", first.addr()]);
-    let deadline = std::time::Instant::now() + support::PATIENCE;
-    while first.ask(&["info"])["stats"]["dropped_checksum"] == 0 {
-        assert!(std::time::Instant::now() < deadline, "no packet of the other cluster was counted");
-    }
+    first.poll("a dropped packet", |agent| (agent.info()["stats"]["dropped_checksum"] != 0).then_some(()));
     assert_eq!(first.status_of("b"), None);
     assert_eq!(second.status_of("a"), None);
 }
@@ -138,15 +135,14 @@ fn agents_of_different_clusters_refuse_and_count_each_others_packets() {
 fn each_agent_tells_how_far_the_others_are_the_nearest_first() {
     let site = Site::new();
     let agents = five(&site);
-    let near = agents[0].poll("four measured round trips", |agent| {
-        let answer = agent.ask(&["rtt"]);
+    // A sample includes scheduling delays, so the estimates may need time to become plausible.
+    let rtts = |answer: Value, count: usize| {
         let rtts: Vec<f64> = answer["members"].as_array()?.iter().filter_map(|row| row["rtt_ms"].as_f64()).collect();
-        (rtts.len() == 4).then_some(rtts)
-    });
-    assert!(near.is_sorted() && near.iter().all(|rtt| (0.0..1000.0).contains(rtt)), "{near:?}");
-    let between = agents[0]
-        .poll("an estimate between two others", |agent| agent.ask(&["rtt", "b", "c"])["members"][0]["rtt_ms"].as_f64());
-    assert!((0.0..1000.0).contains(&between), "{between} ms over loopback");
+        (rtts.len() == count && rtts.iter().all(|rtt| (0.0..1000.0).contains(rtt))).then_some(rtts)
+    };
+    let near = agents[0].poll("four measured round trips", |agent| rtts(agent.ask(&["rtt"]), 4));
+    assert!(near.is_sorted(), "{near:?}");
+    agents[0].poll("an estimate between two others", |agent| rtts(agent.ask(&["rtt", "b", "c"]), 1));
     let shown = agents[0].run(&["rtt", "b"]).ok().stdout;
     assert!(shown.contains("FROM") && shown.contains(" ms"), "{shown}");
     agents[0].run(&["rtt", "nobody"]).refused(1, &["nobody", "gossip members"]);

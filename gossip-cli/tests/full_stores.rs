@@ -66,7 +66,7 @@ fn status_shows_a_deleted_counter_that_waits_for_its_writer() {
     let a = site.start("a", &[]);
     let b = site.start("b", &["--join", a.addr()]);
     b.run(&["incr", "visits"]).ok();
-    a.poll("the counter", |a| (a.run(&["get", "visits"]).code == 0).then_some(()));
+    a.poll("the counter", |a| a.try_get("/v1/key?key=visits"));
     b.kill();
     a.run(&["delete", "visits"]).ok();
     let status = a.run(&["status"]).stdout;

@@ -1,16 +1,27 @@
 //! The help lists every command in a group, and fits every terminal.
 
+use std::sync::LazyLock;
+
 use gossip_conformance::child::child_command;
 
-pub(crate) fn help(path: &str, width: usize) -> String {
+fn help(path: &str, width: usize) -> String {
     let mut command = child_command(env!("CARGO_BIN_EXE_gossip"));
     let output = command.args(path.split_whitespace()).arg("-h").env("COLUMNS", width.to_string()).output().unwrap();
     assert!(output.status.success(), "{path}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
 
+/// The path of each command, such as `config check`, and its help at 120 columns. The first is the program itself.
+pub(crate) static COMMANDS: LazyLock<Vec<(String, String)>> = LazyLock::new(|| with_subcommands(""));
+
+fn with_subcommands(path: &str) -> Vec<(String, String)> {
+    let text = help(path, 120);
+    let inner = subcommands(&text).flat_map(|name| with_subcommands(format!("{path} {name}").trim_start()));
+    [(path.to_owned(), text.clone())].into_iter().chain(inner).collect()
+}
+
 /// Returns the commands that a help lists.
-pub(crate) fn subcommands(help: &str) -> impl Iterator<Item = &str> {
+fn subcommands(help: &str) -> impl Iterator<Item = &str> {
     let listed = help.lines().skip_while(|line| *line != "Commands:").take_while(|line| !line.is_empty());
     let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     names.filter(|name| !["", "help"].contains(name))

@@ -10,7 +10,7 @@ use gossip_conformance::machine::{Need, lacks};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde::Deserialize;
 
-use crate::help::{help, subcommands};
+use crate::help::COMMANDS;
 use crate::manual::{eventually, root};
 use crate::support::{Agent, Site, gossip};
 
@@ -43,16 +43,16 @@ struct Case {
     until: Option<String>,
 }
 
-/// Returns the examples of a command and of its subcommands, without comments.
-fn examples(path: &str) -> Vec<String> {
-    let text = help(path, 120).replace("\\\n      ", "");
-    let block = text.lines().skip_while(|line| *line != "Examples:").skip(1).take_while(|line| !line.is_empty());
-    let commands = block.filter_map(|line| line.split("  # ").next()).map(str::trim);
-    let mut found: Vec<String> = commands.filter(|line| !line.is_empty()).map(String::from).collect();
-
-    for example in subcommands(&text).flat_map(|name| examples(&format!("{path} {name}"))) {
-        if !found.contains(&example) {
-            found.push(example);
+/// Returns the examples of all commands, without comments.
+fn examples() -> Vec<String> {
+    let mut found = Vec::new();
+    for (_, help) in COMMANDS.iter() {
+        let text = help.replace("\\\n      ", "");
+        let block = text.lines().skip_while(|line| *line != "Examples:").skip(1).take_while(|line| !line.is_empty());
+        for example in block.filter_map(|line| line.split("  # ").next()).map(|line| line.trim().to_owned()) {
+            if !example.is_empty() && !found.contains(&example) {
+                found.push(example);
+            }
         }
     }
     found
@@ -78,7 +78,7 @@ struct Cluster {
 
 impl Cluster {
     fn start() -> Self {
-        let site = Site::new();
+        let site = Site::with_failure_detection();
         let keyring = site.arg("keyring");
         gossip(&["keygen", &keyring]).ok();
 
@@ -90,7 +90,7 @@ impl Cluster {
 
         drop(crashing);
         for name in ["web-3", "web-4"] {
-            a.wait("the crash is noticed", |a| a.status_of(name).filter(|status| status == "down"));
+            a.poll("the crash is noticed", |a| a.status_of(name).filter(|status| status == "down"));
         }
         Self { agents: [a, b, c], site }
     }
@@ -153,7 +153,7 @@ impl Cluster {
 fn each_example_works_or_says_why_it_is_not_run() {
     let plan = fs::read_to_string(root().join("gossip-cli/tests/help_examples.toml")).unwrap();
     let plan: Plan = toml::from_str(&plan).unwrap();
-    let mut examples = examples("");
+    let mut examples = examples();
     examples.sort_by_key(|example| example.starts_with("gossip leave"));
     for text in plan.cases.iter().flat_map(|case| &case.containing) {
         assert!(examples.iter().any(|example| example.contains(text)), "no example contains `{text}`");

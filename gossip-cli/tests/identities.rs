@@ -16,7 +16,7 @@ fn key_pair(site: &Site, name: &str) -> String {
 #[track_caller]
 fn wait_for(agent: &Agent, expected: &[(&str, bool)]) {
     agent.poll("the members", |agent| {
-        let answer = agent.ask(&["members"]);
+        let answer = agent.get("/v1/members");
         let members = answer["members"].as_array()?.iter();
         let shown: Vec<_> = members.filter_map(|row| Some((row["name"].as_str()?, row["signed"].as_bool()?))).collect();
         (shown == expected).then_some(())
@@ -25,7 +25,7 @@ fn wait_for(agent: &Agent, expected: &[(&str, bool)]) {
 
 #[test]
 fn a_running_cluster_gets_key_pairs_and_denies_a_member() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     gossip(&["keygen", &site.arg("ring")]).ok();
     let ring = site.arg("ring");
     let plain = site.start("old", &["--keyring", &ring]);
@@ -37,10 +37,10 @@ fn a_running_cluster_gets_key_pairs_and_denies_a_member() {
     });
     for (agent, id) in agents.iter().zip(&ids) {
         wait_for(agent, &[("a", true), ("b", true), ("c", true), ("old", false)]);
-        assert_eq!(agent.ask(&["info"])["id"], **id);
+        assert_eq!(agent.info()["id"], **id);
     }
     agents[0].run(&["set", "k", "v"]).ok();
-    plain.wait("the value", |agent| (agent.run(&["get", "k"]).code == 0).then_some(()));
+    plain.poll("the value", |agent| agent.try_get("/v1/key?key=k"));
     // Members without a key pair are shut out, and so is `c`.
     site.file("members", format!("deny {} # c\n", ids[2]));
     for agent in &agents[..2] {
@@ -50,7 +50,7 @@ fn a_running_cluster_gets_key_pairs_and_denies_a_member() {
         wait_for(agent, &[("a", true), ("b", true)]);
     }
     agents[0].run(&["set", "k", "w"]).ok();
-    agents[1].wait("the new value", |agent| (agent.ask(&["get", "k"])["value"] == "w").then_some(()));
+    agents[1].poll("the new value", |agent| (agent.ask(&["get", "k"])["value"] == "w").then_some(()));
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn three_commands_make_an_encrypted_cluster_whose_members_invite_others() {
     let mut command = agent(&site, "c");
     command.env("GOSSIP_INVITE", invite["invite"].as_str().unwrap());
     let c = Agent::launch(&site, "c", command);
-    b.wait("c is alive", |b| b.status_of("c").filter(|status| status == "alive"));
+    b.poll("c is alive", |b| b.status_of("c").filter(|status| status == "alive"));
     assert!(!format!("{}{}", c.log(), c.ask(&["info"])).contains(&invite["invite"].as_str().unwrap()[60..90]));
 }
 

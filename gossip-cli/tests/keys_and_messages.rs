@@ -18,13 +18,13 @@ fn a_shared_key_is_read_written_and_deleted_anywhere() {
     let (a, b) = two(&site);
     let version = a.run(&["set", "greeting", "grüß dich"]).ok().stdout;
     assert_eq!(version.trim().split('.').count(), 3, "a write prints its version: {version}");
-    b.wait("the key", |agent| (agent.run(&["get", "greeting"]).code == 0).then_some(()));
+    b.poll("the key", |agent| agent.try_get("/v1/key?key=greeting"));
     assert_eq!(b.run(&["get", "greeting"]).ok().stdout, "grüß dich\n");
     assert_eq!(b.ask(&["get", "greeting"])["version"], version.trim());
     assert_eq!(b.run(&["list"]).ok().stdout, "greeting\tgrüß dich\n");
 
     assert!(b.ask(&["delete", "greeting"])["version"].is_string());
-    a.wait("the key gone", |agent| (agent.run(&["get", "greeting"]).code == 1).then_some(()));
+    a.poll("the key gone", |agent| (agent.run(&["get", "greeting"]).code == 1).then_some(()));
     b.run(&["delete", "greeting"]).refused(1, &["greeting", "hint"]);
 }
 
@@ -34,7 +34,7 @@ fn an_own_key_is_shown_with_its_owner_and_nobody_else_may_write_it() {
     let (a, b) = two(&site);
     a.run(&["set", "--own", "port", "80"]).ok();
     a.run(&["set", "port", "81"]).ok();
-    b.wait("both keys", |agent| (agent.ask(&["list"])["entries"].as_array()?.len() == 2).then_some(()));
+    b.poll("both keys", |agent| (agent.ask(&["list"])["entries"].as_array()?.len() == 2).then_some(()));
     assert_eq!(b.run(&["get", "@a/port"]).ok().stdout, "80\n");
     assert_eq!(a.run(&["get", "--own", "port"]).ok().stdout, "80\n");
     assert_eq!(b.run(&["get", "port"]).ok().stdout, "81\n");
@@ -42,7 +42,7 @@ fn an_own_key_is_shown_with_its_owner_and_nobody_else_may_write_it() {
     b.run(&["set", "@a/port", "82"]).refused(2, &["@a/port", "hint"]);
     b.run(&["delete", "@a/port"]).refused(2, &["@a/port"]);
     a.run(&["set", "@a/port", "83"]).ok();
-    b.wait("the new value", |agent| (agent.run(&["get", "@a/port"]).stdout == "83\n").then_some(()));
+    b.poll("the new value", |agent| (agent.run(&["get", "@a/port"]).stdout == "83\n").then_some(()));
     assert_eq!(b.run(&["export"]).ok().json(), serde_json::json!({ "port": 81 }));
     assert_eq!(b.run(&["export", "--all"]).ok().json(), serde_json::json!({ "@a/port": 83, "port": 81 }));
 }
@@ -229,7 +229,7 @@ fn a_message_is_taken_back_once_and_by_its_own_agent() {
 fn an_agent_that_takes_some_topics_shows_nothing_of_others() {
     let site = Site::new();
     let a = site.start("a", &[]);
-    site.file("gossip.toml", "preset = \"local\"\n[broadcast]\ntopics = [\"wanted\"]\n");
+    site.configure("[broadcast]\ntopics = [\"wanted\"]\n");
     let b = site.start("b", &["--join", a.addr()]);
     for agent in [&a, &b] {
         agent.wait_for_alive(&["a", "b"]);

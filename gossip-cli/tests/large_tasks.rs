@@ -94,5 +94,5 @@ fn a_hundred_large_tasks_outlast_a_killed_agent_within_the_limit_of_memory() {
     peaks.extend([&a, &b, &c].map(peak));
     println!("peak memory of d, a, b and c in MiB: {:?}", peaks.iter().map(|peak| peak >> 20).collect::<Vec<_>>());
     assert!(peaks.iter().all(|peak| *peak <= 256 << 20));
-    assert_eq!(a.ask(&["info"])["tasks"]["done"], count);
+    assert_eq!(a.info()["tasks"]["done"], count);
 }

@@ -8,7 +8,7 @@ use crate::support::{Agent, Site};
 
 /// The texts of the problems of one kind, each with its next step.
 fn problems(agent: &Agent, kind: &str) -> Vec<String> {
-    let status = agent.run(&["status", "--json"]).json();
+    let status = agent.get("/v1/status");
     let found = status["problems"].as_array().unwrap().iter().filter(|problem| problem["kind"] == kind);
     found.map(|problem| format!("{} {}", problem["problem"], problem["next"])).collect()
 }
@@ -87,7 +87,7 @@ fn a_memory_budget_warns_before_it_refuses_keys() {
     let site = site_with("[extra]\nmemory = 2_000_000\n");
     let agent = site.start("a", &[]);
     let warns = |number: u32| {
-        agent.run(&["set", &number.to_string(), &"v".repeat(30_000)]).ok();
+        agent.set(&number.to_string(), &"v".repeat(30_000));
         warning(&agent, "key_bytes").is_some()
     };
     assert!((0..20).position(warns) > Some(2));

@@ -24,7 +24,7 @@ fn prints(agent: &Agent, args: &[&str], text: &str) {
 fn an_agent_names_asks_and_employs_a_service_that_keeps_its_keys_and_tasks() {
     let site = Site::new();
     let agent = site.start("a", &["--on-query", "echo=cat"]);
-    let label = agent.ask(&["info"])["cluster"].as_str().unwrap().to_string();
+    let label = agent.info()["cluster"].as_str().unwrap().to_string();
     let (runtime, node) = service(&site, &label, &[agent.addr()]);
     prints(&agent, &["members", "--name", "web-1"], "role=web");
     prints(&agent, &["query", "load"], "0.25");

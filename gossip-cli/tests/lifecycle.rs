@@ -9,7 +9,7 @@ use crate::support::{Site, gossip};
 
 #[test]
 fn an_agent_that_has_not_joined_is_live_but_not_ready_and_says_so_in_its_answers() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let contact = silent.local_addr().unwrap().to_string();
     let token = site.file("token", "0123456789abcdef0123456789abcdef");
@@ -17,7 +17,14 @@ fn an_agent_that_has_not_joined_is_live_but_not_ready_and_says_so_in_its_answers
     let agent = site.start("a", &["--join", &contact, "--http", "127.0.0.1:0", "--http-token-file", &token]);
     assert_eq!(["/livez", "/readyz", "/v1/status"].map(|path| agent.http_get(path).status), [200, 503, 401]);
     assert_eq!(agent.http_get("/readyz").json()["kind"], "not_ready");
-    agent.run(&["status", "--ready", "--timeout", "0"]).refused(1, &["a contact"]);
+    // The command gives the agent only a second to respond.
+    let readiness = || {
+        agent.poll("a response", |agent| {
+            Some(agent.run(&["status", "--ready", "--timeout", "0"]))
+                .filter(|it| !it.stderr.contains("the agent does not answer"))
+        })
+    };
+    readiness().refused(1, &["a contact"]);
     agent.run(&["get", "key"]).refused(1, &["the cluster may have it"]);
     assert!(agent.run(&["list"]).ok().stderr.contains("has not joined yet"));
     agent.poll("the log names the problem", |agent| agent.log().contains("has begun").then_some(()));
@@ -25,7 +32,7 @@ fn an_agent_that_has_not_joined_is_live_but_not_ready_and_says_so_in_its_answers
     let other = site.start("b", &[]);
     other.ask(&["set", "key", "value"]);
     other.ask(&["join", agent.addr()]);
-    agent.run(&["status", "--ready", "--timeout", "0"]).refused(1, &["not ready"]);
+    readiness().refused(1, &["not ready"]);
     agent.ask(&["join", other.addr()]);
     assert_eq!(agent.ask(&["status", "--ready"]), json!({ "phase": "ready" }));
     assert_eq!(agent.ask(&["get", "key"])["value"], "value");
@@ -54,12 +61,12 @@ fn a_reload_tells_its_changes_and_its_failure() {
 
     site.file("gossip.toml", "[agent]\ncommittee = 0");
     agent.run(&["reload"]).refused(2, &["was not changed", "agent.committee"]);
-    assert_eq!(agent.ask(&["info"])["tags"]["role"], "web");
+    assert_eq!(agent.info()["tags"]["role"], "web");
 }
 
 #[test]
 fn a_leave_tells_what_no_other_member_has() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let other = site.start("a", &[]);
     let agent = site.start("b", &["--join", other.addr()]);
     agent.ask(&["status", "--ready"]);

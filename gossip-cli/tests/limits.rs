@@ -19,10 +19,7 @@ fn film(site: &Site) -> String {
 #[test]
 fn input_for_the_agent_stops_at_the_agents_limit() {
     let site = Site::new();
-    site.file(
-        "gossip.toml",
-        "preset = \"local\"\n[broadcast]\nbulk_bytes = 100000\n[kv]\nmax_value = 9000\n[tasks]\nmax_payload = 60000\n",
-    );
+    site.configure("[broadcast]\nbulk_bytes = 100000\n[kv]\nmax_value = 9000\n[tasks]\nmax_payload = 60000\n");
     let (agent, film) = (site.start("a", &[]), film(&site));
     for (command, limit) in [
         (&["submit", "--can", "cut"][..], "60000"),
@@ -77,12 +74,13 @@ fn an_endless_answer_stops_at_its_limit() {
     std::thread::spawn(move || {
         let mut stream = listener.accept().unwrap().0;
         assert!(stream.read(&mut [0; 4096]).unwrap() > 0);
-        stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").unwrap();
+        stream.write_all(b"HTTP/1.1 500 Internal Server Error\r\n\r\n").unwrap();
         // Twice the limit, so that a client without one ends, too.
         let piece = vec![b' '; 1 << 20];
         _ = (0..512).try_for_each(|_| stream.write_all(&piece));
     });
-    gossip(&["--socket", &site.arg("endless.sock"), "info"]).refused(1, &["longer than 268435456 bytes"]);
+    // All responses share this limit. Only the error response to a stream has no timeout that could expire first.
+    gossip(&["--socket", &site.arg("endless.sock"), "events"]).refused(1, &["longer than 268435456 bytes"]);
 }
 
 #[test]
@@ -96,7 +94,7 @@ fn the_limits_of_tasks_are_checked_and_take_effect_at_a_restart() {
     ] {
         gossip(&["config", "check", &site.file("new.toml", format!("[tasks]\n{text}\n"))]).refused(2, &[words]);
     }
-    site.file("gossip.toml", "preset = \"local\"\n[tasks]\nmax_payload = 1000\nmax_bytes = 4048\n");
+    site.configure("[tasks]\nmax_payload = 1000\nmax_bytes = 4048\n");
     let agent = site.start("a", &[]);
     let submit = |len| agent.run_with_input(&["submit", "--can", "cut"], "x".repeat(len));
     submit(1001).refused(2, &["longer than 1000 bytes", "tasks.max_payload"]);
@@ -105,7 +103,7 @@ fn the_limits_of_tasks_are_checked_and_take_effect_at_a_restart() {
     submit(1000).refused(6, &["4048 bytes", "tasks.max_bytes"]);
     let events = agent.stream(&["events", "--only", "reload"]);
     events.next("the start", |line| line["event"] == "start");
-    site.file("gossip.toml", "preset = \"local\"\n[tasks]\nmax_payload = 1000\n");
+    site.configure("[tasks]\nmax_payload = 1000\n");
     agent.signal(rustix::process::Signal::HUP);
     assert_eq!(events.next("the reload", |_| true)["needs_restart"], json!(["tasks.max_bytes"]));
     let changes = agent.ask(&["config", "check", &site.arg("gossip.toml")])["changes"].take();

@@ -12,16 +12,16 @@ use std::time::{Duration, Instant};
 
 use gossip_conformance::machine::{Need, lacks};
 
+use crate::sized;
 use crate::support::client::{Client, request};
-use crate::support::{Agent, PATIENCE, Site, number};
+use crate::support::{Agent, Site, number, poll_until};
 use serde_json::Value;
 
 /// Number of agents. The first one takes all writes.
 const AGENTS: usize = 5;
 /// Number of threads that write.
 const WRITERS: u64 = 2;
-/// Number of connections per thread. Each one has a single write under way at a time.
-const CONNECTIONS: u64 = 128;
+
 /// Size of a value, in bytes.
 const VALUE: usize = 200;
 /// Memory limit of one agent, in KiB.
@@ -37,6 +37,8 @@ struct Load {
     length: Duration,
     /// Number of keys, which are written in turn.
     keys: u64,
+    /// Number of connections per thread. Each one has a single write under way at a time.
+    connections: u64,
 }
 
 impl Load {
@@ -44,9 +46,10 @@ impl Load {
     /// as in a table of a few thousand tasks or services that report their state.
     fn asked_for() -> Self {
         Self {
-            rate: number("GOSSIP_LOAD_RATE", 1000),
-            length: Duration::from_secs(number("GOSSIP_LOAD_SECONDS", 3)),
+            rate: number("GOSSIP_LOAD_RATE", sized(256, 1000)),
+            length: Duration::from_secs(number("GOSSIP_LOAD_SECONDS", sized(1, 3))),
             keys: number("GOSSIP_LOAD_KEYS", 20_000),
+            connections: if Self::is_full() { 128 } else { sized(32, 128) },
         }
     }
 
@@ -69,17 +72,17 @@ struct Outcome {
 
 /// Writes in rounds, one write per connection. A round begins when it is due and the one before it is answered.
 fn write(writer: u64, load: Load, socket: &Path) -> Outcome {
-    let mut clients: Vec<_> = (0..CONNECTIONS).map(|_| Client::new(socket).expect("the agent listens")).collect();
+    let mut clients: Vec<_> = (0..load.connections).map(|_| Client::new(socket).expect("the agent listens")).collect();
     // Nothing is ever sent on this channel: receiving from it with a time limit is a pause.
     let (_open, never) = mpsc::channel::<()>();
     let (begun, mut outcome) = (Instant::now(), Outcome::default());
-    let rounds = load.rate * load.length.as_secs() / (WRITERS * CONNECTIONS);
+    let rounds = load.rate * load.length.as_secs() / (WRITERS * load.connections);
     for round in 0..rounds {
         let due = load.length.mul_f64(round as f64 / rounds as f64);
         let _ = never.recv_timeout(due.saturating_sub(begun.elapsed()));
         let sent = Instant::now();
         for (at, client) in (0..).zip(&mut clients) {
-            let write = (round * WRITERS + writer) * CONNECTIONS + at;
+            let write = (round * WRITERS + writer) * load.connections + at;
             let value = format!("{write:0VALUE$}");
             let body = format!(r#"{{"key":"key/{}","value":"{value}"}}"#, write % load.keys);
             client.write(&request("PUT", "/v1/key", &body)).expect("the agent reads");
@@ -140,7 +143,9 @@ struct Cluster {
 impl Cluster {
     fn start(config: &str, data: bool) -> Self {
         let site = Site::new();
-        site.file("gossip.toml", config);
+        // Only the long form, which measures, may depend on the speed of the machine.
+        let patience = if Load::is_full() { "" } else { "[membership.suspicion]\npatience = '60s'\n" };
+        site.file("gossip.toml", format!("{config}{patience}"));
         let mut agents: Vec<Agent> = Vec::new();
         for name in ["a", "b", "c", "d", "e"] {
             let data_dir = ["--data-dir".to_string(), site.arg(&format!("{name}.data"))];
@@ -163,16 +168,13 @@ impl Cluster {
     /// Waits until the maps of all agents have the same fingerprint, and returns the time that this took.
     fn converged(&self) -> Duration {
         let begun = Instant::now();
-        let mut clients: Vec<_> =
-            self.agents.iter().map(|agent| Client::new(&self.socket(agent)).expect("it listens")).collect();
-        loop {
-            let mut prints = clients.iter_mut().map(|client| info(client)["kv"]["fingerprint"].clone());
+        let outcome = poll_until(|| {
+            let mut prints = self.agents.iter().map(|agent| agent.info()["kv"]["fingerprint"].take());
             let first = prints.next();
-            if prints.all(|print| Some(print) == first) {
-                return begun.elapsed();
-            }
-            assert!(begun.elapsed() < PATIENCE, "they do not converge: {:?}", self.shed());
-        }
+            prints.all(|print| Some(print) == first).then_some(()).ok_or(())
+        });
+        assert!(outcome.is_ok(), "they do not converge: {:?}", self.shed());
+        begun.elapsed()
     }
 
     /// Returns the list of keys of each agent.
@@ -184,7 +186,7 @@ impl Cluster {
     /// Returns the counters of dropped or postponed data that are not zero, for each agent.
     fn shed(&self) -> Vec<String> {
         let of = |agent: &Agent| {
-            let info = info(&mut Client::new(&self.socket(agent)).expect("it listens"));
+            let info = agent.info();
             let stats = info["stats"].as_object().expect("counters");
             let is_shed = |name: &str| {
                 ["dropped", "ignored", "postponed", "unpushed", "missed"].iter().any(|word| name.contains(word))
@@ -206,10 +208,11 @@ impl Cluster {
         let memory: Vec<_> = self.agents.iter().map(memory).collect();
         let total = outcome.written + outcome.refused.values().sum::<u64>();
         println!(
-            "{} writes in {length:.1?} ({:.0}/s), {} refused; a round of {CONNECTIONS} p50 {:.1?}, p99 {:.1?}",
+            "{} writes in {length:.1?} ({:.0}/s), {} refused; a round of {} p50 {:.1?}, p99 {:.1?}",
             outcome.written,
             outcome.written as f64 / length.as_secs_f64(),
             total - outcome.written,
+            load.connections,
             outcome.rounds[outcome.rounds.len() / 2],
             outcome.rounds[outcome.rounds.len() * 99 / 100],
         );
@@ -224,12 +227,6 @@ impl Cluster {
         }
         outcome
     }
-}
-
-fn info(client: &mut Client) -> Value {
-    let (status, info) = client.send("GET", "/v1/info", "").expect("an answer");
-    assert_eq!(status, 200, "{info}");
-    info
 }
 
 fn all_writes_arrive(data: bool) {

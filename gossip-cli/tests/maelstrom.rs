@@ -8,6 +8,7 @@ use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
+use crate::sized;
 use crate::support::{PATIENCE, gossip_with_input};
 use gossip_conformance::child::child_command;
 use serde_json::{Value, json};
@@ -120,7 +121,7 @@ impl Cluster {
             let wrong = self.history[first..].iter().find(|read| !read.answer.as_ref().is_some_and(&fits));
             let Some(wrong) = wrong else { return };
             assert!(Instant::now() < deadline, "n{} answers {:?}", wrong.node, wrong.answer);
-            self.run_until(Instant::now() + 2 * self.delay);
+            self.run_until(Instant::now() + 20 * self.delay);
         }
     }
 }
@@ -150,10 +151,11 @@ fn a_node_echoes_and_its_ids_are_unique() {
     assert_eq!(answers[0]["echo"], cluster.history[0].request["echo"]);
     assert_eq!((&answers[1]["type"], &answers[1]["code"]), (&json!("error"), &json!(10)));
     let mut cluster = Cluster::start(3, Duration::ZERO, &["unique-ids"]);
-    (0..999).for_each(|at| cluster.invoke(at % 3, json!({ "type": "generate" })));
+    let count = sized(99, 999);
+    (0..count).for_each(|at| cluster.invoke(at % 3, json!({ "type": "generate" })));
     cluster.finish();
     let ids = cluster.history.iter().map(|operation| operation.answer.as_ref().unwrap()["id"].to_string());
-    assert_eq!(ids.collect::<BTreeSet<_>>().len(), 999);
+    assert_eq!(ids.collect::<BTreeSet<_>>().len(), count);
 }
 
 #[test]
@@ -162,10 +164,12 @@ fn partitions_lose_nothing() {
         let mut cluster = Cluster::start(5, Duration::from_millis(5), &[workload]);
         let is_set = matches!(workload, "broadcast" | "g-set");
         let mut sum = 0;
-        for at in 0..60 {
+        let phase = sized(5, 10);
+        for at in 0..6 * phase {
             // Three ways to cut the nodes in two, and the whole network in between.
-            cluster.sides = (0..5).map(|node| if at / 10 % 2 == 0 { (node >> (at / 20)) & 1 } else { 0 }).collect();
-            let delta = if workload == "pn-counter" { 30 - at } else { at };
+            cluster.sides =
+                (0..5).map(|node| if at / phase % 2 == 0 { (node >> (at / (2 * phase))) & 1 } else { 0 }).collect();
+            let delta = if workload == "pn-counter" { 3 * phase - at } else { at };
             sum += delta;
             let request = match workload {
                 "broadcast" => json!({ "type": "broadcast", "message": at }),
@@ -179,7 +183,7 @@ fn partitions_lose_nothing() {
         let refused = cluster.history.iter().find(|operation| operation.answer.as_ref().unwrap()["type"] == "error");
         assert!(refused.is_none(), "{workload}: {:?}", refused.unwrap().answer);
         cluster.sides.fill(0);
-        let all: BTreeSet<i64> = (0..60).collect();
+        let all: BTreeSet<i64> = (0..6 * phase).collect();
         cluster.final_reads(|answer| if is_set { elements(answer) == all } else { answer["value"] == sum });
     }
 }

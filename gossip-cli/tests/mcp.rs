@@ -133,7 +133,10 @@ fn two_ai_agents_find_each_other_share_state_and_talk() {
     assert_eq!((&critics["members"][0]["name"], critics["members"].as_array().unwrap().len()), (&json!("b"), 1));
 
     let written = a.call("write_key", &json!({ "key": "draft", "value": "first", "if_absent": true }));
-    assert_eq!(written["acks"]["have"], json!(["b"]));
+    // A write waits only a second for its acknowledgements.
+    b_agent.poll("an acknowledgement", |_| {
+        (a.call("write_key", &json!({ "key": "other", "value": "v" }))["acks"]["have"] == json!(["b"])).then_some(())
+    });
     let read = b_agent.poll("the key at b", |_| {
         let read = b.call("read_keys", &json!({ "prefix": "dr" }))["entries"][0].take();
         (!read.is_null()).then_some(read)
@@ -188,7 +191,7 @@ fn agents_vote_and_hold_a_lock_until_their_session_ends() {
     let b = site.start("b", &["--join", a.addr(), "--tag", "role=judge"]);
     a.wait_for_alive(&["a", "b"]);
     a.run(&["committee", "a"]).ok();
-    b.wait("the committee", |agent| (agent.ask(&["committee"])["mode"] == "normal").then_some(()));
+    b.poll("the committee", |agent| (agent.ask(&["committee"])["mode"] == "normal").then_some(()));
     let [mut one, mut two] = [&a, &b].map(|agent| Session::new(agent.ready["socket"].as_str().unwrap()));
     assert!(one.fail("propose", &json!({ "text": "x", "tags": ["role=none"] })).contains("no live member"));
     assert!(one.fail("propose", &json!({ "text": "x", "threshold": "3/2" })).contains("such as 2/3"));

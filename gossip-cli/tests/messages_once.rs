@@ -40,7 +40,7 @@ fn a_restarted_agent_gets_what_it_missed_and_nothing_again() {
         b.poll("the message", |_| (handled(&site, "got").len() > before).then_some(()));
         if leaves {
             b.run(&["leave"]).ok();
-            a.wait("b gone", |agent| (agent.status_of("b")? == "left").then_some(()));
+            a.poll("b gone", |agent| (agent.status_of("b")? == "left").then_some(()));
         } else {
             b.kill();
         }
@@ -71,7 +71,7 @@ fn a_newcomer_gets_the_history_only_if_it_asks_and_the_oldest_first() {
     }
     let handler = |file: &str| format!("message=cat >> '{}'", site.arg(file));
     let news = site.start("news", &["--join", a.addr(), "--on-event", &handler("news")]);
-    site.file("gossip.toml", "preset = \"local\"\n[agent]\non_event_history = true\non_event_at_once = 1\n");
+    site.configure("[agent]\non_event_history = true\non_event_at_once = 1\n");
     let all = site.start("all", &["--join", a.addr(), "--on-event", &handler("all")]);
     all.poll("the history", |_| (handled(&site, "all").len() >= 4).then_some(()));
     a.wait_for_alive(&["a", "c", "news", "all"]);

@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::net::UnixListener;
 
+use crate::sized;
 use crate::support::schema::{fits, fits_at};
 use crate::support::{Site, gossip};
 use serde_json::{Value, json};
@@ -95,13 +96,13 @@ fn every_answer_fits_its_schema() {
 
 #[test]
 fn lists_without_a_majority_fit_their_schemas() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let agent = site.start("a", &["--http", "127.0.0.1:0"]);
     let other = site.start("b", &["--join", agent.addr()]);
     agent.wait_for_alive(&["b"]);
     agent.run(&["committee", "a", "b"]).ok();
     other.kill();
-    agent.wait("b down", |agent| (agent.status_of("b")? == "down").then_some(()));
+    agent.poll("b down", |agent| (agent.status_of("b")? == "down").then_some(()));
 
     let document = agent.http_get("/openapi.json").json();
     for path in ["/v1/committee/locks", "/v1/committee/decisions", "/v1/committee/keys"] {
@@ -178,7 +179,7 @@ fn every_event_fits_its_schema() {
 #[test]
 fn every_change_fits_its_schema() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = \"local\"\n[agent]\nwatch_history = 16\n");
+    site.configure("[agent]\nwatch_history = 16\n");
     let agent = site.start("a", &["--http", "127.0.0.1:0", "--data-dir", &site.arg("data")]);
     let document = agent.http_get("/openapi.json").json();
     agent.run(&["set", "k", "v"]).ok();
@@ -198,7 +199,7 @@ fn every_change_fits_its_schema() {
     check("key", &|line| line["deleted"] == true);
     changes.signal(rustix::process::Signal::STOP);
     let many: std::collections::BTreeMap<String, String> =
-        (0..6000).map(|number| (format!("k{number}"), "v".repeat(900))).collect();
+        (0..sized(1000, 6000)).map(|number| (format!("k{number}"), "v".repeat(900))).collect();
     agent.run(&["import", &site.file("many.json", serde_json::to_string(&many).unwrap())]).ok();
     changes.signal(rustix::process::Signal::CONT);
     check("lagged", &|_| true);

@@ -102,7 +102,7 @@ fn a_worker_repeats_parts_and_results_whose_connections_fail() {
 
     let work = ["--socket", &site.arg("relay.sock"), "work", "--can", "echo", "--stream", "--", "cat"];
     let mut worker = command(&work).spawn().unwrap();
-    let ended = agent.run(&["submit", "--can", "echo", "--text", "x", "--retries", "0", "--timeout", "20s", "--wait"]);
+    let ended = agent.run(&["submit", "--can", "echo", "--text", "x", "--retries", "0", "--timeout", "2m", "--wait"]);
     worker.kill().unwrap();
     worker.wait().unwrap();
     assert_eq!(ended.ok().stdout.trim(), "x");

@@ -149,7 +149,7 @@ fn the_page_needs_nothing_else_and_allows_nothing_else() {
 #[test]
 fn the_page_shows_members_keys_and_events_as_text() {
     let Some(browser) = Browser::start() else { return };
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let agent = site.start("a", &["--http", "127.0.0.1:0"]);
     let (markup, join) = ("<img src=x onerror=document.title='run'>", ["--join", agent.addr()]);
     let named = site.start("b", &[&join[..], &["--tag", &format!("note={markup}")]].concat());
@@ -194,7 +194,7 @@ fn the_page_works_on_the_read_only_port_and_with_a_token() {
     browser.open(&agent);
     browser.wait("document.getElementById('verdict').textContent === 'All 1 member alive'");
     browser.wait("document.getElementById('events').textContent.includes('no events')");
-    agent.ready["http"] = format!("me:{TOKEN}@{}", agent.ask(&["info"])["http"].as_str().unwrap()).into();
+    agent.ready["http"] = format!("me:{TOKEN}@{}", agent.info()["http"].as_str().unwrap()).into();
     browser.open(&agent);
     browser.wait("document.getElementById('verdict').textContent === 'All 1 member alive'");
     agent.run(&["set", "k", "v"]).ok();

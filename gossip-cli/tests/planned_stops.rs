@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use crate::support::{Agent, Site};
 
 fn await_state(agent: &Agent, state: &str) {
-    agent.poll(state, |agent| (agent.ask(&["tasks"])["tasks"][0]["state"] == state).then_some(()));
+    agent.poll(state, |agent| (agent.get("/v1/tasks")["tasks"][0]["state"] == state).then_some(()));
 }
 
 #[test]
@@ -17,7 +17,7 @@ fn a_worker_that_is_told_to_stop_uses_no_try_even_if_it_is_killed_then() {
         let worker = agent.stream(&["work", "--can", "x", "--", "tail", "-f", "/dev/null"]);
         await_state(&agent, "running");
         worker.signal(Signal::TERM);
-        agent.poll("no slots", |agent| (agent.ask(&["workers"])["workers"][0]["slots"] != 1).then_some(()));
+        agent.poll("no slots", |agent| (agent.get("/v1/tasks/workers")["workers"][0]["slots"] != 1).then_some(()));
         worker.signal(last_signal);
         await_state(&agent, "waiting");
     }

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use rustix::process::Signal;
+use serde_json::json;
 
-use crate::support::{Agent, Ended, Site, gossip};
+use crate::support::{Agent, Site, gossip};
 
 const SEATS: [&str; 3] = ["a", "b", "c"];
 
@@ -29,7 +30,8 @@ impl Cluster {
     }
 
     fn started_by(start: fn(&mut Self, &'static str)) -> Self {
-        let mut cluster = Self { agents: BTreeMap::new(), site: Site::new(), tasks: Vec::new(), token: 0 };
+        let mut cluster =
+            Self { agents: BTreeMap::new(), site: Site::with_failure_detection(), tasks: Vec::new(), token: 0 };
         gossip(&["keygen", &cluster.site.arg("old")]).ok();
         crate::sealed::key_beside(&cluster.site, "new", &fs::read_to_string(cluster.site.path("old")).unwrap());
         for name in SEATS {
@@ -39,8 +41,8 @@ impl Cluster {
         cluster.agents["a"].run(&["set", "--agreed", "config", "v1"]).ok();
         for agent in cluster.agents.values() {
             agent.wait_for_alive(&SEATS);
-            for once in [&["--once"][..], &[]] {
-                let task = agent.ask(&[&["submit", "--can", "echo", "--text", "input"], once].concat());
+            for once in [true, false] {
+                let task = agent.call("POST", "/v1/tasks", &json!({ "can": "echo", "data": "input", "once": once }));
                 cluster.tasks.push(task["task"].as_str().unwrap().into());
             }
         }
@@ -73,7 +75,7 @@ impl Cluster {
         }
         args.extend(self.agents.values().flat_map(|other| ["--join", other.addr()]));
         let agent = self.site.start(name, &args);
-        agent.poll("readiness", |agent| (agent.run(&["status", "--ready"]).code == 0).then_some(()));
+        agent.poll("readiness", |agent| agent.try_get("/readyz"));
         self.agents.insert(name, agent);
     }
 
@@ -93,15 +95,14 @@ impl Cluster {
     }
 
     fn force_leave(&self, at: &str, name: &str) {
+        self.agents[at].poll("the failure", |agent| agent.status_of(name).filter(|status| status == "down"));
         self.agents[at].poll("the verdict", |agent| (agent.run(&["force-leave", name]).code == 0).then_some(()));
     }
 
     /// Waits until `gossip keyring` at these members has these words.
     fn await_keyring(&self, names: &[&str], words: &str) {
         for name in names {
-            // With the line `unsealed` the command fails, and the next step is its hint.
-            let has_words = |ended: Ended| ended.stdout.contains(words) || ended.stderr.contains(words);
-            self.agents[name].poll(words, |agent| has_words(agent.run(&["keyring"])).then_some(()));
+            crate::sealed::wait_for_step(&self.agents[name], words);
         }
     }
 
@@ -109,20 +110,21 @@ impl Cluster {
     fn assert_works(&self, seats: &[&str]) {
         let first = &self.agents[seats[0]];
         first.poll("the seats", |agent| {
-            let shown = agent.ask(&["committee"]);
+            let shown = agent.get("/v1/committee");
             let members = shown["members"].as_array()?;
             let is_seated = |name: &&str| members.iter().any(|it| it["name"] == *name && it["seat"] == true);
             (members.len() == seats.len() && seats.iter().all(is_seated)).then_some(())
         });
         for agent in self.agents.values() {
-            assert_eq!(agent.ask(&["get", "--agreed", "config"])["value"], "v1");
+            assert_eq!(agent.get("/v1/committee/key?key=config&timeout_ms=60000")["value"], "v1");
         }
         assert!(token(first) > self.token);
 
         let _worker = first.stream_of_text(&["work", "--can", "echo", "--", "cat"]);
         for task in &self.tasks {
-            let result = first.poll(task, |agent| Some(agent.run(&["task", "result", task])).filter(|it| it.code == 0));
-            assert_eq!(result.stdout, "input");
+            let target = format!("/v1/tasks/show?task={task}");
+            let done = first.poll(task, |agent| agent.try_get(&target).filter(|task| task["state"] == "done"));
+            assert_eq!(done["result"], "input");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Command `query`, and the handlers that answer it.
 
-use crate::support::{Agent, Ended, Site};
+use crate::support::{Agent, Ended, Site, with_growing_timeout};
 use serde_json::Value;
 
 /// Returns the JSON lines that a query has printed.
@@ -10,7 +10,7 @@ fn lines(ended: &Ended) -> Vec<Value> {
 
 /// Runs a query. Returns the answers, sorted by member, and the last line.
 fn query(agent: &Agent, args: &[&str]) -> (Vec<(String, Value)>, Value) {
-    let ended = agent.run(&[&["--json", "query"], args].concat());
+    let ended = agent.run(&[&["--json", "query", "--timeout", "1m"], args].concat());
     let mut lines = lines(&ended);
     let end = lines.pop().unwrap_or_else(|| panic!("{ended:?}"));
     assert_eq!((&lines[0]["event"], &end["event"]), (&"start".into(), &"end".into()), "{ended:?}");
@@ -59,7 +59,7 @@ fn only_members_with_the_tags_are_asked() {
     let handler = ["--on-query", "who=echo $GOSSIP_NAME"];
     let web = [&handler[..], &["--tag", "role=web"]].concat();
     let [a, _b, _c] = three(&site, [&handler, &web, &handler]);
-    a.wait("the tag", |agent| (agent.sees("b")?["tags"]["role"] == "web").then_some(()));
+    a.poll("the tag", |agent| (agent.sees("b")?["tags"]["role"] == "web").then_some(()));
     let (answers, end) = query(&a, &["who", "--tag", "role=web"]);
     assert_eq!((answers.len(), answers[0].0.as_str(), &end["asked"]), (1, "b", &1.into()));
     a.run(&["query", "who", "--tag", "role=none"]).refused(1, &["no answer: asked 0"]);
@@ -74,7 +74,7 @@ fn a_handler_that_fails_or_says_too_much_is_answered_as_such() {
         ended.refused(1, &["warning: a: ", why, "no answer: asked 1, acknowledged 1, answered 0", "hint"]);
     }
     agent.run(&["query", "none"]).refused(1, &["no answer", "--on-query"]);
-    let info = agent.ask(&["info"]);
+    let info = agent.info();
     let ran = ["failed", "succeeded"].map(|how| info["on_query"][how].as_u64().unwrap());
     assert_eq!(ran.iter().sum::<u64>(), 2);
 }
@@ -82,9 +82,13 @@ fn a_handler_that_fails_or_says_too_much_is_answered_as_such() {
 #[test]
 fn a_handler_that_takes_too_long_is_killed_and_the_query_ends_in_time() {
     let site = Site::new();
-    let agent = site.start("a", &["--on-query", "slow=sleep 1000"]);
-    agent.run(&["query", "slow", "--timeout", "2s"]).refused(1, &["asked 1, acknowledged 1, answered 0"]);
-    agent.poll("the kill counted", |agent| (agent.ask(&["info"])["on_query"]["timed_out"] == 1).then_some(()));
+    let agent = with_growing_timeout(1000, |timeout| {
+        let agent = site.start("a", &["--on-query", "slow=sleep 1000"]);
+        let ended = agent.run(&["query", "slow", "--timeout", timeout]);
+        ended.refused(1, &["asked 1", "answered 0"]);
+        if ended.stderr.contains("acknowledged 1") { Ok(agent) } else { Err(ended) }
+    });
+    agent.poll("the kill counted", |agent| (agent.info()["on_query"]["timed_out"] == 1).then_some(()));
 }
 
 #[test]
@@ -114,8 +118,7 @@ fn a_wrong_handler_or_question_is_refused() {
 #[test]
 fn a_reload_changes_who_answers() {
     let site = Site::new();
-    let file =
-        |handlers: &str| site.file("gossip.toml", format!("preset = \"local\"\n[agent]\non_query = [{handlers}]\n"));
+    let file = |handlers: &str| site.configure(&format!("[agent]\non_query = [{handlers}]\n"));
     file("");
     let agent = site.start("a", &[]);
     agent.run(&["query", "x"]).refused(1, &["no answer"]);

@@ -1,7 +1,7 @@
 //! `gossip reachability` finds the links between members that do not work.
 
 use crate::support::relay::Relay;
-use crate::support::{Agent, Site};
+use crate::support::{Agent, Site, with_growing_timeout};
 use gossip_adapter_tokio_udp::{Config, Options, bind};
 use serde_json::{Value, json};
 
@@ -9,6 +9,15 @@ use serde_json::{Value, json};
 fn found(agent: &Agent, timeout: &str) -> (Value, i32) {
     let ended = agent.run(&["--json", "reachability", "--timeout", timeout]);
     (ended.json(), ended.code)
+}
+
+/// Runs `gossip reachability` with the shortest timeout that gives this exit code and the expected answer.
+#[track_caller]
+fn finds(agent: &Agent, code: i32, is_expected: impl Fn(&Value) -> bool) {
+    with_growing_timeout(1000, |timeout| {
+        let (answer, exit) = found(agent, timeout);
+        if exit == code && is_expected(&answer) { Ok(()) } else { Err((&agent.name, exit, answer)) }
+    });
 }
 
 #[test]
@@ -35,23 +44,22 @@ fn a_named_node_of_an_adapter_is_shown_by_its_name_and_is_reachable() {
     let node = runtime.block_on(bind("127.0.0.1:0".parse().unwrap(), options)).unwrap();
     runtime.block_on(node.handle().join(agent.addr().parse().unwrap())).unwrap();
     agent.wait_for_alive(&["a", "web-1"]);
-    let (answer, code) = found(&agent, "2s");
-    assert_eq!((code, &answer["unheard"], &answer["silent"]), (0, &json!([]), &json!(["web-1"])), "{answer}");
+    finds(&agent, 0, |answer| answer["unheard"] == json!([]) && answer["silent"] == json!(["web-1"]));
 }
 
 #[test]
 fn a_killed_agent_is_named_as_unreachable_before_and_after_it_is_held_down() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let first = site.start("a", &[]);
     let [second, third] = ["b", "c"].map(|name| site.start(name, &["--join", first.addr()]));
     [&first, &second].iter().for_each(|agent| agent.wait_for_alive(&["a", "b", "c"]));
     third.kill();
-    let (answer, code) = found(&first, "2s");
-    let named = [&answer["unheard"], &answer["down"]].iter().filter(|list| ***list == json!(["c"])).count();
-    assert_eq!((code, named, &answer["answered"]), (1, 1, &2.into()), "{answer}");
-    first.wait("c down", |agent| (agent.status_of("c").as_deref() == Some("down")).then_some(()));
-    let (answer, code) = found(&first, "2s");
-    assert_eq!((code, &answer["down"], &answer["unheard"]), (1, &json!(["c"]), &json!([])), "{answer}");
+    finds(&first, 1, |answer| {
+        let named = ["unheard", "down"].iter().filter(|list| answer[list] == json!(["c"])).count();
+        named == 1 && answer["answered"] == 2
+    });
+    first.poll("c down", |agent| (agent.status_of("c").as_deref() == Some("down")).then_some(()));
+    finds(&first, 1, |answer| answer["down"] == json!(["c"]) && answer["unheard"] == json!([]));
     let ended = first.run(&["reachability", "--timeout", "2s"]);
     assert_eq!(ended.code, 1);
     assert!(ended.stdout.contains("unreachable: it is held down"), "{}", ended.stdout);
@@ -60,23 +68,16 @@ fn a_killed_agent_is_named_as_unreachable_before_and_after_it_is_held_down() {
 
 #[test]
 fn a_link_that_carries_in_one_direction_is_named_with_its_direction_wherever_it_is_asked() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let relay = Relay::new(3);
     let agents = relay.start(&site, &["a", "b", "c"]);
     agents.iter().for_each(|agent| agent.wait_for_alive(&["a", "b", "c"]));
     relay.cut(0, 1);
-    // A round counts the path tests of the second before it, and a slow start has some. This round outlasts them.
-    assert_eq!(found(&agents[2], "5s").0["answered"], 3);
+
     // The question comes from a member outside the broken link, then from its receiver, then from its sender.
     for agent in [&agents[2], &agents[1], &agents[0]] {
-        let (answer, code) = found(agent, "5s");
         let expected = json!([{ "from": "a", "to": "b", "back": true }]);
-        assert_eq!(
-            (code, &answer["broken"], &answer["answered"]),
-            (1, &expected, &3.into()),
-            "{}: {answer}",
-            agent.name
-        );
+        finds(agent, 1, |answer| answer["broken"] == expected && answer["answered"] == 3);
     }
 }
 

@@ -5,6 +5,7 @@ use std::fs;
 use gossip_conformance::machine::{Need, lacks};
 
 use crate::manual::{Shell, blocks, root};
+use crate::sized;
 use crate::support::{Agent, Site};
 
 const PAGE: &str = "docs/recipes.md";
@@ -62,7 +63,7 @@ fn stand_in(shell: &Shell, program: &str, script: &str) {
 /// Fails if the worker is refused, because a submitter would wait for ever.
 fn start_worker(shell: &mut Shell, agent: &Agent, command: &str) {
     shell.start(command);
-    agent.poll("the worker", |agent| agent.ask(&["workers"])["workers"].get(0).cloned());
+    agent.poll("the worker", |agent| agent.get("/v1/tasks/workers")["workers"].get(0).cloned());
 }
 
 fn sorted_lines(site: &Site, file: &str) -> Vec<String> {
@@ -86,9 +87,10 @@ fn the_render_farm_renders_each_frame_once_and_reports_a_failure() {
     stand_in(&shell, "blender", BLENDER);
     start_worker(&mut shell, &own, &worker);
 
-    shell.run(&submitter, "");
+    let frames = sized(20, 250);
+    shell.run(&submitter.replace("seq 250", &format!("seq {frames}")), "");
     let call = |frame| format!("-b /srv/film/scene.blend -o /srv/film/frame-#### -f {frame}");
-    let mut calls = Vec::from_iter((1..=250).map(call));
+    let mut calls = Vec::from_iter((1..=frames).map(call));
     calls.sort();
     assert_eq!(sorted_lines(&shell.site, "rendered"), calls);
 
@@ -119,7 +121,7 @@ fn the_state_reaches_another_member_both_ways() {
     if lacks(Need::Proc) || lacks(Need::Program("shuf")) {
         return;
     }
-    let [by_messages, by_key] = recipe("State for everybody");
+    let [by_messages, by_key] = recipe("Sharing state");
     let shell = Shell::new(true);
     let [_own, other] = two_machines(&shell);
     stand_in(&shell, "uptime", "echo up 3 days");
@@ -130,6 +132,6 @@ fn the_state_reaches_another_member_both_ways() {
     shell.run(&by_key, "");
     let (_, reader) = by_key.trim().split_once("# anywhere: gossip ").unwrap();
     let reader = Vec::from_iter(reader.split(' '));
-    let load = other.wait("the key", |agent| Some(agent.run(&reader)).filter(|it| it.code == 0));
+    let load = other.poll("the key", |agent| Some(agent.run(&reader)).filter(|it| it.code == 0));
     assert!(load.stdout.trim().parse::<f64>().is_ok(), "{load:?}");
 }

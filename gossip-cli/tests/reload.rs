@@ -11,7 +11,7 @@ const BASE: &str = "preset = \"local\"\n";
 fn reload(site: &Site, agent: &Agent, file: &str) -> Value {
     let events = agent.stream(&["events", "--only", "reload"]);
     events.next("the start", |line| line["event"] == "start");
-    site.file("gossip.toml", format!("{BASE}{file}"));
+    site.configure(file);
     agent.signal(rustix::process::Signal::HUP);
     events.next("the reload", |line| line["event"] == "reload")
 }
@@ -21,12 +21,12 @@ fn tags_change_for_every_member_without_a_restart() {
     let site = Site::new();
     let (a, b) = (site.start("a", &["--tag", "zone=x"]), site.start("b", &[]));
     a.ask(&["join", b.addr()]);
-    b.wait("a's first tags", |b| (b.sees("a")?["tags"] == json!({ "zone": "x" })).then_some(()));
+    b.poll("a's first tags", |b| (b.sees("a")?["tags"] == json!({ "zone": "x" })).then_some(()));
     let told = reload(&site, &a, "[agent]\ntags = { role = \"web\", zone = \"y\" }\n");
     assert_eq!(told, json!({ "event": "reload", "changed": ["agent.tags.role"], "needs_restart": [] }));
     // The command line wins over the file.
-    b.wait("a's new tags", |b| (b.sees("a")?["tags"] == json!({ "role": "web", "zone": "x" })).then_some(()));
-    assert_eq!(a.ask(&["info"])["tags"], json!({ "role": "web", "zone": "x" }));
+    b.poll("a's new tags", |b| (b.sees("a")?["tags"] == json!({ "role": "web", "zone": "x" })).then_some(()));
+    assert_eq!(a.info()["tags"], json!({ "role": "web", "zone": "x" }));
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn handlers_change_without_a_restart() {
     let command = format!("message='{}' set seen -", env!("CARGO_BIN_EXE_gossip"));
     reload(&site, &agent, &format!("[agent]\non_event = [\"{command}\"]\n"));
     agent.run(&["publish", "t", "--text", "p"]).ok();
-    agent.wait("the handler's key", |agent| (agent.run(&["get", "seen"]).code == 0).then_some(()));
+    agent.poll("the handler's key", |agent| agent.try_get("/v1/key?key=seen"));
 }
 
 #[test]
@@ -56,26 +56,27 @@ fn http_begins_moves_and_ends_without_a_restart() {
     let mut agent = site.start("a", &[]);
     assert_eq!(agent.ready["http"], Value::Null);
     reload(&site, &agent, "[agent]\nhttp = \"127.0.0.1:0\"\n");
-    let first = agent.ask(&["info"])["http"].clone();
+    let first = agent.info()["http"].clone();
     agent.ready["http"] = first.clone();
     assert_eq!(agent.http_get("/v1/info").status, 200);
     if !lacks(Need::Ipv6) {
         reload(&site, &agent, "[agent]\nhttp = \"[::1]:0\"\n");
-        agent.ready["http"] = agent.ask(&["info"])["http"].clone();
+        agent.ready["http"] = agent.info()["http"].clone();
         assert_ne!(agent.ready["http"], first);
         assert_eq!(agent.http_get("/v1/info").status, 200);
     }
     reload(&site, &agent, "");
-    assert_eq!(agent.ask(&["info"])["http"], Value::Null);
+    assert_eq!(agent.info()["http"], Value::Null);
 }
 
 #[test]
 fn what_needs_a_restart_is_named_and_stays() {
     let site = Site::unlabelled();
+    site.configure("");
     let agent = site.start("a", &[]);
     let told = reload(&site, &agent, "cluster = \"other\"\n[kv]\nfanout = 7\n");
     assert_eq!(told, json!({ "event": "reload", "changed": [], "needs_restart": ["cluster", "kv.fanout"] }));
-    assert_eq!(agent.ask(&["info"])["cluster"], "");
+    assert_eq!(agent.info()["cluster"], "");
     assert!(agent.log().contains("kv.fanout stays"), "{}", agent.log());
 }
 
@@ -88,7 +89,7 @@ fn a_wrong_file_or_one_that_cannot_be_had_changes_nothing() {
     let taken = other.ready["http"].as_str().unwrap();
     let told = reload(&site, &agent, &format!("[agent]\ntags = {{ a = \"b\" }}\nhttp = \"{taken}\"\n"));
     assert!(told["error"].as_str().unwrap().contains(taken), "{told}");
-    let info = agent.ask(&["info"]);
+    let info = agent.info();
     assert_eq!((&info["tags"], &info["reloads"]), (&json!({}), &json!({ "failed": 2, "succeeded": 0 })));
 }
 

@@ -4,7 +4,7 @@ use crate::support::Site;
 
 #[test]
 fn a_report_has_counts_and_problems_and_survives_a_restart_and_damage() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let data = ["--data-dir", &site.arg("data")];
     let mut agent = site.start("a", &data);
     let other = site.start("b", &["--join", agent.addr()]);

@@ -3,12 +3,12 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use crate::support::client::Client;
+use crate::sized;
+
 use crate::support::relay::Relay;
 use crate::support::{Agent, Site, gossip};
 use gossip_core::{KeyPair, Keyring};
 use rustix::process::Signal;
-use serde_json::json;
 
 /// Creates a keyring, and returns its line.
 fn key(site: &Site, name: &str) -> String {
@@ -34,18 +34,15 @@ fn keyring(site: &Site, name: &str, lines: &[&str]) -> String {
     file
 }
 
-/// Waits until `gossip keyring` says this.
+/// Waits until the next step that `gossip keyring` would advise contains this text.
 #[track_caller]
-fn wait_for_step(agent: &Agent, step: &str) {
-    agent.poll(step, |agent| {
-        let ended = agent.run(&["keyring"]);
-        format!("{}{}", ended.stdout, ended.stderr).contains(step).then_some(())
-    });
+pub(crate) fn wait_for_step(agent: &Agent, step: &str) {
+    agent.poll(step, |agent| agent.get("/v1/keyring")["next"].as_str()?.contains(step).then_some(()));
 }
 
 #[test]
 fn a_running_cluster_begins_to_seal_and_changes_its_key() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let one = key(&site, "one");
     let two = key_beside(&site, "two", &one);
     let plain = site.start("old", &[]);
@@ -56,12 +53,13 @@ fn a_running_cluster_begins_to_seal_and_changes_its_key() {
     });
     agents[0].wait_for_alive(&["a", "b", "c", "old"]);
     agents[0].run(&["set", "k", "v"]).ok();
-    agents[2].wait("the value", |agent| (agent.run(&["get", "k"]).code == 0).then_some(()));
+    agents[2].poll("the value", |agent| agent.try_get("/v1/key?key=k"));
     wait_for_step(&agents[0], "first in the keyring of old");
     plain.kill();
     agents[0].run(&["force-leave", "old"]);
     wait_for_step(&agents[0], "remove the lines below it");
-    assert_eq!(agents[0].run(&["keyring"]).code, 1);
+    let unsealed = agents[0].run(&["keyring"]);
+    assert!(unsealed.code == 1 && unsealed.stderr.contains("remove the lines below it"), "{unsealed:?}");
     for lines in [&[&one[..]][..], &[&two, &one], &[&two]] {
         for (name, agent) in names.iter().zip(&agents) {
             keyring(&site, &format!("{name}.key"), lines);
@@ -72,7 +70,7 @@ fn a_running_cluster_begins_to_seal_and_changes_its_key() {
     }
     assert_eq!(agents[0].run(&["keyring"]).code, 0);
     agents[1].run(&["set", "k", "w"]).ok();
-    agents[2].wait("the new value", |agent| (agent.ask(&["get", "k"])["value"] == "w").then_some(()));
+    agents[2].poll("the new value", |agent| (agent.ask(&["get", "k"])["value"] == "w").then_some(()));
     for agent in &agents {
         let log = agent.log();
         assert!(log.lines().all(|line| !line.ends_with("is down") || line.contains(" old at ")), "{log}");
@@ -89,29 +87,26 @@ fn eight_agents_change_keys_in_any_order_under_load_and_loss() {
     let start = |(at, name)| relay.start_one(&site, at, name, &["--keyring", &keyring(&site, name, &[&one])]);
     let mut agents: Vec<_> = names.into_iter().enumerate().map(start).collect();
     agents.iter().for_each(|agent| agent.wait_for_alive(&names));
-    let mut clients = names.map(|name| Client::new(&site.path(&format!("{name}.sock"))).unwrap());
     let mut written = 0;
-    let mut write = || {
-        for client in &mut clients {
-            written += 1;
-            let body = json!({ "key": format!("k{written}"), "value": "v" }).to_string();
-            assert_eq!(client.send("PUT", "/v1/key", &body).unwrap().0, 200);
-        }
+    let mut write = |agent: &Agent| {
+        written += 1;
+        agent.set(&format!("k{written}"), "v");
     };
-    // To the second key, and back.
-    for lines in [&[&two[..], &one][..], &[&two], &[&one, &two], &[&one]] {
+    // To the second key, and at full size back again.
+    let steps = [&[&two[..], &one][..], &[&two], &[&one, &two], &[&one]];
+    for lines in &steps[..sized(2, 4)] {
         fastrand::shuffle(&mut agents);
         println!("order: {:?}", agents.iter().map(|agent| &agent.name).collect::<Vec<_>>());
         for agent in &agents {
             keyring(&site, &agent.name, lines);
             agent.signal(Signal::HUP);
-            (0..10).for_each(|_| write());
+            agents.iter().cycle().take(sized(1, 10) * names.len()).for_each(&mut write);
         }
         let step = if lines.len() == 1 { "nothing to do" } else { "remove the lines below it" };
         agents.iter().for_each(|agent| wait_for_step(agent, step));
     }
     for agent in &agents {
-        agent.poll("all writes", |agent| (agent.run(&["export"]).json().as_object()?.len() == written).then_some(()));
+        agent.poll("all writes", |agent| (agent.info()["kv"]["entries"] == written).then_some(()));
         assert!(!agent.log().contains("is down"), "{}", agent.log());
     }
 }
@@ -170,12 +165,13 @@ fn no_log_file_or_answer_shows_a_secret() {
 
 #[test]
 fn an_agent_with_another_key_stays_outside_and_both_logs_say_why() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     // One pair of random keys in 256 has the same mark. Such packets count as damaged, not as foreign.
     for (name, key) in [("one", [1; 32]), ("two", [2; 32])] {
         keyring(&site, name, &[&Keyring::line(&key)]);
     }
     let inside = site.start("a", &["--keyring", &site.arg("one")]);
+    site.file("gossip.toml", "preset = 'local'\nmembership.join_timeout = '1s'");
     let outside = site.start("b", &["--keyring", &site.arg("two"), "--join", inside.addr()]);
     inside.poll("a warning", |agent| agent.log().contains("all members need the same keyring").then_some(()));
     outside.poll("a warning", |agent| agent.log().contains("--keyring runs there").then_some(()));

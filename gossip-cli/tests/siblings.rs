@@ -9,7 +9,7 @@ fn apart(site: &Site) -> (Agent, Agent) {
     b.run(&["set", "k", "of b"]).ok();
     a.run(&["join", b.addr()]).ok();
     for agent in [&a, &b] {
-        agent.wait("both values", |agent| (versions(agent).len() == 2).then_some(()));
+        agent.poll("both values", |agent| (versions(agent).len() == 2).then_some(()));
     }
     (a, b)
 }
@@ -37,7 +37,7 @@ fn siblings_are_shown_until_one_is_picked() {
     a.run(&["resolve", "k", "--pick", &values[1].1]).ok();
     assert_eq!(versions(&a).iter().map(|(value, _)| &value[..]).collect::<Vec<_>>(), ["of b"]);
     a.run(&["resolve", "k", "--pick", &values[0].1]).refused(7, &["no value of version", "hint"]);
-    b.wait("one value", |agent| (agent.run(&["siblings", "k"]).stdout.lines().count() == 1).then_some(()));
+    b.poll("one value", |agent| (agent.run(&["siblings", "k"]).stdout.lines().count() == 1).then_some(()));
     assert_eq!(b.run(&["get", "k"]).ok().stderr, "");
 }
 
@@ -46,7 +46,7 @@ fn a_new_value_resolves_them() {
     let site = Site::new();
     let (a, b) = apart(&site);
     b.run(&["resolve", "k", "of both"]).ok();
-    a.wait("one value", |agent| (agent.run(&["get", "k"]).stdout == "of both\n").then_some(()));
+    a.poll("one value", |agent| (agent.run(&["get", "k"]).stdout == "of both\n").then_some(()));
     assert_eq!(versions(&a).len(), 1);
     a.run(&["resolve", "not-k", "v"]).refused(1, &["no key"]);
     a.run(&["resolve", "k"]).refused(2, &["VALUE"]);

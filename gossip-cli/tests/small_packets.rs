@@ -3,7 +3,7 @@
 use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};
 
-use crate::support::{Agent, Site};
+use crate::support::{Agent, Site, until};
 
 /// Starts an agent in the network namespace of process `of`, whose loopback device carries 1100 bytes at a time.
 fn start(site: &Site, name: &str, of: &str, more: &[&str]) -> Agent {
@@ -20,9 +20,10 @@ fn what_does_not_fit_a_link_arrives_all_the_same() {
     let ready = site.arg("ready");
     let script = format!("ip link set lo mtu 1100 up && echo > '{ready}' && exec sleep 600");
     let mut network = child_command("unshare").args(["-rn", "sh", "-c", &script]).spawn().unwrap();
-    while !site.path("ready").exists() {
+    until("the network", || {
         assert_eq!(network.try_wait().unwrap(), None, "{script}");
-    }
+        site.path("ready").exists()
+    });
     let of = network.id().to_string();
     // Once with datagrams alone, and once with a stream lane for large data.
     for lane in [&["--no-stream"][..], &[]] {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use crate::sized;
 use crate::support::client::Client;
 use crate::support::{Agent, Site, gossip};
 
@@ -41,7 +42,8 @@ fn writes_that_were_answered_before_a_save_outlast_all_data_directories() {
                 written.fetch_add(1, SeqCst);
             }
         });
-        let answered = agents[1].poll("some writes", |_| Some(written.load(SeqCst)).filter(|count| *count >= 5));
+        let answered =
+            agents[1].poll("some writes", |_| Some(written.load(SeqCst)).filter(|count| *count >= sized(2, 5)));
         let saved = agents[1].run(&["snapshot", "save", &file]);
         is_saved.store(true, SeqCst);
         assert_eq!(saved.ok().stderr, "");

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::sized;
 use crate::support::schema::fits;
 use crate::support::{Agent, Site, gossip, number};
 use gossip_conformance::child::child_command;
@@ -35,7 +36,7 @@ fn a_task_finds_its_worker_and_its_result_the_way_back() {
     let workers = agents[0].ask(&["workers"]);
     assert_eq!((&workers["workers"][0]["name"], &workers["workers"][0]["done"]), (&json!("b"), &json!(1.0)));
     let lines = agents[0].run_with_input(&["submit", "--can", "upper", "--each-line", "--wait"], "x\ny\nz\n").ok();
-    assert_eq!(agents[0].ask(&["info"])["tasks"]["done"], 4);
+    assert_eq!(agents[0].info()["tasks"]["done"], 4);
     assert_eq!(lines.stdout.lines().collect::<BTreeSet<_>>(), ["X", "Y", "Z"].into());
 }
 
@@ -76,7 +77,7 @@ fn bad_input_is_refused_with_a_reason() {
 
 #[test]
 fn tasks_outlive_all_agents_on_their_disks() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let start = |name: &str, more: &[&str]| {
         let data = site.arg(&format!("{name}.data"));
         site.start(name, &[&["--data-dir", &data], more].concat())
@@ -96,7 +97,7 @@ fn tasks_outlive_all_agents_on_their_disks() {
 
 #[test]
 fn a_task_with_fewer_copies_than_promised_says_so() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let submit = ["submit", "--can", "ocr", "--text", "x"];
     let copies = |task: &Value| json!([task["copies_held"], task["copies_promised"], task["warning"].is_string()]);
     let a = site.start("a", &[]);
@@ -116,7 +117,7 @@ fn a_task_with_fewer_copies_than_promised_says_so() {
 
 #[test]
 fn a_client_gets_the_result_at_the_agent_that_took_the_task_over() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let mut agents = start(&site, &["a", "b"]);
     let id = agents[0].run(&["submit", "--can", "echo", "--text", "x"]).ok().stdout;
     agents.remove(0).kill();
@@ -168,12 +169,12 @@ fn a_task_starts_once_if_the_committee_permits_it() {
     assert_eq!((&task["state"], &task["try"], &task["retries"]), (&json!("done"), &json!(1), &json!(0)));
 }
 
-/// Kills an agent whenever a result comes at least `GOSSIP_KILL_MS` after the last kill. The long form is
+/// Kills an agent at the first result, and at each one that comes `GOSSIP_KILL_MS` after the last kill. The long form is
 /// `GOSSIP_TASKS=200 GOSSIP_AGENTS=8 GOSSIP_KILL_MS=3000 GOSSIP_TASK_SECONDS=1`.
 #[test]
 fn every_task_is_done_although_agents_are_killed() {
-    let site = Site::new();
-    let (tasks, count) = (number("GOSSIP_TASKS", 40), number("GOSSIP_AGENTS", 4));
+    let site = Site::with_failure_detection();
+    let (tasks, count) = (number("GOSSIP_TASKS", sized(20, 40)), number("GOSSIP_AGENTS", 4));
     let pause = Duration::from_millis(number("GOSSIP_KILL_MS", 300));
     let names: Vec<String> = (0..count).map(|number| format!("n{number}")).collect();
     let mut agents = start(&site, &names.iter().map(String::as_str).collect::<Vec<_>>());
@@ -197,7 +198,7 @@ fn every_task_is_done_although_agents_are_killed() {
         assert_eq!(done.insert(line, result), None, "one result for each task");
         ids.insert(task["task"].as_str().unwrap().to_owned());
         check_list(&agents[0], &ids, &names);
-        if last.elapsed() >= pause {
+        if kills == 0 || last.elapsed() >= pause {
             let name = agents[next].name.clone();
             agents.remove(next).kill();
             let contact = agents[0].addr().to_owned();
@@ -216,7 +217,7 @@ fn every_task_is_done_although_agents_are_killed() {
 
 /// Checks that the list of tasks tells the truth: those with a result are done, and the others wait or have a worker.
 fn check_list(agent: &Agent, done: &BTreeSet<String>, names: &[String]) {
-    let list = agent.ask(&["tasks"]);
+    let list = agent.get("/v1/tasks");
     let mut listed = 0;
     for task in list["tasks"].as_array().unwrap() {
         let has_result = done.contains(task["task"].as_str().unwrap());

@@ -1,5 +1,6 @@
 //! Text stays text, and bytes stay bytes: in the map, in files, in lists.
 
+use crate::sized;
 use crate::support::{Agent, Site, gossip};
 use gossip_conformance::child::child_command;
 use serde_json::{Value, json};
@@ -10,7 +11,7 @@ fn there_and_back(agent: &Agent) -> String {
     let exported = agent.run(&["export"]).ok().stdout;
     let listed = agent.ask(&["list"])["entries"].clone();
     for entry in listed.as_array().unwrap() {
-        agent.run(&["delete", entry["key"].as_str().unwrap()]).ok();
+        agent.call("DELETE", &format!("/v1/key?key={}", entry["key"].as_str().unwrap()), &Value::Null);
     }
     agent.run_with_input(&["import", "-"], &exported).ok();
     exported
@@ -144,7 +145,7 @@ fn own_keys_come_back_to_their_owner_and_others_leave_them_out() {
     a.run(&["set", "shared", "x"]).ok();
     a.run(&["set", "--own", "port", "80"]).ok();
     b.run(&["set", "--own", "port", "81"]).ok();
-    a.wait("the key of b", |agent| (agent.run(&["get", "@b/port"]).code == 0).then_some(()));
+    a.poll("the key of b", |agent| agent.try_get("/v1/key?key=@b/port"));
     let exported = a.run(&["export", "--all"]).ok();
     assert_eq!(exported.json(), json!({ "@a/port": 80, "@b/port": 81, "shared": "x" }));
     assert_eq!(a.run(&["export", "--prefix", "@b/"]).ok().json(), json!({ "@b/port": 81 }));
@@ -183,11 +184,13 @@ fn files_are_read_as_programs_save_them() {
 #[test]
 fn an_import_that_is_refused_has_written_nothing() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = \"local\"\n[kv]\nmax_entries = 500\n");
+    site.configure("[kv]\nmax_entries = 500\n");
     let agent = site.start("a", &[]);
+    // An import request holds 1 MiB.
+    let count = sized(19, 30);
     let large = |last: &str| {
         let filler = "x".repeat(60_000);
-        let entries: Vec<String> = (0..30).map(|number| format!("\"k{number}\": \"{filler}\"")).collect();
+        let entries: Vec<String> = (0..count).map(|number| format!("\"k{number}\": \"{filler}\"")).collect();
         format!("{{{}, {last}}}", entries.join(", "))
     };
     // The import takes two requests, and the second one is wrong.
@@ -203,7 +206,7 @@ fn an_import_that_is_refused_has_written_nothing() {
     agent.run_with_input(&["import", "-"], Value::from(many).to_string()).refused(1, &["at most 500 keys"]);
     assert_eq!(agent.run(&["list"]).ok().stdout, "");
     let imported = agent.run_with_input(&["--json", "import", "-"], large("\"last\": 1")).ok().json();
-    assert_eq!((&imported["imported"], &imported["bytes"]), (&31.into(), &1_800_001.into()));
+    assert_eq!((&imported["imported"], &imported["bytes"]), (&(count + 1).into(), &(count * 60_000 + 1).into()));
     let exported = agent.run(&["export"]).ok();
     agent.run_with_input(&["import", "-"], &exported.stdout).ok();
     assert_eq!(agent.run(&["export"]).ok().stdout, exported.stdout);

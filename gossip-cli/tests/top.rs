@@ -4,7 +4,7 @@ use crate::support::{Site, gossip};
 
 #[test]
 fn without_a_terminal_it_prints_one_look() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let agent = site.start("a", &[]);
     let other = site.start("b", &["--join", agent.addr()]);
     agent.wait_for_alive(&["b"]);
@@ -16,7 +16,7 @@ fn without_a_terminal_it_prints_one_look() {
     assert_eq!((&row["status"], &row["addr"]), (&"alive".into(), &other.addr().into()));
     assert!(answer["rates"]["bytes_sent"].is_number());
     other.kill();
-    agent.wait("b down", |agent| (agent.status_of("b").as_deref() == Some("down")).then_some(()));
+    agent.poll("b down", |agent| (agent.status_of("b").as_deref() == Some("down")).then_some(()));
     let text = agent.run(&["top", "--once"]).ok().stdout;
     assert!(text.contains("b     down") && text.contains("run `gossip join ADDR`"), "{text}");
 }

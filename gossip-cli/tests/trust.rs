@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::support::client::Client;
 use crate::support::schema::fits;
-use crate::support::{Agent, Site};
+use crate::support::{Agent, PATIENCE, Site};
 
 /// Submits a task, and returns it once it has ended.
 fn result(agent: &Agent, options: &str) -> Value {
@@ -14,7 +14,9 @@ fn result(agent: &Agent, options: &str) -> Value {
 }
 
 fn wait_for_workers(agent: &Agent, count: usize) {
-    agent.poll("the workers", |agent| (agent.ask(&["workers"])["workers"].as_array()?.len() == count).then_some(()));
+    agent.poll("the workers", |agent| {
+        (agent.get("/v1/tasks/workers")["workers"].as_array()?.len() == count).then_some(())
+    });
 }
 
 #[test]
@@ -90,9 +92,7 @@ fn a_worker_above_its_limit_takes_no_task() {
         // One busy thread is above 1 % of up to 64 processors.
         let began = std::time::Instant::now();
         let is_over = &is_over;
-        scope.spawn(
-            move || while !is_over.load(std::sync::atomic::Ordering::Relaxed) && began.elapsed().as_secs() < 30 {},
-        );
+        scope.spawn(move || while !is_over.load(std::sync::atomic::Ordering::Relaxed) && began.elapsed() < PATIENCE {});
         let _worker = a.stream(&["work", "--can", "x", "--max-load", "1", "--", "cat"]);
         wait_for_workers(&a, 1);
         let task = a.ask(&["submit", "--can", "x", "--text", "x"]);

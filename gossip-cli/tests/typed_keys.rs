@@ -14,7 +14,7 @@ fn two(site: &Site) -> (Agent, Agent) {
 
 #[track_caller]
 fn becomes(agent: &Agent, key: &str, printed: &str) {
-    agent.wait(printed, |agent| (agent.run(&["get", key]).stdout == printed).then_some(()));
+    agent.poll(printed, |agent| (agent.run(&["get", key]).stdout == printed).then_some(()));
 }
 
 #[test]
@@ -81,11 +81,11 @@ fn fields_of_a_map_are_written_one_by_one() {
     let site = Site::new();
     let (a, b) = two(&site);
     a.run(&["set", "anna", "Anna", "--field", "name"]).ok();
-    b.wait("the field", |agent| (agent.run(&["get", "anna"]).code == 0).then_some(()));
+    b.poll("the field", |agent| agent.try_get("/v1/key?key=anna"));
     assert_eq!(b.run(&["incr", "anna", "2", "--field", "logins", "--field", "web"]).ok().stdout, "2\n");
     b.run(&["add", "anna", "admin", "--field", "groups"]).ok();
     let whole = json!({ "groups": ["admin"], "logins": { "web": 2 }, "name": "Anna" });
-    a.wait("all fields", |agent| (agent.run(&["get", "anna"]).json() == whole).then_some(()));
+    a.poll("all fields", |agent| (agent.run(&["get", "anna"]).json() == whole).then_some(()));
     assert_eq!(a.run(&["list"]).ok().stdout, format!("anna\t{whole}\tmap\n"));
     assert_eq!(a.ask(&["get", "anna"])["value"]["logins"]["value"]["web"], json!({ "type": "counter", "value": 2 }));
     a.run(&["delete", "anna", "--field", "groups"]).ok();

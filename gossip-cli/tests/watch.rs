@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::sized;
 use crate::support::{Lines, Site};
 use gossip_adapter_tokio_udp::{Config, Options, bind};
 use gossip_core::kv::Scope;
@@ -120,12 +121,14 @@ fn a_list_goes_on_with_changes_without_a_gap_or_a_repetition() {
     let writer = a.stream(&["events", "--only", "key"]);
     writer.next("the start", |line| line["event"] == "start");
     // These lists begin while keys are written. Their entries and changes together hold each write once.
-    let many: BTreeMap<String, String> = (0..3000).map(|number| (format!("k{number:04}"), "v".into())).collect();
+    // A page of a list holds at most 512 keys.
+    let many: BTreeMap<String, String> =
+        (0..sized(1100, 3000)).map(|number| (format!("k{number:04}"), "v".into())).collect();
     let file = site.file("many.json", serde_json::to_string(&many).unwrap());
     let import = std::thread::scope(|scope| {
         let import = scope.spawn(|| a.ask(&["import", &file]));
         writer.next("the first of them", |line| line["event"] == "key");
-        let lists: Vec<Lines> = (0..4).map(|_| a.stream(&["list", "--watch"])).collect();
+        let lists: Vec<Lines> = (0..sized(2, 4)).map(|_| a.stream(&["list", "--watch"])).collect();
         for lines in &lists {
             let mut seen = BTreeMap::new();
             while seen.len() < many.len() {
@@ -138,7 +141,7 @@ fn a_list_goes_on_with_changes_without_a_gap_or_a_repetition() {
         }
         import.join().unwrap()
     });
-    assert_eq!(import["imported"], 3000);
+    assert_eq!(import["imported"], many.len());
     let text = a.stream_of_text(&["list", "k000", "--watch"]);
     let listed: Vec<String> = (0..10).map(|_| text.next_line()).collect();
     assert_eq!((listed[0].as_str(), listed[9].as_str()), ("k0000\tv", "k0009\tv"));
@@ -149,13 +152,14 @@ fn a_list_goes_on_with_changes_without_a_gap_or_a_repetition() {
 #[test]
 fn who_is_too_slow_is_told_how_much_it_missed_and_then_goes_on() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = \"local\"\n[agent]\nwatch_history = 16\n");
+    site.configure("[agent]\nwatch_history = 16\n");
     let a = site.start("a", &[]);
     let lines = a.stream(&["watch"]);
     started(&lines);
     lines.signal(Signal::STOP);
     // This is more data than the pipes and sockets between agent and reader hold.
-    let many: BTreeMap<String, String> = (0..6000).map(|number| (format!("k{number:04}"), "v".repeat(900))).collect();
+    let many: BTreeMap<String, String> =
+        (0..sized(1000, 6000)).map(|number| (format!("k{number:04}"), "v".repeat(900))).collect();
     let file = site.file("many.json", serde_json::to_string(&many).unwrap());
     a.run(&["import", &file]).ok();
     a.run(&["set", "last", "v"]).ok();
@@ -169,7 +173,7 @@ fn who_is_too_slow_is_told_how_much_it_missed_and_then_goes_on() {
             _ => told += 1,
         }
     }
-    assert_eq!((missed > 0, told + missed), (true, 6000));
+    assert_eq!((missed > 0, told + missed), (true, many.len() as u64));
 }
 
 #[test]
@@ -178,7 +182,7 @@ fn a_key_that_is_written_again_and_again_is_told_to_a_slow_reader_as_it_is_now()
     let a = site.start("a", &[]);
     let start = started(&a.stream(&["watch"]));
     for value in 0..50 {
-        a.run(&["set", "busy", &value.to_string()]).ok();
+        a.set("busy", &value.to_string());
     }
     let lines = a.stream(&["watch", "--from", &start]);
     assert_eq!(key_and_value(&next(&lines)), ("busy".into(), Some("49".into())));
@@ -189,10 +193,10 @@ fn a_key_that_is_written_again_and_again_is_told_to_a_slow_reader_as_it_is_now()
 #[test]
 fn a_revision_that_is_gone_foreign_or_none_is_refused_with_the_reason() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = \"local\"\n[agent]\nwatch_history = 16\n");
+    site.configure("[agent]\nwatch_history = 16\n");
     let (a, b) = (site.start("a", &["--http", "127.0.0.1:0"]), site.start("b", &[]));
     let start = started(&a.stream(&["watch"]));
-    (0..39).for_each(|number| drop(a.ask(&["set", &format!("k{number}"), "v"])));
+    (0..39).for_each(|number| a.set(&format!("k{number}"), "v"));
     let last = a.ask(&["set", "last", "v"]);
     let version = last["version"].as_str().unwrap();
     a.run(&["watch", "--from", &start]).refused(1, &["no longer known", "the oldest is 24", "list --watch"]);
@@ -203,13 +207,13 @@ fn a_revision_that_is_gone_foreign_or_none_is_refused_with_the_reason() {
     a.run(&["watch", "--from", &future]).refused(2, &["still to come"]);
     assert_eq!(a.http_get(&format!("/v1/watch?list=true&from={start}")).status, 400);
     // After the limit is raised by a reload, the agent keeps more changes.
-    site.file("gossip.toml", "preset = \"local\"\n[agent]\nwatch_history = 1000\n");
+    site.configure("[agent]\nwatch_history = 1000\n");
     let events = a.stream(&["events", "--only", "reload"]);
     events.next("the start", |line| line["event"] == "start");
     a.signal(Signal::HUP);
     assert_eq!(events.next("the reload", |line| line["event"] == "reload")["changed"], json!(["agent.watch_history"]));
     let start = started(&a.stream(&["watch"]));
-    (0..40).for_each(|number| drop(a.ask(&["set", &format!("k{number}"), "w"])));
+    (0..40).for_each(|number| a.set(&format!("k{number}"), "w"));
     assert_eq!(a.run(&["watch", "--from", &start, "--count", "40"]).ok().stdout.lines().count(), 40);
 }
 
@@ -228,7 +232,7 @@ fn a_watch_ends_with_its_agent() {
 #[test]
 fn each_form_of_a_prefix_is_woken_by_its_key_and_lags_by_no_other() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = \"local\"\n[agent]\nwatch_history = 16\n");
+    site.configure("[agent]\nwatch_history = 16\n");
     let a = site.start("a", &[]);
     let of_key = [a.stream(&["watch", "@a/lo"]), a.stream(&["watch", "--own", "lo"])];
     of_key.iter().for_each(|lines| drop(started(lines)));

@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{Session, one, two};
-use crate::support::{Agent, PATIENCE, Site, gossip_with_input};
+use crate::support::{Agent, Site, gossip_with_input, until};
 
 fn send(agent: &Agent, text: &str) {
     agent.run_with_input(&["send", "a"], text).ok();
@@ -28,7 +28,9 @@ fn take(session: &mut Session) -> Value {
 }
 
 fn wait_for_workers(agent: &Agent, count: usize) {
-    agent.poll("the workers", |agent| (agent.ask(&["workers"])["workers"].as_array()?.len() == count).then_some(()));
+    agent.poll("the workers", |agent| {
+        (agent.get("/v1/tasks/workers")["workers"].as_array()?.len() == count).then_some(())
+    });
 }
 
 #[test]
@@ -63,7 +65,7 @@ fn an_answer_that_nobody_reads_takes_nothing() {
         writeln!(input, "{}", json!({ "jsonrpc": "2.0", "id": name, "method": "tools/call", "params": params }))
             .unwrap();
     }
-    agent.poll("the reservation", |agent| (agent.ask(&["info"])["tasks"]["started"] == 1).then_some(()));
+    agent.poll("the reservation", |agent| (agent.info()["tasks"]["started"] == 1).then_some(()));
     drop(input);
     process.wait().unwrap();
     let mut session = Session::new(&site.arg("a.sock"));
@@ -76,20 +78,17 @@ fn an_answer_that_nobody_reads_takes_nothing() {
 fn a_cancellation_that_crosses_the_answer_gives_the_message_back() {
     let site = Site::new();
     let (_agent, mut session) = one(&site, &[]);
-    let begin = Instant::now();
-    loop {
-        assert!(begin.elapsed() < PATIENCE, "no round was fast enough");
+    until("a cancellation in time", || {
         session.call("send_message", &json!({ "to": "a", "text": "text" }));
         let start = Instant::now();
         assert_eq!(receive(&mut session, 30), ["text"]);
         session.cancel(session.asked);
         let again = receive(&mut session, 0);
         // A busy machine may miss the quarter of a second that the cancellation has.
-        if start.elapsed() < Duration::from_millis(250) {
-            assert_eq!(again, ["text"]);
-            break;
-        }
-    }
+        let was_late = again.is_empty() && start.elapsed() >= Duration::from_millis(250);
+        assert!(was_late || again == ["text"], "{again:?}");
+        !was_late
+    });
 }
 
 #[test]
@@ -150,7 +149,7 @@ fn only_the_task_that_the_model_sees_is_started() {
         session.call("finish_task", &json!({ "task": task, "result": "sorted" }));
         assert!(owner.run(&["task", "result", task, "--wait"]).ok().stdout.starts_with("sorted"));
     }
-    assert_eq!(worker.ask(&["info"])["tasks"]["started"], 3);
+    assert_eq!(worker.info()["tasks"]["started"], 3);
 }
 
 #[test]
@@ -166,7 +165,7 @@ fn a_task_of_take_task_may_be_finished_without_a_result() {
 #[test]
 fn a_result_that_is_too_long_is_refused_and_the_task_stays() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = \"local\"\n[tasks]\nmax_payload = 60000\n");
+    site.configure("[tasks]\nmax_payload = 60000\n");
     let (agent, mut session) = one(&site, &[]);
     let long = |task: &str| json!({ "task": task, "result": "x".repeat(70_000) });
     let task = submit(&agent, "1");

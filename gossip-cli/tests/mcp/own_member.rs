@@ -78,7 +78,7 @@ fn each_client_is_a_member_that_leaves_however_the_client_ends() {
     killed.process.kill().unwrap();
     killed.process.wait().unwrap();
     for name in names {
-        seed.wait("the leave", |seed| (seed.status_of(name).as_deref() == Some("left")).then_some(()));
+        seed.poll("the leave", |seed| (seed.status_of(name).as_deref() == Some("left")).then_some(()));
     }
     seed.poll("the end of the agents", |_| (!has_private_socket(&site)).then_some(()));
 }

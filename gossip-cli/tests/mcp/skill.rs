@@ -9,7 +9,7 @@ use gossip_conformance::child::child_command;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::own_member::inviting;
-use crate::support::{self, Site};
+use crate::support::{self, Site, with_growing_timeout};
 
 /// A shell, whose jobs are killed when this is dropped.
 struct Shell(Child);
@@ -29,13 +29,18 @@ fn the_commands_of_the_skill_work_one_after_the_other() {
     let blocks = page.split("```").skip(1).step_by(2);
     let script: String = blocks.map(|block| block.strip_prefix("sh\n").expect("each block is run")).collect();
 
+    with_growing_timeout(1000, |timeout| run_script(&script.replace("--timeout 1s", &format!("--timeout {timeout}"))));
+}
+
+/// Runs the commands of the skill. Returns their log as an error if a timeout expired before the agent could respond.
+fn run_script(script: &str) -> Result<(), String> {
     let site = Site::new();
     let (reviewer, _) = inviting(&site, "reviewer");
     let _worker = reviewer.stream(&["work", "--can", "review", "--", "echo", "looks good"]);
     let binaries = Path::new(env!("CARGO_BIN_EXE_gossip")).parent().unwrap();
     let log = File::create(site.path("shell.log")).unwrap();
     let mut command = child_command("sh");
-    command.args(["-eux", "-c", &script]).current_dir(site.folder.path()).process_group(0);
+    command.args(["-eux", "-c", script]).current_dir(site.folder.path()).process_group(0);
     command.env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()));
     // The shell must not become the member that is there already.
     command.env("GOSSIP_SOCKET", site.path("reviewer.sock")).env("XDG_RUNTIME_DIR", site.folder.path());
@@ -46,6 +51,9 @@ fn the_commands_of_the_skill_work_one_after_the_other() {
     let task = reviewer.run(&["submit", "--can", "code", "--text", "fix the lexer"]).ok().stdout;
     let status = reviewer.poll("the end of the script", |_| shell.0.try_wait().unwrap());
     let log = std::fs::read_to_string(site.path("shell.log")).unwrap();
+    if log.contains("the agent has not answered in time") {
+        return Err(log);
+    }
     assert!(status.success(), "{log}");
     assert_eq!(reviewer.run(&["task", "result", task.trim(), "--wait"]).ok().stdout, "The lexer is fixed.");
     for output in
@@ -53,6 +61,7 @@ fn the_commands_of_the_skill_work_one_after_the_other() {
     {
         assert!(log.contains(output), "{output:?} is not in {log}");
     }
+    Ok(())
 }
 
 #[test]

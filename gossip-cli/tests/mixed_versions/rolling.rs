@@ -134,7 +134,7 @@ impl Promised {
     fn check(&self, host: &Host) {
         for key in &self.keys {
             assert_eq!(&host.run(&["get", "--agreed", key]), key);
-            host.agent.wait(key, |agent| (agent.run(&["get", key]).stdout.trim() == key).then_some(()));
+            host.agent.poll(key, |agent| (agent.run(&["get", key]).stdout.trim() == key).then_some(()));
         }
         for (id, result) in self.tasks.iter().filter_map(|(id, (_, result))| Some((id, result.as_ref()?))) {
             assert_eq!(&host.run(&["task", "result", id]), result, "{id} at {}", host.agent.name);
@@ -146,7 +146,7 @@ impl Promised {
 #[ignore = "needs a binary of the released version: run .ci/mixed"]
 fn a_cluster_is_upgraded_one_agent_at_a_time_and_loses_nothing() {
     let released = std::env::var("GOSSIP_RELEASED").expect("GOSSIP_RELEASED is the binary of the released version");
-    let (site, mut hosts, mut promised) = (Site::new(), Vec::<Host>::new(), Promised::default());
+    let (site, mut hosts, mut promised) = (Site::with_failure_detection(), Vec::<Host>::new(), Promised::default());
     let starts = site.file("starts", "");
     let work = |skill| ["work", "--can", skill, "--slots", "4", "--", "sh", "-c", WORK, &starts];
     for name in NAMES {

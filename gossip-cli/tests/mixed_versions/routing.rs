@@ -10,7 +10,7 @@ use crate::support::Site;
 #[test]
 #[ignore = "needs a binary of the released version: run .ci/mixed"]
 fn an_old_worker_gets_only_tasks_that_it_can_handle() {
-    let site = Site::new();
+    let site = Site::with_failure_detection();
     let new = start(&site, "new-1", None, &[]);
     let (other, old) = (start(&site, "new-2", Some(new.addr()), &[]), start(&site, "old-1", Some(new.addr()), &[]));
     // Two processes with one skill each. Their advert is that of one process with both.

@@ -55,7 +55,7 @@ impl Cluster {
         self.start(name, &["--identity", &pair, "--members", &members]);
         for agent in self.agents.values() {
             agent.poll("the new id", |agent| {
-                (agent.ask(&["members", "--name", name])["members"][0]["id"] == id).then_some(())
+                (agent.get(&format!("/v1/members?name={name}"))["members"][0]["id"] == id).then_some(())
             });
         }
     }
@@ -71,7 +71,7 @@ impl Cluster {
 
     /// Gives a member a certificate, in place of any former one.
     fn certify(&self, name: &str, signer: &str) {
-        let info = self.agents["a"].ask(&["info"]);
+        let info = self.agents["a"].info();
         let signer = self.site.arg(&format!("{signer}.pair"));
         let label = info["cluster"].as_str().unwrap();
         let certificate = gossip(&["admit", "--cluster", label, &signer, &self.key_pair(name)]).ok().stdout;
@@ -95,7 +95,7 @@ fn write_secret(site: &Site, name: &str, text: &str) -> String {
 }
 
 fn has_problem(agent: &Agent, kind: &str) -> bool {
-    let status = agent.run(&["--json", "status"]).json();
+    let status = agent.get("/v1/status");
     status["problems"].as_array().unwrap().iter().any(|problem| problem["kind"] == kind)
 }
 
@@ -199,7 +199,7 @@ fn adding_key_pairs() {
     }
     for agent in cluster.agents.values() {
         agent.poll("the signatures", |agent| {
-            agent.ask(&["members"])["members"].as_array()?.iter().all(|row| row["signed"] == true).then_some(())
+            agent.get("/v1/members")["members"].as_array()?.iter().all(|row| row["signed"] == true).then_some(())
         });
     }
     cluster.change_members("");

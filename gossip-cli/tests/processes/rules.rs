@@ -12,15 +12,16 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::trial::{ALL, GOSSIP, Trial, User, WRAPPERS, children, for_each, state, until, working_in};
+use crate::support::with_growing_timeout;
 
 /// A job that waits for a child which only SIGKILL ends.
 const STUBBORN: &str =
-    "sh -c 'trap \"echo TERM >> got\" TERM; trap \"\" HUP; echo $$ > child; while :; do sleep 60 & wait; done' & wait";
+    "sh -c 'trap \"echo TERM >> got\" TERM; trap \"\" HUP; echo $$ > child; while :; do sleep 600 & wait; done' & wait";
 
 #[test]
 fn a_command_has_ended_when_its_own_process_has() {
     for_each(ALL, |user| {
-        let mut trial = Trial::new(user, "sleep 60 & echo $! > child", 60);
+        let mut trial = Trial::new(user, "sleep 600 & echo $! > child");
         trial.start("exec sh run");
         let child = trial.pid("child");
         trial.wait_for_end("succeeded");
@@ -30,20 +31,26 @@ fn a_command_has_ended_when_its_own_process_has() {
 
 #[test]
 fn a_group_is_stopped_by_sigterm_and_then_sigkill_before_anything_is_given_up() {
-    let test = |user, has_terminal: bool| {
+    let attempt = |user, has_terminal: bool, timeout: &str| {
         // Only the first run of the worker is stubborn. The second one notes whether the first is still there.
         let second = "if [ -e child ]; then grep -sh '^State:.[^ZX]' /proc/$(cat child)/status > both; exit 1; fi";
-        let mut trial = Trial::new(user, &format!("{second}\n{STUBBORN}"), 2);
+        let mut trial = Trial::with_handler_timeout(user, &format!("{second}\n{STUBBORN}"), timeout);
         let began = Instant::now();
         let _terminal = has_terminal.then(|| trial.start_at_terminal("sh run"));
         if !has_terminal {
             trial.start("exec sh run");
         }
+        if !WRAPPERS.contains(&user) {
+            trial.wait_for_end("timed_out");
+            if !trial.site.path("child").exists() {
+                return Err("the handler timed out before it had started its child");
+            }
+        }
         let child = trial.pid("child");
         match user {
             User::Lock | User::Elect => trial.signal(Signal::SIGTERM),
             User::Work => {
-                let tasks = trial.ask(&["tasks"]).json();
+                let tasks = trial.get("/v1/tasks");
                 trial.ask(&["task", "cancel", tasks["tasks"][0]["task"].as_str().unwrap()]).ok();
                 trial.trigger();
             }
@@ -53,7 +60,9 @@ fn a_group_is_stopped_by_sigterm_and_then_sigkill_before_anything_is_given_up() 
         assert_eq!((state(child), trial.read("got").as_str()), (None, "TERM"));
         assert_eq!(fs::read_to_string(trial.site.path("both")).unwrap_or_default(), "");
         assert!(began.elapsed() >= Duration::from_secs(1), "the grace time was cut short");
+        Ok(())
     };
+    let test = |user, has_terminal| with_growing_timeout(2000, |timeout| attempt(user, has_terminal, timeout));
     std::thread::scope(|scope| {
         scope.spawn(|| for_each(ALL, |user| test(user, true)));
         for_each(ALL, |user| test(user, false));
@@ -63,7 +72,7 @@ fn a_group_is_stopped_by_sigterm_and_then_sigkill_before_anything_is_given_up() 
 #[test]
 fn the_loss_of_the_agent_stops_the_whole_group() {
     for_each(ALL, |user| {
-        let mut trial = Trial::new(user, STUBBORN, 60);
+        let mut trial = Trial::new(user, STUBBORN);
         // An agent that leaves gives handlers of events five seconds first.
         if user == User::Handler && std::env::var_os("GOSSIP_LONG").is_none() {
             return;
@@ -83,7 +92,7 @@ fn the_loss_of_the_agent_stops_the_whole_group() {
 fn no_signal_ends_the_supervisor_and_leaves_the_command() {
     for_each(ALL, |user| {
         for signal in [Signal::SIGKILL, Signal::SIGQUIT, Signal::SIGVTALRM] {
-            let mut trial = Trial::new(user, "sleep 60 & echo $! > child; wait", 60);
+            let mut trial = Trial::new(user, "sleep 600 & echo $! > child; wait");
             trial.start("exec sh run");
             trial.pid("child");
             trial.signal(signal);
@@ -95,7 +104,7 @@ fn no_signal_ends_the_supervisor_and_leaves_the_command() {
 #[test]
 fn a_killed_supervisor_gives_up_nothing_before_its_guard_has_ended_the_command() {
     for_each(WRAPPERS, |user| {
-        let mut trial = Trial::new(user, STUBBORN, 60);
+        let mut trial = Trial::new(user, STUBBORN);
         trial.start("exec sh run");
         let child = trial.pid("child");
         let is_guard = |pid: &Pid| fs::read(format!("/proc/{pid}/cmdline")).unwrap().starts_with(b"gossip-guard");
@@ -133,9 +142,9 @@ fn the_guard_finds_a_command_whose_supervisor_died_while_starting_it() {
 #[test]
 fn signals_are_passed_on_once_and_ignored_ones_stay_ignored() {
     let job = "for s in HUP USR1 USR2; do trap \"echo $s >> got\" $s; done; trap 'echo > last' ALRM
-        grep SigIgn /proc/$$/status > ignored; while :; do sleep 60 & wait; done";
+        grep SigIgn /proc/$$/status > ignored; while :; do sleep 600 & wait; done";
     for_each(WRAPPERS, |user| {
-        let mut trial = Trial::new(user, job, 60);
+        let mut trial = Trial::new(user, job);
         trial.start("exec nohup sh run");
         let ignored = u64::from_str_radix(trial.read("ignored").trim_start_matches("SigIgn:\t"), 16).unwrap();
         assert_eq!(ignored & 0x7fff_ffff, 1, "the command ignores SIGHUP, and nothing else");
@@ -163,13 +172,13 @@ fn process_1_reaps_orphans_and_ends_on_sigterm() {
     };
     for_each(ALL, |user| {
         let is_holder = matches!(user, User::Lock | User::Elect);
-        let mut trial = Trial::new(user, &format!("{job}; {}", if is_holder { "sleep 60" } else { "" }), 60);
+        let mut trial = Trial::new(user, &format!("{job}; {}", if is_holder { "sleep 600" } else { "" }));
         trial.start(&format!("echo $$ > outer; exec {UNSHARE} sh run"));
         trial.read("reaped");
         assert_eq!((trial.read("supervisor").as_str(), end(&mut trial)), ("1", Some(if is_holder { 143 } else { 0 })));
     });
     // A command without children has no handler for SIGTERM, so as process 1 it would not get it.
-    let mut trial = Trial::new(User::Work, "", 60);
+    let mut trial = Trial::new(User::Work, "");
     trial.start(&format!("echo $$ > outer; exec {UNSHARE} '{GOSSIP}' --socket a.sock --json events > events"));
     trial.read("events");
     assert_eq!(end(&mut trial), Some(143));
@@ -181,9 +190,9 @@ fn the_loss_of_the_logs_reader_ends_nothing() {
         let is_holder = matches!(user, User::Lock | User::Elect);
         // A holder's command has the streams themselves. The others fail, so that the supervisor has something to log.
         let job = if is_holder { "echo ran >> runs" } else { "echo text >&2; echo ran >> runs; exit 1" };
-        let mut trial = Trial::new(user, job, 60);
+        let mut trial = Trial::new(user, job);
         let ahead = is_holder.then(|| {
-            let hold = [if user == User::Lock { "lock" } else { "elect" }, "l", "--", "sh", "-c", "echo 1; sleep 60"];
+            let hold = [if user == User::Lock { "lock" } else { "elect" }, "l", "--", "sh", "-c", "echo 1; sleep 600"];
             let holder = trial.agent.as_ref().unwrap().stream(&hold);
             holder.next("the lock", |_| true);
             holder
@@ -192,7 +201,7 @@ fn the_loss_of_the_logs_reader_ends_nothing() {
         command.stdout(log.try_clone().unwrap()).stderr(log);
         trial.spawn(command);
         if is_holder {
-            until("a waiter", || !trial.ask(&["locks"]).json()["locks"][0]["waiting"][0].is_null());
+            until("a waiter", || !trial.get("/v1/committee/locks")["locks"][0]["waiting"][0].is_null());
             drop(ahead);
             return assert_eq!((trial.exit_code(), trial.read("runs").as_str()), (Some(0), "ran"));
         }
@@ -218,7 +227,7 @@ fn full_pipe() -> (PipeReader, PipeWriter) {
 fn a_stalled_reader_of_the_log_blocks_neither_work_nor_signals() {
     for_each(&[User::Work, User::Handler], |user| {
         let noise = if user == User::Work { "head -c 300000 /dev/zero >&2" } else { "" };
-        let mut trial = Trial::new(user, &format!("{noise}\nexit 1"), 60);
+        let mut trial = Trial::new(user, &format!("{noise}\nexit 1"));
         let (mut command, (_reader, log)) = (trial.shell("exec sh run"), full_pipe());
         if user == User::Work {
             command.stdout(log.try_clone().unwrap());
@@ -234,7 +243,7 @@ fn a_stalled_reader_of_the_log_blocks_neither_work_nor_signals() {
 
 #[test]
 fn a_reader_that_returns_learns_how_much_of_the_log_was_dropped() {
-    let mut trial = Trial::new(User::Work, "head -c 5000000 /dev/zero >&2", 60);
+    let mut trial = Trial::new(User::Work, "head -c 5000000 /dev/zero >&2");
     let (mut command, (reader, log)) = (trial.shell("exec sh run"), full_pipe());
     command.stderr(log);
     trial.spawn(command);

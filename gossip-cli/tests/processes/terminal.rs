@@ -12,7 +12,7 @@ const PROMPT: &str = "echo $$ > child; stty -echo < /dev/tty; read word < /dev/t
 fn a_prompt_gets_its_answer_and_the_terminal_is_left_as_it_was() {
     for_each(ALL, |user| {
         for line in LINES {
-            let mut trial = Trial::new(user, PROMPT, 60);
+            let mut trial = Trial::new(user, PROMPT);
             let terminal = trial.start_at_terminal(line);
             until("the prompt", || !terminal.echoes());
             terminal.press("secret\n");
@@ -31,7 +31,7 @@ fn a_prompt_gets_its_answer_and_the_terminal_is_left_as_it_was() {
 fn ctrl_z_stops_supervisor_and_command_and_fg_continues_both() {
     for_each(ALL, |user| {
         for is_prompt in [false, true] {
-            let mut trial = Trial::new(user, if is_prompt { PROMPT } else { "echo $$ > child; exec sleep 60" }, 60);
+            let mut trial = Trial::new(user, if is_prompt { PROMPT } else { "echo $$ > child; exec sleep 600" });
             let terminal = trial.start_at_terminal("sh run");
             let both = [trial.pid("child"), trial.pid("supervisor")];
             until("the prompt", || terminal.echoes() != is_prompt);
@@ -50,7 +50,7 @@ fn ctrl_z_stops_supervisor_and_command_and_fg_continues_both() {
 
 #[test]
 fn a_holder_in_the_background_is_stopped_at_a_prompt_until_fg() {
-    let mut trial = Trial::new(User::Lock, PROMPT, 60);
+    let mut trial = Trial::new(User::Lock, PROMPT);
     let terminal = trial.start_at_terminal("sh run &");
     until("the stop", || state(trial.pid("supervisor")) == Some('T'));
     terminal.press("jobs; fg\n");
@@ -61,10 +61,11 @@ fn a_holder_in_the_background_is_stopped_at_a_prompt_until_fg() {
 
 #[test]
 fn ctrl_c_reaches_a_holders_command_once() {
-    let job = "trap 'echo INT >> got' INT; trap 'echo > last' USR1; echo $$ > child; while :; do sleep 60 & wait; done";
+    let job =
+        "trap 'echo INT >> got' INT; trap 'echo > last' USR1; echo $$ > child; while :; do sleep 600 & wait; done";
     for_each(&[User::Lock, User::Elect], |user| {
         for line in &LINES[..2] {
-            let mut trial = Trial::new(user, job, 60);
+            let mut trial = Trial::new(user, job);
             let terminal = trial.start_at_terminal(line);
             trial.pid("child");
             terminal.press("\x03");
@@ -79,7 +80,7 @@ fn ctrl_c_reaches_a_holders_command_once() {
 #[test]
 fn ctrl_c_at_a_prompt_ends_the_command_and_the_supervisor() {
     for_each(ALL, |user| {
-        let mut trial = Trial::new(user, PROMPT, 60);
+        let mut trial = Trial::new(user, PROMPT);
         let terminal = trial.start_at_terminal("sh run");
         until("the prompt", || !terminal.echoes());
         terminal.press("\x03");
@@ -91,7 +92,7 @@ fn ctrl_c_at_a_prompt_ends_the_command_and_the_supervisor() {
 #[test]
 fn top_leaves_the_terminal_as_it_was_after_a_signal() {
     for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP, Signal::SIGQUIT] {
-        let mut trial = Trial::new(User::Work, "", 60);
+        let mut trial = Trial::new(User::Work, "");
         trial.site.file("run", format!("echo $$ > supervisor; exec '{GOSSIP}' --socket a.sock top"));
         let terminal = trial.start_at_terminal("sh run");
         until("the screen", || !terminal.echoes());
@@ -103,8 +104,8 @@ fn top_leaves_the_terminal_as_it_was_after_a_signal() {
 
 #[test]
 fn ctrl_c_ends_the_script_around_a_holder() {
-    for job in ["echo $$ > child; exec sleep 60", PROMPT] {
-        let mut trial = Trial::new(User::Lock, job, 60);
+    for job in ["echo $$ > child; exec sleep 600", PROMPT] {
+        let mut trial = Trial::new(User::Lock, job);
         let terminal = trial.start_at_terminal("bash -c 'sh run; echo > went-on'");
         trial.pid("child");
         until("the prompt", || terminal.echoes() != (job == PROMPT));
@@ -118,7 +119,7 @@ fn ctrl_c_ends_the_script_around_a_holder() {
 #[test]
 fn a_prompt_works_with_timeout_inside_or_around_a_holder() {
     for (job, line) in [("exec timeout 100 sh prompt", "true | sh run"), (PROMPT, "timeout --foreground 100 sh run")] {
-        let mut trial = Trial::new(User::Lock, job, 60);
+        let mut trial = Trial::new(User::Lock, job);
         trial.site.file("prompt", PROMPT);
         let terminal = trial.start_at_terminal(line);
         until("the prompt", || !terminal.echoes());

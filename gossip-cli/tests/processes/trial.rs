@@ -9,9 +9,10 @@ use gossip_conformance::child::child_command;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::termios::{LocalFlags, tcgetattr};
 use nix::unistd::Pid;
+use serde_json::{Value, json};
 
 pub(super) use crate::support::until;
-use crate::support::{Agent, Ended, Site, gossip};
+use crate::support::{Agent, Ended, Site, client, gossip};
 
 pub(super) const GOSSIP: &str = env!("CARGO_BIN_EXE_gossip");
 
@@ -74,12 +75,16 @@ pub(super) struct Trial {
 }
 
 impl Trial {
-    /// The grace time is one second. Handlers have `seconds` to run.
-    pub(super) fn new(user: User, job: &str, seconds: u32) -> Self {
+    /// The grace time is one second.
+    pub(super) fn new(user: User, job: &str) -> Self {
+        Self::with_handler_timeout(user, job, "10m")
+    }
+
+    pub(super) fn with_handler_timeout(user: User, job: &str, timeout: &str) -> Self {
         let site = Site::new();
         site.file("job", job);
-        let limits = format!("on_event_seconds = {seconds}\non_event_grace_seconds = 1\n");
-        site.file("gossip.toml", format!("preset = \"local\"\n[agent]\n{limits}"));
+        let limits = format!("on_event_seconds = '{timeout}'\non_event_grace_seconds = 1\n");
+        site.configure(&format!("[agent]\n{limits}"));
         let agent = WRAPPERS.contains(&user).then(|| site.start("a", &[]));
         let as_agent = |more: &[&str]| format!("'{}'", site.agent_args("a", more).join("' '"));
         let arguments = match user {
@@ -92,7 +97,7 @@ impl Trial {
         site.file("run", format!("echo $$ > supervisor; ulimit -c 0; exec '{GOSSIP}' {arguments}"));
         let trial = Self { user, site, agent, started: Vec::new() };
         if matches!(user, User::Lock | User::Elect) {
-            trial.ask(&["committee", "a"]).ok();
+            trial.call("PUT", "/v1/committee", &json!({ "members": ["a"] }));
         }
         trial
     }
@@ -140,14 +145,22 @@ impl Trial {
 
     pub(super) fn trigger(&mut self) {
         if self.agent.is_none() {
-            until("the agent's start", || self.site.path("a.sock").exists() && self.ask(&["info"]).code == 0);
+            until("the agent's start", || client::Client::new(&self.site.path("a.sock")).is_ok());
         }
         match self.user {
             User::Lock | User::Elect => {}
-            User::Work => _ = self.ask(&["submit", "--can", "x", "--text", "x", "--retries", "0"]).ok(),
-            User::Handler => _ = self.ask(&["publish", "t", "--text", "x"]).ok(),
-            User::Query => self.spawn(self.shell(&format!("exec '{GOSSIP}' --socket a.sock query x --timeout 1m"))),
+            User::Work => self.call("POST", "/v1/tasks", &json!({ "can": "x", "data": "x", "retries": 0 })),
+            User::Handler => self.call("POST", "/v1/publish", &json!({ "topic": "t", "payload": "x" })),
+            User::Query => self.spawn(self.shell(&format!("exec '{GOSSIP}' --socket a.sock query x --timeout 10m"))),
         }
+    }
+
+    fn call(&self, method: &str, target: &str, body: &Value) {
+        client::call(&self.site.path("a.sock"), method, target, &body.to_string());
+    }
+
+    pub(super) fn get(&self, target: &str) -> Value {
+        client::call(&self.site.path("a.sock"), "GET", target, "")
     }
 
     pub(super) fn ask(&self, args: &[&str]) -> Ended {
@@ -158,13 +171,13 @@ impl Trial {
     #[track_caller]
     pub(super) fn wait_for_end(&self, outcome: &str) {
         until(outcome, || match self.user {
-            User::Lock | User::Elect => self.ask(&["locks"]).json()["locks"][0].is_null(),
+            User::Lock | User::Elect => self.get("/v1/committee/locks")["locks"][0].is_null(),
             User::Work => {
                 let state = if outcome == "succeeded" { "done" } else { "failed" };
-                self.ask(&["tasks"]).json()["tasks"][0]["state"] == state
+                self.get("/v1/tasks")["tasks"][0]["state"] == state
             }
-            User::Handler => self.ask(&["info"]).json()["on_event"][outcome] == 1,
-            User::Query => self.ask(&["info"]).json()["on_query"][outcome] == 1,
+            User::Handler => self.get("/v1/info")["on_event"][outcome] == 1,
+            User::Query => self.get("/v1/info")["on_query"][outcome] == 1,
         });
     }
 

@@ -52,7 +52,7 @@ fn a_failure_names_the_end_of_standard_error() {
 #[test]
 fn standard_error_reaches_the_workers_log_also_from_the_background() {
     let job = "echo first >&2; { until [ -e go ]; do sleep 0.02; done; echo out; echo later >&2; } &";
-    let mut trial = Trial::new(User::Work, job, 60);
+    let mut trial = Trial::new(User::Work, job);
     trial.start("exec sh run 2> log");
     trial.wait_for_end("succeeded");
     trial.site.file("go", "");
@@ -83,7 +83,7 @@ fn a_worker_whose_command_cannot_start_fails_no_queue() {
 #[test]
 fn a_worker_drains_and_ends_whatever_its_agent_does() {
     let test = |fault: Option<rustix::process::Signal>| {
-        let mut trial = Trial::new(User::Work, "echo $$ > child; until [ -e go ]; do sleep 0.02; done", 60);
+        let mut trial = Trial::new(User::Work, "echo $$ > child; until [ -e go ]; do sleep 0.02; done");
         trial.start("exec sh run 2> log");
         let child = trial.pid("child");
         trial.trigger();
@@ -96,7 +96,7 @@ fn a_worker_drains_and_ends_whatever_its_agent_does() {
         trial.site.file("go", "");
         assert_eq!(trial.exit_code(), Some(0));
         if fault.is_none() {
-            let tasks = trial.ask(&["tasks"]).json();
+            let tasks = trial.get("/v1/tasks");
             assert_eq!([&tasks["tasks"][0]["state"], &tasks["tasks"][1]["state"]], ["waiting", "done"]);
         }
     };
@@ -109,12 +109,11 @@ fn a_worker_drains_and_ends_whatever_its_agent_does() {
 #[test]
 fn sighup_or_a_second_signal_stops_the_commands() {
     for signals in [&[Signal::SIGHUP][..], &[Signal::SIGTERM, Signal::SIGINT]] {
-        let mut trial =
-            Trial::new(User::Work, "trap 'echo > clean; exit 0' TERM; echo $$ > child; sleep 60 & wait", 60);
+        let mut trial = Trial::new(User::Work, "trap 'echo > clean; exit 0' TERM; echo $$ > child; sleep 600 & wait");
         trial.start("exec sh run");
         trial.pid("child");
         signals.iter().for_each(|signal| trial.signal(*signal));
         assert_eq!((trial.exit_code(), trial.site.path("clean").exists()), (Some(0), true));
-        until("a lost task, not a result", || trial.ask(&["tasks"]).json()["tasks"][0]["state"] == "lost");
+        until("a lost task, not a result", || trial.get("/v1/tasks")["tasks"][0]["state"] == "lost");
     }
 }

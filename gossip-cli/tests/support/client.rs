@@ -10,7 +10,9 @@ pub(crate) struct Client(BufReader<UnixStream>);
 
 impl Client {
     pub(crate) fn new(socket: &Path) -> io::Result<Self> {
-        UnixStream::connect(socket).map(|stream| Self(BufReader::new(stream)))
+        let stream = UnixStream::connect(socket)?;
+        stream.set_read_timeout(Some(super::PATIENCE))?;
+        Ok(Self(BufReader::new(stream)))
     }
 
     /// Sends a request and waits for its answer.
@@ -64,6 +66,15 @@ impl Client {
             _ => Ok(line.trim_end().to_ascii_lowercase()),
         }
     }
+}
+
+/// Sends one request on a new connection, checks that it succeeds, and returns the body of the response.
+#[track_caller]
+pub(crate) fn call(socket: &Path, method: &str, target: &str, body: &str) -> Value {
+    let response = Client::new(socket).and_then(|mut client| client.send(method, target, body));
+    let (status, body) = response.expect("the agent responds");
+    assert_eq!(status, 200, "{method} {target}: {body}");
+    body
 }
 
 /// Formats an HTTP request.

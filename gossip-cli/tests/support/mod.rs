@@ -1,10 +1,13 @@
-//! Runs the real binary: agents as processes, and commands against them. Tests wait for events, not for fixed times.
+//! Runs the real binary: agents as processes, and commands against them.
+//!
+//! Tests wait for conditions, not for fixed times.
 
 pub(crate) mod client;
 mod http;
 pub(crate) mod relay;
 pub(crate) mod schema;
 
+use std::fmt::Debug;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
@@ -13,27 +16,42 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
 use gossip_conformance::child::child_command;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// Time limit for anything in a test: far more than is needed, even on a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+use client::Client;
 
-/// Repeats `attempt` until it succeeds, for changes without an event. After [`PATIENCE`] it returns the last error.
+/// Time limit for each wait, which only serves to catch a hang. A child that a test expects to be killed must sleep for
+/// longer than this.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+
+/// Timeouts that an agent does not miss even if it is starved of CPU time.
+const GENEROUS_TIMEOUTS: &str = r#"
+[membership]
+join_timeout = "60s"
+leave_timeout = "30s"
+suspicion.patience = "60s"
+
+[direct]
+timeout = "30s"
+"#;
+
+/// Repeats `attempt` until it succeeds. After [`PATIENCE`] it returns the last error.
 ///
-/// The pause between attempts grows, to leave the processor to the agents and to other tests.
+/// The pause grows, and is longer after a slow attempt, so that polling does not starve the agents.
 pub(crate) fn poll_until<T, E>(mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
-    const LONGEST_PAUSE: Duration = Duration::from_millis(160);
+    const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 
     let deadline = Instant::now() + PATIENCE;
-    let mut pause = Duration::from_millis(10);
+    let mut pause = Duration::from_millis(5);
     loop {
+        let began = Instant::now();
         let outcome = attempt();
         if outcome.is_ok() || Instant::now() >= deadline {
             return outcome;
         }
-        std::thread::sleep(pause);
-        pause = LONGEST_PAUSE.min(2 * pause);
+        std::thread::sleep(pause + LONGEST_PAUSE.min(4 * began.elapsed()));
+        pause = LONGEST_PAUSE.min(pause * 3 / 2);
     }
 }
 
@@ -42,6 +60,22 @@ pub(crate) fn poll_until<T, E>(mut attempt: impl FnMut() -> Result<T, E>) -> Res
 pub(crate) fn until(what: &str, mut is_true: impl FnMut() -> bool) {
     let outcome = poll_until(|| is_true().then_some(()).ok_or(()));
     assert!(outcome.is_ok(), "{what} did not come true");
+}
+
+/// Tests a timeout that has to expire, but only after some other work is done. `attempt` gets the timeout as an argument
+/// for `gossip`, and returns an error if it was too short for this machine. It is then repeated with twice the time.
+#[track_caller]
+pub(crate) fn with_growing_timeout<T, E: Debug>(first_ms: u64, mut attempt: impl FnMut(&str) -> Result<T, E>) -> T {
+    // Several commands reject a longer timeout.
+    const LONGEST_MS: u64 = 60_000;
+    let mut timeout_ms = first_ms;
+    loop {
+        match attempt(&format!("{timeout_ms}ms")) {
+            Ok(value) => return value,
+            Err(error) => assert!(2 * timeout_ms <= LONGEST_MS, "with a timeout of {timeout_ms} ms: {error:?}"),
+        }
+        timeout_ms *= 2;
+    }
 }
 
 /// Returns a number from an environment variable, which selects the long form of a test.
@@ -137,17 +171,30 @@ pub(crate) struct Site {
 }
 
 impl Site {
+    /// Returns a site whose agents never mistake a slow member for a failed one.
     pub(crate) fn new() -> Self {
+        let site = Self::with_failure_detection();
+        site.configure("");
+        site
+    }
+
+    /// Returns a site with the short timeouts of the preset `local`, for tests that wait for a failure to be detected.
+    pub(crate) fn with_failure_detection() -> Self {
         let site = Self::unlabelled();
         Self { label: site.folder.path().file_name().map(|name| name.display().to_string()), ..site }
     }
 
-    /// Returns a site whose agents start without `--cluster`.
+    /// Returns a site whose agents start without `--cluster`, and detect failures.
     pub(crate) fn unlabelled() -> Self {
         gossip_conformance::machine::allow_open_files();
         let folder = tempfile::tempdir().expect("a temporary folder");
         std::fs::write(folder.path().join("gossip.toml"), "preset = \"local\"\n").expect("the folder is writable");
         Self { folder, label: None }
+    }
+
+    /// Writes the configuration file: the preset `local`, these settings, and [`GENEROUS_TIMEOUTS`].
+    pub(crate) fn configure(&self, settings: &str) -> String {
+        self.file("gossip.toml", format!("preset = \"local\"\n{settings}{GENEROUS_TIMEOUTS}"))
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -268,9 +315,40 @@ impl Agent {
         self.run(&[&["--json"], args].concat()).ok().json()
     }
 
+    /// Sends a request to the agent's socket, which must succeed. This is much cheaper than starting a command.
+    #[track_caller]
+    pub(crate) fn call(&self, method: &str, target: &str, body: &Value) -> Value {
+        client::call(self.socket.as_ref(), method, target, &body.to_string())
+    }
+
+    /// Like [`Self::call`], for a GET request.
+    #[track_caller]
+    pub(crate) fn get(&self, target: &str) -> Value {
+        client::call(self.socket.as_ref(), "GET", target, "")
+    }
+
+    /// Returns what `gossip info --json` prints.
+    #[track_caller]
+    pub(crate) fn info(&self) -> Value {
+        self.get("/v1/info")
+    }
+
+    /// Writes a shared key through the socket.
+    #[track_caller]
+    pub(crate) fn set(&self, key: &str, value: &str) {
+        self.call("PUT", "/v1/key", &json!({ "key": key, "value": value }));
+    }
+
+    /// Returns the body of a GET request's response, unless the agent rejects the request.
+    pub(crate) fn try_get(&self, target: &str) -> Option<Value> {
+        let response = Client::new(self.socket.as_ref()).and_then(|mut client| client.send("GET", target, ""));
+        let (status, body) = response.expect("the agent responds");
+        (status == 200).then_some(body)
+    }
+
     /// Returns the row of a member in this agent's table, whatever its status.
     pub(crate) fn sees(&self, name: &str) -> Option<Value> {
-        let answer = self.ask(&["members", "--all", "--name", name]);
+        let answer = self.get(&format!("/v1/members?all=true&name={name}"));
         answer["members"].as_array().and_then(|members| members.first().cloned())
     }
 
@@ -289,22 +367,7 @@ impl Agent {
         TextLines::new(command(&[&["--socket", &self.socket], args].concat()))
     }
 
-    /// Waits until `question` returns an answer. Asks again after every event of this agent.
-    #[track_caller]
-    pub(crate) fn wait<T>(&self, what: &str, mut question: impl FnMut(&Self) -> Option<T>) -> T {
-        let deadline = Instant::now() + PATIENCE;
-        let events = self.stream(&["events"]);
-        loop {
-            // The first line says that the stream has begun, so no event after the first question is missed.
-            let happened = events.next_before(deadline);
-            if let Some(answer) = question(self) {
-                return answer;
-            }
-            assert!(happened.is_some(), "{}: {what} did not come true; log:\n{}", self.name, self.log());
-        }
-    }
-
-    /// Waits until `question` returns an answer, for changes without an event.
+    /// Waits until `question` returns an answer, by [`poll_until`].
     #[track_caller]
     pub(crate) fn poll<T>(&self, what: &str, mut question: impl FnMut(&Self) -> Option<T>) -> T {
         match poll_until(|| question(self).ok_or(())) {
@@ -316,9 +379,9 @@ impl Agent {
     /// Waits until this agent sees all of these members alive.
     #[track_caller]
     pub(crate) fn wait_for_alive(&self, names: &[&str]) {
-        self.wait(&format!("{names:?} alive"), |agent| {
-            names.iter().all(|name| agent.status_of(name).as_deref() == Some("alive")).then_some(())
-        });
+        for name in names {
+            self.poll(&format!("{name} alive"), |agent| agent.status_of(name).filter(|status| status == "alive"));
+        }
     }
 
     pub(crate) fn pid(&self) -> rustix::process::Pid {
