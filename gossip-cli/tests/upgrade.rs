@@ -7,21 +7,27 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::sized;
 use crate::support::{Agent, Site};
 use serde_json::{Value, json};
 
-/// Returns the file of this name from each release that has it.
+/// Returns the file of this name from each release that has it, oldest first.
 pub(crate) fn released(name: &str) -> Vec<PathBuf> {
     let versions = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/upgrade")).unwrap();
-    let files: Vec<_> =
+    let mut files: Vec<_> =
         versions.map(|version| version.unwrap().path().join(name)).filter(|file| file.exists()).collect();
     assert!(!files.is_empty(), "no release has {name}");
+    // The length puts 0.1.10 after 0.1.9.
+    files.sort_by_key(|file| (file.as_os_str().len(), file.clone()));
     files
 }
 
 /// Unpacks the folder of this name from each release, and returns it with the answers of its last agent.
+/// The small size covers only the oldest and the newest release that have the folder.
 pub(crate) fn unpacked(name: &str) -> impl Iterator<Item = (Site, Value)> {
-    released(&format!("{name}.tar.gz")).into_iter().map(move |archive| {
+    let archives = released(&format!("{name}.tar.gz"));
+    let step = sized(archives.len() - 1, 1).max(1);
+    archives.into_iter().step_by(step).map(move |archive| {
         println!("{}", archive.display());
         let site = Site::unlabelled();
         let mut tar = Command::new("tar");
@@ -238,6 +244,80 @@ fn a_released_idempotency_key_starts_no_second_task() {
         for (key, needs) in [("plain", &[][..]), ("tagged", &["--tag", "host=a"])] {
             let submit = ["submit", "--can", "pay", "--text", "", "--once", "--wait", "--idempotency-key", key];
             agent.run(&[&submit, needs].concat()).refused(1, &["same idempotency key", before[key].as_str().unwrap()]);
+        }
+    }
+}
+
+fn administered() -> impl Iterator<Item = (Site, Value)> {
+    unpacked("admin-killed").chain(unpacked("admin-stopped"))
+}
+
+fn start_invited(site: &Site, name: &str, invite: &str, more: &[&str]) -> Agent {
+    site.start(name, &[&["--invite-file", &site.arg(&format!("access/{invite}"))], more].concat())
+}
+
+/// Starts the founder twice, so that the data also passes through the files that this version writes.
+fn reopen_founder(site: &Site) -> Agent {
+    let start = || start_invited(site, "a", "founding", &["--data-dir", &site.arg("data")]);
+    stop(start());
+    start()
+}
+
+#[test]
+fn a_released_access_list_works_with_its_admin_key_and_invites() {
+    for (site, before) in administered() {
+        let a = reopen_founder(&site);
+        let key = |agent: &Agent| agent.ask(&["keyring"])["lines"][0]["key"].take();
+        // A revocation has replaced the key of the founding invite, so only the file `access` has this one.
+        let saved_key = &before["keyring"]["lines"][0]["key"];
+        assert_eq!(key(&a), *saved_key);
+        let access = a.ask(&["invites"]);
+        assert!(has_all(&access["invites"], &before["access"]["invites"]), "{access}, before: {}", before["access"]);
+
+        let members = ["founding", "issued"].map(|invite| start_invited(&site, invite, invite, &["--join", a.addr()]));
+        for member in &members {
+            member.poll("a key of a", |member| (member.run(&["get", "synced"]).stdout == "v\n").then_some(()));
+        }
+        let refused = site.agent_that_fails("c", &["--invite-file", &site.arg("access/revoked"), "--join", a.addr()]);
+        assert!(refused.code == 2 && refused.stderr.contains("closed"), "{refused:?}");
+
+        // An agent refuses changes of access while it is joining.
+        let rotate = ["rotate", "--admin", &site.arg("access/admin.key")];
+        a.poll("the rotation", |a| (a.run(&rotate).code == 0).then_some(()));
+        assert_ne!(key(&a), *saved_key);
+    }
+}
+
+#[test]
+fn a_released_folder_keeps_its_first_generation() {
+    for (site, before) in administered() {
+        let (folder, _) = gossip_store::DataDir::open(&site.path("data"), Some("a"), String::new, 0).unwrap();
+        assert_eq!(before["created"], folder.first_generation());
+    }
+}
+
+#[test]
+fn a_released_folder_keeps_the_receipts_of_tasks_whose_results_were_dropped() {
+    for (site, before) in administered() {
+        let a = reopen_founder(&site);
+        let receipts = |list: &Value| {
+            let tasks = lasting(list);
+            let receipts = tasks.as_array().unwrap().iter().filter(|task| task["result_gone"] == true);
+            receipts.cloned().collect::<Value>()
+        };
+        let (now, before) = (receipts(&a.ask(&["tasks", "--all"])), receipts(&before));
+        assert!(before[0].is_object() && has_all(&now, &before), "{now}, before: {before}");
+    }
+}
+
+/// The cart expired at `a`, but `b` had renewed it. Without its doubt, `a` would treat "apples" as removed.
+#[test]
+fn a_released_folder_accepts_a_write_again_that_it_doubted() {
+    for (site, _) in administered() {
+        let a = reopen_founder(&site);
+        let b = start_invited(&site, "b", "issued", &["--data-dir", &site.arg("peer"), "--join", a.addr()]);
+        for agent in [&a, &b] {
+            agent.poll("both items", |agent| (agent.run(&["get", "cart"]).stdout == "apples\nmilk\n").then_some(()));
         }
     }
 }
