@@ -50,7 +50,7 @@ fn a_member_among_77_000_takes_50_mb_and_at_most_twice_the_time_and_bytes_of_one
     println!("heap: {peak} bytes at the peak, {} requested now; all names after {names} s", heap.bytes_current);
     let costs = [false, true].map(|churn| minute([&mut small, &mut large], churn));
     println!("a minute among 256 and {SIZE}: idle {:?}; with a new record each second {:?}", costs[0], costs[1]);
-    // Measured: 48.4 MB; goal: 32. The tasks keep the tags of each member, and the time at which it was met.
+    // Measured: 48.4 MB. The tasks keep the tags of each member, and the time at which it was met.
     assert!(peak <= 50_000_000 && names <= 180);
     assert_eq!(large.member.node.members().live(), SIZE);
     assert!(large.member.services.problems(&large.member.node, large.now).is_empty());

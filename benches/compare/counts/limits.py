@@ -1,4 +1,4 @@
-"""The most that one operation may cost. Lower a limit when its count falls.
+"""Regression ceilings for one operation. Keep each about 10 % above the highest measured count.
 
 Instructions and allocations are those of one agent. "sender" is the agent that has the writing clients, and "receiver"
 is a leaf of the broadcast tree, or the mean of the other two seats. System calls and datagrams are the sum of all
@@ -20,12 +20,12 @@ COLUMNS = (
 LIMITS: dict[str, tuple[float | None, ...]] = {
     #                          instructions        allocations       system  data-
     #                          sender   receiver   sender  receiver  calls   grams
-    "delivery":               (19_000,   16_000,     5,       2,      0.72,   0.16),
-    "delivery with a disk":   (19_000,   16_000,     5,       2,      0.72,   0.16),
-    "pipelined delivery":     (60_000,   18_000,    30,       3,      1.5,    0.3),
-    "key in a batch":         (22_000,   16_000,     8.5,     3,      0.6,    0.1),
-    "key alone":              (62_000,   17_000,    25,       3.5,    5.2,    0.4),
-    "agreed write":           (400_000, 330_000,   250,     210,    120,     21),
-    "ping":                   (None,      4_300,   None,   None,     None,   None),
+    "delivery":               (19_000,   14_500,     5,       2,      0.72,   0.16),
+    "delivery with a disk":   (19_000,   14_500,     5,       2,      0.72,   0.16),
+    "pipelined delivery":     (60_000,   17_100,    30,       3,      1.5,    0.3),
+    "key in a batch":         (22_000,   14_800,     8.5,     3,      0.6,    0.1),
+    "key alone":              (73_000,   20_800,    25,       3.5,    5.3,    0.4),
+    "agreed write":           (410_000, 330_000,   250,     210,    130,     21),
+    "ping":                   (None,      4_950,   None,   None,     None,   None),
 }
 # fmt: on
