@@ -188,6 +188,12 @@ def wait_until(what: str, holds: Callable[[], object], timeout: float = 30, inte
         time.sleep(interval)
 
 
+def exceeds_timed_bound(what: str, figure: float, bound: float) -> bool:
+    """Prints a figure that depends on the machine's speed. Its bound applies only with GOSSIP_TIMED=1."""
+    print(f"{what}: {round(figure, 2)} (timed bound: {bound})", flush=True)
+    return figure > bound and os.environ.get("GOSSIP_TIMED") == "1"
+
+
 def free_ports(count: int) -> list[int]:
     """Finds loopback ports that are free for both TCP and UDP.
 

@@ -14,5 +14,6 @@ Further checks have their own --help: nemesis.rollouts, nemesis.backlog, nemesis
 nemesis.hosts, nemesis.expel and nemesis.attrition.
 
 It needs Linux, Python 3.11, root, `ip` and `nft`. All traffic stays in network namespaces that it creates and deletes.
+Latencies are always printed, but their bounds apply only with GOSSIP_TIMED=1.
 Exit codes: 0 if all promises held, 1 after a violation or a run that broke off, 3 if it is skipped.
 """

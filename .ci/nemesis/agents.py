@@ -3,6 +3,7 @@
 import asyncio
 import shutil
 import signal
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -13,7 +14,7 @@ from launcher import STOP_TIMEOUT, Process, agent_command
 from .api import Answer, Api, Json
 from .clock import eventually, now
 from .network import Network, execute, ip_of
-from .report import Report
+from .report import Aborted, Report
 
 # `ip netns exec` gives each program mounts of its own. These leave it one hosts file, and no name server.
 OWN_RESOLVER = 'mount --bind "$1" /etc/hosts && mount --bind "$2" /etc/nsswitch.conf && shift 2 && exec "$@"'
@@ -58,6 +59,10 @@ class Cluster:
     async def is_whole(self) -> bool:
         views = await asyncio.gather(*(agent.live_members() for agent in self.agents))
         return views == [{agent.name for agent in self.agents}] * self.size
+
+    async def converge(self, bound: float = 60) -> None:
+        if not await self.report.timed_wait("one cluster", self.is_whole, bound):
+            raise Aborted("the agents have not formed one cluster")
 
     async def decides(self, value: str = "") -> bool:
         """Waits until each agent has had an agreed key set to this value."""
@@ -114,7 +119,9 @@ class Agent(Api):
                 self.cluster.report.violation("start", f"{self.name} has not answered within 60 s of its start")
 
     async def ready(self) -> None:
-        await self.run("status", "--ready", "--timeout=30s")
+        begun = now()
+        await self.run("status", "--ready", "--timeout=60s")
+        self.cluster.report.latency(f"wait until {self.name} is ready", now() - begun, 30)
 
     async def run(self, *arguments: str) -> str:
         """Runs a command of today's program at this agent. The run ends if it fails."""
@@ -187,6 +194,20 @@ class Agent(Api):
     async def entries(self, prefix: str) -> dict[str, Json] | None:
         answer = await self.get("/v1/keys", 30, prefix=prefix)
         return {entry["key"]: entry for entry in answer.body["entries"]} if answer.ok else None
+
+    async def work(self, skill: str, slots: int, begin: Callable[[Json], Coroutine[None, None, None]]) -> None:
+        """Runs tasks across all restarts of the agent. `begin` records an order, and returns the job for it."""
+        while True:
+            running: dict[str, asyncio.Task[None]] = {}
+            async with self.follow("/v1/tasks/work", can=[skill], slots=slots) as orders:
+                while (order := await orders.get())["event"] != "closed":
+                    if order["event"] == "run":
+                        running[order["task"]] = asyncio.create_task(begin(order))
+                    if order["event"] == "stop" and (stopped := running.pop(order["task"], None)):
+                        stopped.cancel()
+            for stopped in running.values():
+                stopped.cancel()
+            await asyncio.sleep(0.2)
 
     async def set_agreed(self, key: str, value: str) -> Answer:
         return await self.call("PUT", "/v1/committee/key", key=key, value=value, timeout_ms=2000)

@@ -1,7 +1,7 @@
 """Kills seven agents with `--committee 3` for good, one after the other, and starts a new member for each.
 
 Seats die first, and nobody steps in. No running member may lose a lock, and agreed keys stay and are linearizable.
-The committee may pause for 2 s at most, and has to be whole again before the next kill.
+The committee must be whole again before the next kill. With GOSSIP_TIMED=1, it may pause for 2 s at most.
 """
 
 import asyncio
@@ -13,7 +13,6 @@ from .clock import eventually, now
 from .continuity import Decisions, KeptLocks
 from .harness import conduct, new_folder, new_parser
 from .report import Aborted
-from .workload import Workload
 
 AGENTS = 7
 SEATS = 3
@@ -60,7 +59,7 @@ class Attrition:
                 await self.replace_next()
 
             for workload in workloads:
-                await self.judge(workload)
+                await workload.conclude()
             for job in jobs:
                 job.cancel()
 
@@ -88,14 +87,6 @@ class Attrition:
         if had_seat:
             self.report.recoveries["all seats"].append(now() - killed_at)
         await asyncio.sleep(killed_at + self.interval - now())
-
-    async def judge(self, workload: Workload) -> None:
-        problems = await workload.settle()
-        await workload.judge()
-        if not self.report.counts[f"{workload.name}.answered"]:
-            problems.append("no operation was answered in the whole run")
-        for problem in problems:
-            self.report.violation(workload.name, problem)
 
 
 def main() -> int:

@@ -8,10 +8,8 @@ import asyncio
 import sys
 
 from .agents import Agent, Cluster
-from .clock import eventually
 from .harness import conduct, new_folder, new_parser
 from .jobs import CANCELLED, ENDLESS, Jobs, Kind
-from .report import Aborted
 
 # The tasks that are submitted before each stop, with their numbers.
 BATCH = {
@@ -68,8 +66,7 @@ class Backlog:
     async def start_all(self) -> None:
         await self.cluster.start()
         await asyncio.gather(*(agent.ready() for agent in self.cluster.agents))
-        if not await eventually(self.cluster.is_whole, 60):
-            raise Aborted("the agents have not formed one cluster within 60 s")
+        await self.cluster.converge()
 
     async def submit(self, batch: dict[Kind, int]) -> None:
         kinds = [kind for kind, count in batch.items() for _ in range(count)]

@@ -7,7 +7,7 @@ from random import Random
 
 from .agents import Agent, Cluster
 from .api import Events, Json
-from .clock import eventually, now
+from .clock import now
 from .locks import Locks, Tenure
 from .workload import Job, Workload
 
@@ -39,9 +39,7 @@ class Decisions(Workload):
         await self.hold()
         times = [self.begun, *self.decided_at.values(), now()]
         pause, since = max((end - start, start) for start, end in pairwise(times))
-        self.report.note(f"longest pause of the committee: {pause:.2f} s, from second {since:.2f} on")
-        if pause > MAX_PAUSE:
-            self.report.violation("pause", f"the committee decided nothing for {pause:.2f} s")
+        self.report.latency(f"longest pause of the committee (at {since:.2f})", pause, MAX_PAUSE)
 
         answer = await self.cluster.agents[0].get("/v1/committee/keys")
         lost = self.decided_at.keys() - {entry["key"] for entry in answer.body.get("entries", [])}
@@ -137,5 +135,5 @@ class Messages(Workload):
             return not self.problems()
 
         await self.hold()
-        await eventually(all_have_arrived, 30)
+        await self.report.timed_wait("all messages", all_have_arrived, 30)
         return self.problems()

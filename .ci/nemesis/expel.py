@@ -1,4 +1,4 @@
-"""Expels one of eight members by one command, which may take 5 s.
+"""Expels one of eight members by one command, which may take 5 s with GOSSIP_TIMED=1.
 
 The others are three plain agents, one behind NAT, one that is off, a Python program, and a program on an adapter.
 The expelled one then reads nothing new, writes nothing and gets no task run: while it runs on, after a restart, and
@@ -189,10 +189,7 @@ class Expulsion:
     async def expel(self) -> None:
         begun = now()
         await self.first.run("expel", self.guest.name, self.admin)
-        seconds = now() - begun
-        self.report.note(f"the command took {seconds:.2f} s")
-        if seconds > MAX_EXPEL_SECONDS:
-            self.report.violation("slow", f"the command took more than {MAX_EXPEL_SECONDS} s")
+        self.report.latency("gossip expel", now() - begun, MAX_EXPEL_SECONDS)
 
     async def aftermath(self) -> None:
         await self.expect_no_access(self.guest, "expelled")

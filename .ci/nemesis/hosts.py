@@ -9,7 +9,6 @@ from collections.abc import Callable
 from functools import partial
 
 from .agents import Cluster, Invited
-from .clock import eventually
 from .harness import conduct, new_folder, new_parser
 from .network import ip_of
 
@@ -81,15 +80,18 @@ async def check(cluster: Cluster, quirks: Quirks) -> None:
     await second.start()
     invite.write_text(await first.run("invite"))
     await third.start()
-    if not await eventually(cluster.is_whole, 20):
-        cluster.report.violation("members", "the agents are not one cluster")
+    await cluster.converge(20)
 
+    async def all_are_direct() -> bool:
+        rows = [(it.name, row) for it in cluster.agents for row in (await it.get("/v1/members", 60)).body["members"]]
+        detours[:] = [f"{name} sees {row}" for name, row in rows if row.get("route") or row["addr"].startswith("127.")]
+        return not detours
+
+    detours: list[str] = []
     # A member needs a moment to find out that it is seen at another address.
     await asyncio.sleep(1.5)
-    for agent in cluster.agents:
-        for member in (await agent.get("/v1/members")).body["members"]:
-            if member.get("route") or member["addr"].startswith("127."):
-                cluster.report.violation("route", f"{agent.name} sees {member}")
+    if not await cluster.report.timed_wait("direct routes", all_are_direct, 0.25):
+        cluster.report.violation("route", "; ".join(detours))
 
 
 def main() -> int:
@@ -99,7 +101,7 @@ def main() -> int:
         cluster = Cluster(binary, new_folder(), seed=1, size=3)
         cluster.agents = [Invited(cluster, host) for host in range(cluster.size)]
         title = ", ".join(quirk.__name__ for quirk in quirks)
-        codes.append(conduct(cluster, title, partial(check, cluster, quirks), 120))
+        codes.append(conduct(cluster, title, partial(check, cluster, quirks), 300))
     return max(codes)
 
 

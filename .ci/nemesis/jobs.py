@@ -6,8 +6,10 @@ from dataclasses import dataclass, field
 from math import inf
 
 from .agents import Agent, Cluster
+from .api import Json
 from .clock import eventually, now
 from .report import Aborted
+from .workload import Job
 
 SKILL = "job"
 SLOTS = 4
@@ -110,21 +112,13 @@ class Jobs:
         task.cancelled_at = now()
 
     async def work(self, agent: Agent, has_network: bool = True) -> None:
-        """Runs the tasks of an agent through all of its restarts."""
-        while True:
-            running: dict[str, asyncio.Task[None]] = {}
-            async with agent.follow("/v1/tasks/work", can=[SKILL], slots=SLOTS) as orders:
-                while (order := await orders.get())["event"] != "closed":
-                    if order["event"] == "run":
-                        task = self.tasks[int(order["data"])]
-                        task.id = order["task"]
-                        task.runs.append(Run(agent.name, round(order["at"], 3), is_interrupted=has_network))
-                        running[task.id] = asyncio.create_task(self.finish(agent, task, task.runs[-1], has_network))
-                    if order["event"] == "stop" and (stopped := running.pop(order["task"], None)):
-                        stopped.cancel()
-            for stopped in running.values():
-                stopped.cancel()
-            await asyncio.sleep(0.2)
+        def begin(order: Json) -> Job:
+            task = self.tasks[int(order["data"])]
+            task.id = order["task"]
+            task.runs.append(Run(agent.name, round(order["at"], 3), is_interrupted=has_network))
+            return self.finish(agent, task, task.runs[-1], has_network)
+
+        await agent.work(SKILL, SLOTS, begin)
 
     async def finish(self, agent: Agent, task: History, run: Run, has_network: bool) -> None:
         if not has_network:

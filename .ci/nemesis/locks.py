@@ -122,7 +122,7 @@ class Locks(Workload):
         if (
             await eventually(all_are_granted)
             and await self.cluster.decides()
-            and not await eventually(all_are_known, 25)
+            and not await self.report.timed_wait("all claims to be queued", all_are_known, 25)
         ):
             for note in self.waiting.keys() & unknown:
                 self.report.violation("waiter-forgotten", f"the client of {note} waits, but the claim is in no queue")

@@ -15,7 +15,7 @@ def execute(*command: str, script: Iterable[str] = ()) -> str:
     """Runs a program with these lines as its input, and returns its output."""
     lines = "".join(f"{line}\n" for line in script)
     try:
-        return subprocess.run(command, input=lines, capture_output=True, text=True, timeout=60, check=True).stdout
+        return subprocess.run(command, input=lines, capture_output=True, text=True, timeout=90, check=True).stdout
     except subprocess.CalledProcessError as error:
         raise Aborted(f"`{' '.join(command)}` failed: {error.stderr.strip()}") from error
     except (OSError, subprocess.TimeoutExpired) as error:
@@ -31,12 +31,12 @@ class Network:
         self.router = f"nemesis{os.getpid()}"
         self._namespaces: list[str] = []
 
-    def namespace_of(self, host: int) -> str:
-        return f"{self.router}.{host}"
+    def namespace_of(self, host: int | None) -> str:
+        return self.router if host is None else f"{self.router}.{host}"
 
     def build(self, hosts: int) -> None:
         self._add(self.router)
-        self._at_router("tee", "/proc/sys/net/ipv4/ip_forward", script=["1"])
+        self.at(None, "tee", "/proc/sys/net/ipv4/ip_forward", script=["1"])
         for host in range(hosts):
             namespace, port, gateway = self.namespace_of(host), f"port{host}", f"10.61.{host}.1"
             self._add(namespace)
@@ -58,12 +58,11 @@ class Network:
 
     def configure(self, host: int | None, *lines: str) -> None:
         """Runs commands of `ip` at a host, or at the router."""
-        execute("ip", "-netns", self.router if host is None else self.namespace_of(host), "-batch", "-", script=lines)
+        execute("ip", "-netns", self.namespace_of(host), "-batch", "-", script=lines)
 
     def at(self, host: int | None, *command: str, script: Iterable[str] = ()) -> str:
         """Runs a program at a host, or at the router."""
-        namespace = self.router if host is None else self.namespace_of(host)
-        return execute("ip", "netns", "exec", namespace, *command, script=script)
+        return execute("ip", "netns", "exec", self.namespace_of(host), *command, script=script)
 
     def remove(self) -> None:
         while self._namespaces:
@@ -79,7 +78,7 @@ class Network:
     def put_behind_nat(self, host: int) -> None:
         """Gives the host's packets the router's address and random ports, and lets only answers reach the host."""
         rule = f"ip saddr {ip_of(host)} snat to 10.61.{host}.1 random"
-        self._at_router("nft", f"table ip nat {{ chain out {{ type nat hook postrouting priority 100; {rule}; }}; }}")
+        self.at(None, "nft", f"table ip nat {{ chain out {{ type nat hook postrouting priority 100; {rule}; }}; }}")
         self._set_rules(f"hidden{host}", [f"ip daddr {ip_of(host)} ct state != {{ established, related }} drop"])
 
     def start_counting(self, host: int) -> None:
@@ -89,14 +88,11 @@ class Network:
 
     def packets_counted(self) -> int:
         """The number of packets to the host since `start_counting`."""
-        return sum(map(int, re.findall(r"packets (\d+)", self._at_router("nft", "list", "table", "ip", "counted"))))
+        return sum(map(int, re.findall(r"packets (\d+)", self.at(None, "nft", "list", "table", "ip", "counted"))))
 
     def _add(self, namespace: str) -> None:
         execute("ip", "netns", "add", namespace)
         self._namespaces.append(namespace)
-
-    def _at_router(self, *command: str, script: Iterable[str] = ()) -> str:
-        return self.at(None, *command, script=script)
 
     def _set_rules(self, table: str, rules: list[str]) -> None:
         script = [
@@ -105,4 +101,4 @@ class Network:
             f"flush chain ip {table} passing",
             *(f"add rule ip {table} passing {rule}" for rule in rules),
         ]
-        self._at_router("nft", "-f", "-", script=script)
+        self.at(None, "nft", "-f", "-", script=script)

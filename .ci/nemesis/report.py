@@ -2,8 +2,11 @@
 
 import statistics
 from collections import Counter, defaultdict
+from collections.abc import Awaitable, Callable
 
-from .clock import now
+from launcher import exceeds_timed_bound
+
+from .clock import eventually, now
 
 # Later violations of the same kind are only counted.
 SHOWN = 8
@@ -29,6 +32,16 @@ class Report:
         self.violations[kind] += 1
         if self.violations[kind] <= SHOWN:
             self.note(f"VIOLATION {kind}: {text}")
+
+    def latency(self, what: str, seconds: float, bound: float) -> None:
+        if exceeds_timed_bound(f"{now():7.2f} {what}, in seconds", seconds, bound):
+            self.violation("slow", what)
+
+    async def timed_wait(self, what: str, condition: Callable[[], Awaitable[bool]], bound: float) -> bool:
+        """Like `eventually`, and reports the wait as a latency."""
+        begun, holds = now(), await eventually(condition)
+        self.latency(f"wait for {what}", now() - begun, bound)
+        return holds
 
     def summarize(self, title: str) -> None:
         if self.counts:

@@ -33,9 +33,7 @@ class Run:
             while (works := await self.round()) and now() < deadline:
                 pass
             for workload in self.workloads:
-                await workload.judge()
-                if not self.report.counts[f"{workload.name}.answered"]:
-                    self.report.violation(workload.name, "no operation was answered in the whole run")
+                await workload.conclude(is_settled=True)
             for job in jobs:
                 job.cancel()
             if security and key_changes and works:
@@ -48,8 +46,7 @@ class Run:
     async def assemble(self) -> None:
         agents = self.cluster.agents
         await self.cluster.start()
-        if not await eventually(self.cluster.is_whole, 60):
-            raise Aborted("the agents have not formed one cluster within 60 s")
+        await self.cluster.converge()
         if self.has_committee and not (answer := await agents[0].set_committee(agents[:5], 30)).ok:
             raise Aborted(f"the committee was not founded: {answer}")
 
@@ -84,8 +81,8 @@ class Run:
             return None
         seconds = now() - healed
         self.report.recoveries[part].append(seconds)
-        if part.startswith("committee") and seconds > DECISION_BOUND:
-            self.report.violation(f"slow-{part}", f"it took {seconds:.1f} s from healing, not {DECISION_BOUND:.0f} s")
+        if part.startswith("committee"):
+            self.report.latency(f"recovery of {part}", seconds, DECISION_BOUND)
         return seconds
 
     async def unless(self, recovers: Awaitable[bool], evidence: str) -> list[str]:

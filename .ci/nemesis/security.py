@@ -93,7 +93,7 @@ class Security:
         # This shows that the keys were the only obstacle above.
         self.equip(outsider, self.key)
         await outsider.start()
-        if not await eventually(has_joined, 30):
+        if not await self.report.timed_wait("admission", has_joined, 30):
             self.report.violation("admission", "an agent with the cluster's key and a key pair stays out")
         await outsider.stop()
 
@@ -101,7 +101,7 @@ class Security:
         denied, *others = self.random.sample(self.cluster.agents, self.cluster.size)
         for agent in others:
             agent.file("members").write_text(f"deny {denied.owner}\n")
-            await self.reload(agent)
+            await agent.run("reload")
         await asyncio.sleep(2)
         await self.expect_out(denied, "a denied member", may_get_packets=True)
         for agent in (denied, others[0]):

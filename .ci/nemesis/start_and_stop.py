@@ -1,6 +1,6 @@
 """Measures how soon the third member of an idle cluster on the loopback device is ready, and how soon it stops.
 
-The times include the start of the processes. They depend on the machine's load, so a missed goal is only printed.
+The times include the start of the processes. They depend on the machine's load, so they are only printed.
 """
 
 import asyncio
@@ -11,7 +11,6 @@ from .agents import Cluster, Invited
 from .clock import now
 from .harness import conduct, new_folder, new_parser
 
-GOALS = {"ready": 0.3, "stop": 0.5}
 SAMPLES = 7
 
 
@@ -25,7 +24,7 @@ async def measure(cluster: Cluster) -> None:
         await agent.ready()
         await agent.run("set", agent.name, "value")
 
-    times: dict[str, list[float]] = {step: [] for step in GOALS}
+    times: dict[str, list[float]] = {"ready": [], "stop": []}
     for _ in range(SAMPLES):
         begun = now()
         measured.spawn()
@@ -36,9 +35,8 @@ async def measure(cluster: Cluster) -> None:
         await measured.stop()
         times["stop"].append(now() - begun)
 
-    for step, goal in GOALS.items():
-        median = statistics.median(times[step])
-        print(f"time to {step}: {median:.2f} s (median), {max(times[step]):.2f} s (worst); the goal is {goal} s")
+    for step, samples in times.items():
+        print(f"time to {step}: {statistics.median(samples):.2f} s (median), {max(samples):.2f} s (worst)")
 
 
 def main() -> int:

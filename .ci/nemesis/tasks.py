@@ -64,18 +64,7 @@ class Tasks(Workload):
 
     async def work(self, agent: Agent) -> None:
         random = self.cluster.random(f"worker {agent.name}")
-        while True:
-            running: dict[str, asyncio.Task[None]] = {}
-            async with agent.follow("/v1/tasks/work", can=["sum"], slots=3) as events:
-                while (event := await events.get())["event"] != "closed":
-                    if event["event"] == "run":
-                        job = self.finish(agent, event, self.begin(agent, event), random.uniform(0.05, 1.5))
-                        running[event["task"]] = asyncio.create_task(job)
-                    if event["event"] == "stop" and (stopped := running.pop(event["task"], None)):
-                        stopped.cancel()
-            for stopped in running.values():
-                stopped.cancel()
-            await asyncio.sleep(0.3)
+        await agent.work("sum", 3, lambda it: self.finish(agent, it, self.begin(agent, it), random.uniform(0.05, 1.5)))
 
     def begin(self, agent: Agent, order: Json) -> str:
         runs = self.runs[order["data"]]

@@ -36,6 +36,15 @@ class Workload(ABC):
     async def judge(self) -> None:
         """Checks the history of the whole run."""
 
+    async def conclude(self, is_settled: bool = False) -> None:
+        """Runs the final checks, and reports their violations."""
+        problems = [] if is_settled else await self.settle()
+        await self.judge()
+        if not self.report.counts[f"{self.name}.answered"]:
+            problems.append("no operation was answered in the whole run")
+        for problem in problems:
+            self.report.violation(self.name, problem)
+
     def clients(self, per_agent: int, pause: float, operate: Callable[[Agent, Random], Awaitable[None]]) -> list[Job]:
         """Clients that repeat an operation, with this mean pause in seconds."""
 

@@ -58,7 +58,7 @@ class Topology(Network):
         """Gives a host, or the router, the device `wan`. Returns its file descriptor."""
         tun = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
         fcntl.ioctl(tun, TUNSETIFF, struct.pack("16sH22x", b"wan", IFF_TUN | IFF_NO_PI))
-        execute("ip", "link", "set", "dev", "wan", "netns", self.router if host is None else self.namespace_of(host))
+        execute("ip", "link", "set", "dev", "wan", "netns", self.namespace_of(host))
         # The queue is long, so that only the shaper drops packets, which counts them.
         self.configure(host, "link set dev wan txqueuelen 10000 up")
         return tun
