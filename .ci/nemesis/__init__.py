@@ -10,7 +10,7 @@ The seed fixes the faults but not the timing of the agents, so two runs differ. 
     tasks   an acknowledged task ends with one right result, and a `once` task starts at most once
     map     all agents end with the same map, which holds every acknowledged change
 
-Further checks have their own --help: nemesis.rollouts, nemesis.backlog, nemesis.start_and_stop, nemesis.pods,
+Further checks have their own --help: nemesis.rollouts, nemesis.backlog, nemesis.pods,
 nemesis.hosts, nemesis.expel and nemesis.attrition.
 
 It needs Linux, Python 3.11, root, `ip` and `nft`. All traffic stays in network namespaces that it creates and deletes.

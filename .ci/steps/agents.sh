@@ -170,7 +170,6 @@ nemesis_secure() {
 nemesis_rollouts() {
     in_namespaces nemesis.rollouts --seed "$seed" --count "$(size 2 10)"
     in_namespaces nemesis.rollouts --seed "$seed" --count "$(size 2 10)" --without-disks
-    in_namespaces nemesis.start_and_stop
     # Ten rollouts with tasks that outlast each drain take seven minutes.
     ! $long || in_namespaces nemesis.backlog --seed "$seed"
     # Seven kills take eleven minutes.

@@ -57,6 +57,8 @@ thresholds_sealed() {
 
 random_nodes() {
     build_binary
+    # These seeds must meet every bound. Of the others, a few may miss one on time or bytes.
+    "$gossip" sim weather --no-shrink --seeds 1..10
     .ci/judge "$gossip" weather "$(seeds 60 1000)"
 }
 
@@ -84,7 +86,7 @@ layers_committees() {
 }
 
 layers_liars() {
-    COMMITTEE_SEEDS=$(seeds 5 200) tests --lib liars::
+    COMMITTEE_SEEDS=$(seeds 5 200) tests --test committee-unit liars::
 }
 
 layers_trust() {
