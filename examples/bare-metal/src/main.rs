@@ -22,7 +22,7 @@ use cluster::{Cluster, MEMBERS};
 const KEY: &[u8] = b"greeting";
 
 /// Maximum heap of a node that knows all members, in bytes.
-const HEAP_MAX: usize = 24_000;
+const HEAP_MAX: usize = 25_000;
 
 #[entry]
 fn main() -> ! {
