@@ -2,20 +2,20 @@
 
 use crate::support::{Agent, Site};
 use rustix::process::Signal;
+use serde_json::Value;
 
 const NAMES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 
 /// Waits until an agent's answer covers these values, and compares the functions with a plain computation.
 #[track_caller]
 fn agrees(agent: &Agent, values: &[f64]) {
+    let complete = |answer: Value| {
+        ["covered", "known"].iter().all(|field| answer["quality"][field] == values.len()).then_some(answer)
+    };
     // Polling the socket first saves most starts of the command.
-    agent.poll("the values", |agent| {
-        (agent.try_get("/v1/aggregates?name=load")?["quality"]["covered"] == values.len()).then_some(())
-    });
     let answer = agent.poll(&format!("{} values", values.len()), |agent| {
-        let answer = agent.ask(&["aggregate", "mean", "load"]);
-        let covered = |field: &str| answer["quality"][field].as_u64() == Some(values.len() as u64);
-        (covered("covered") && covered("known")).then_some(answer)
+        complete(agent.try_get("/v1/aggregates?name=load")?)?;
+        complete(agent.ask(&["aggregate", "mean", "load"]))
     });
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);

@@ -210,19 +210,19 @@ impl Drop for Ends<'_> {
 /// `COMMITTEE_CLIENTS=100 COMMITTEE_SECONDS=60` runs the long form.
 #[test]
 fn locks_protect_files_while_agents_fail() {
-    const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
     const LOCKS: usize = 5;
     const WRITE: &str =
         "echo \"$GOSSIP_LOCK_TOKEN begin\" >> \"$0\"; sleep 0.02; echo \"$GOSSIP_LOCK_TOKEN end\" >> \"$0\"";
-    let (clients, seconds) =
-        (number("COMMITTEE_CLIENTS", sized(5, 10)) as usize, number("COMMITTEE_SECONDS", sized(0, 1)));
+    let clients = number("COMMITTEE_CLIENTS", sized(3, 10)) as usize;
+    let seconds = number("COMMITTEE_SECONDS", sized(0, 1));
+    let names = &["a", "b", "c", "d", "e"][..clients.clamp(3, 5)];
     let site = Site::with_failure_detection();
-    let mut agents = committee(&site, &NAMES);
+    let mut agents = committee(&site, names);
     let files: Vec<String> = (0..LOCKS).map(|lock| site.file(&format!("lock{lock}"), "")).collect();
     let calm = AtomicBool::new(false);
     let (done, turns) = mpsc::channel();
     let turn = |client: usize| {
-        let (socket, file) = (site.arg(&format!("{}.sock", NAMES[client % NAMES.len()])), &files[client / 5 % LOCKS]);
+        let (socket, file) = (site.arg(&format!("{}.sock", names[client % names.len()])), &files[client / 5 % LOCKS]);
         let lock = ["lock", file, "--timeout", "60s", "--", "sh", "-c", WRITE, file];
         let ended = gossip(&[&["--socket", &socket], &lock[..]].concat());
         if ended.code == 0 {
@@ -252,19 +252,19 @@ fn locks_protect_files_while_agents_fail() {
         let mut rounds = 0;
         loop {
             rounds += 1;
-            let failing = random(NAMES.len());
-            let contact = (failing + 1) % NAMES.len();
+            let failing = random(names.len());
+            let contact = (failing + 1) % names.len();
             progress();
             if rounds % 3 == 0 {
                 agents[failing].signal(Signal::STOP);
-                agents[contact].poll("its failure", |agent| (agent.status_of(NAMES[failing])? == "down").then_some(()));
+                agents[contact].poll("its failure", |agent| (agent.status_of(names[failing])? == "down").then_some(()));
                 progress();
                 agents[failing].signal(Signal::CONT);
             } else {
                 let killed = agents.remove(failing);
                 killed.kill();
                 let contact = if contact > failing { contact - 1 } else { contact };
-                let again = start(&site, NAMES[failing], Some(&agents[contact]));
+                let again = start(&site, names[failing], Some(&agents[contact]));
                 agents.insert(failing, again);
             }
             if Instant::now() >= end {

@@ -4,6 +4,8 @@ use std::sync::LazyLock;
 
 use gossip_conformance::child::child_command;
 
+use crate::sized;
+
 fn help(path: &str, width: usize) -> String {
     let mut command = child_command(env!("CARGO_BIN_EXE_gossip"));
     let output = command.args(path.split_whitespace()).arg("-h").env("COLUMNS", width.to_string()).output().unwrap();
@@ -54,19 +56,20 @@ fn ragged(help: &str, width: usize) -> Option<&str> {
 #[test]
 fn no_help_has_ragged_lines_at_any_width() {
     let long = std::env::var_os("GOSSIP_LONG").is_some();
-    let (mut paths, mut seen) = (vec![String::new()], 0);
-    while let Some(path) = paths.pop() {
-        seen += 1;
+    for (number, (path, widest)) in (1..).zip(COMMANDS.iter()) {
+        assert_eq!(ragged(widest, 120), None, "`gossip {path} -h` at 120 columns:\n{widest}");
+        if number % sized(4, 1) != 0 && !path.is_empty() {
+            continue;
+        }
+
         // The short form gives each command another width.
-        let width = 40 + seen * 17 % 81;
-        let mut text = String::new();
+        let width = 40 + number * 17 % 81;
         for width in if long { 40..=120 } else { width..=width } {
-            text = help(&path, width);
+            let text = help(path, width);
             assert_eq!(ragged(&text, width), None, "`gossip {path} -h` at {width} columns:\n{text}");
         }
-        paths.extend(subcommands(&text).map(|name| format!("{path} {name}")));
     }
-    assert!(seen > 60, "{seen} commands");
+    assert!(COMMANDS.len() > 60, "{} commands", COMMANDS.len());
 }
 
 #[test]

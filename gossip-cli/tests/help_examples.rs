@@ -83,7 +83,7 @@ impl Cluster {
         gossip(&["keygen", &keyring]).ok();
 
         let shared = ["--keyring", &keyring, "--tag=role=db", "--on-query=load=echo 1", "--on-query=df=cat"];
-        let a = site.start("a", &[&shared[..], &["--http", "127.0.0.1:0"]].concat());
+        let a = site.start("a", &[&shared[..], &["--http", "127.0.0.1:0", "--drain-time=1s"]].concat());
         let join = |name| site.start(name, &[&shared[..], &["--join", a.addr()]].concat());
         let [b, c, crashing @ ..] = ["b", "c", "web-3", "web-4"].map(join);
         a.wait_for_alive(&["b", "c", "web-3", "web-4"]);

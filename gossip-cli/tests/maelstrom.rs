@@ -160,7 +160,7 @@ fn a_node_echoes_and_its_ids_are_unique() {
 
 #[test]
 fn partitions_lose_nothing() {
-    for workload in ["broadcast", "g-set", "g-counter", "pn-counter"] {
+    let test = |workload: &str| {
         let mut cluster = Cluster::start(5, Duration::from_millis(5), &[workload]);
         let is_set = matches!(workload, "broadcast" | "g-set");
         let mut sum = 0;
@@ -185,7 +185,12 @@ fn partitions_lose_nothing() {
         cluster.sides.fill(0);
         let all: BTreeSet<i64> = (0..6 * phase).collect();
         cluster.final_reads(|answer| if is_set { elements(answer) == all } else { answer["value"] == sum });
-    }
+    };
+    std::thread::scope(|scope| {
+        for workload in ["broadcast", "g-set", "g-counter", "pn-counter"] {
+            scope.spawn(move || test(workload));
+        }
+    });
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::process::Stdio;
 
 use serde_json::Value;
 
-use crate::support::{Agent, Site, command, gossip};
+use crate::support::{Agent, Site, command, gossip, with_growing_timeout};
 
 fn records(log: &str) -> Vec<Value> {
     let record = |line: &str| {
@@ -133,12 +133,18 @@ fn a_limit_that_the_memory_budget_has_lowered_names_the_budget() {
 #[test]
 fn a_joiner_beyond_the_limit_of_members_is_told_of_that_limit() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = 'local'\n[membership]\nmax_members = 2\n");
+    site.file("gossip.toml", "preset = 'local'\n[membership]\nmax_members = 2\nsuspicion.patience = '60s'\n");
     let a = site.start("a", &[]);
     let _b = site.start("b", &["--join", a.addr()]);
     a.wait_for_alive(&["b"]);
-    let refusal = site.start("c", &[]).run(&["join", a.addr()]).stderr;
-    assert!(refusal.contains("membership.max_members"), "{refusal}");
+    with_growing_timeout(1000, |timeout| {
+        site.file(
+            "gossip.toml",
+            format!("preset = 'local'\n[membership]\nmax_members = 2\njoin_timeout = '{timeout}'\n"),
+        );
+        let refusal = site.start("c", &[]).run(&["join", a.addr()]).stderr;
+        if refusal.contains("membership.max_members") { Ok(()) } else { Err(refusal) }
+    });
 }
 
 #[test]

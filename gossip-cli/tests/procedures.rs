@@ -23,15 +23,14 @@ struct Cluster {
 
 impl Cluster {
     fn new() -> Self {
-        Self::started_by(|cluster, name| {
+        Self::started_by(Site::with_failure_detection(), |cluster, name| {
             cluster.write_keyring(name, &["old"]);
             cluster.start(name, &[]);
         })
     }
 
-    fn started_by(start: fn(&mut Self, &'static str)) -> Self {
-        let mut cluster =
-            Self { agents: BTreeMap::new(), site: Site::with_failure_detection(), tasks: Vec::new(), token: 0 };
+    fn started_by(site: Site, start: fn(&mut Self, &'static str)) -> Self {
+        let mut cluster = Self { agents: BTreeMap::new(), site, tasks: Vec::new(), token: 0 };
         gossip(&["keygen", &cluster.site.arg("old")]).ok();
         crate::sealed::key_beside(&cluster.site, "new", &fs::read_to_string(cluster.site.path("old")).unwrap());
         for name in SEATS {

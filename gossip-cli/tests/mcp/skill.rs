@@ -35,6 +35,8 @@ fn the_commands_of_the_skill_work_one_after_the_other() {
 /// Runs the commands of the skill. Returns their log as an error if a timeout expired before the agent could respond.
 fn run_script(script: &str) -> Result<(), String> {
     let site = Site::new();
+    // The default preset, like the script's agent. With `local`, each stall of 0.8 s would postpone its tasks.
+    site.file("gossip.toml", "membership.suspicion.patience = '60s'\ndirect.timeout = '30s'");
     let (reviewer, _) = inviting(&site, "reviewer");
     let _worker = reviewer.stream(&["work", "--can", "review", "--", "echo", "looks good"]);
     let binaries = Path::new(env!("CARGO_BIN_EXE_gossip")).parent().unwrap();

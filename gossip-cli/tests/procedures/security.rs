@@ -10,7 +10,7 @@ use crate::support::{Agent, Site, gossip};
 
 impl Cluster {
     fn with_member_off(start: fn(&mut Self, &'static str)) -> Self {
-        let mut cluster = Self::started_by(start);
+        let mut cluster = Self::started_by(Site::new(), start);
         start(&mut cluster, "off");
         cluster.agents["a"].wait_for_alive(&["off"]);
         cluster.stop("off");
@@ -236,7 +236,7 @@ fn adding_certificates_and_replacing_the_admitting_key() {
 
 #[test]
 fn a_members_file_that_needs_the_new_certificate_waits_for_the_restart() {
-    let cluster = Cluster::started_by(Cluster::start_signed);
+    let cluster = Cluster::started_by(Site::new(), Cluster::start_signed);
     cluster.site.file("members", format!("admit {}", cluster.key_pair("signer")));
     for name in SEATS {
         cluster.certify(name, "signer");
