@@ -113,7 +113,7 @@ fn the_commands_of_the_guides_work() {
         }
         pages_run += 1;
     }
-    assert!(pages_run > 0, "no page has commands that are run");
+    assert!(pages_run >= 8, "only {pages_run} pages have commands that are run");
 }
 
 #[test]

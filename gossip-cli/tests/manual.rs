@@ -153,6 +153,17 @@ fn the_program_of_the_readme_is_the_example_of_gossip_mesh() {
 }
 
 #[test]
+fn the_figures_of_the_readme_are_those_of_the_benchmarks() {
+    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+    let benchmarks = fs::read_to_string(root().join("docs/benchmarks.md")).unwrap();
+    let (_, table) = readme.split_once("## Performance\n\n").unwrap();
+
+    for row in table.lines().take_while(|line| !line.is_empty()).skip(2) {
+        assert!(benchmarks.contains(row), "docs/benchmarks.md has no row that begins with {row}");
+    }
+}
+
+#[test]
 fn the_contents_list_every_page() {
     let contents = fs::read_to_string(root().join("docs/README.md")).unwrap();
     for entry in fs::read_dir(root().join("docs")).unwrap() {
