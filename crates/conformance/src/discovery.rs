@@ -7,37 +7,43 @@ use std::net::SocketAddr;
 use std::process::{Child, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::child::child_command;
-use crate::ports::{await_release, unused_addr};
+use crate::ports::{await_release_within, unused_addr};
+use crate::timeouts::LIMIT;
 
 const MEMBERS: usize = 4;
 /// The first members are the contacts of all.
 const CONTACTS: usize = 2;
-const LIMIT: Duration = Duration::from_secs(90);
 
 /// Starts the members with their contacts last, replaces each of them, and kills all but one. The members run the
 /// `examples` in turn, which `cargo test` has built. `place` writes an address as they read it.
 pub fn run(examples: &[&str], place: impl Fn(SocketAddr) -> String) {
-    let addrs: Vec<SocketAddr> = (0..MEMBERS).map(|_| unused_addr()).collect();
+    run_with(MEMBERS, examples, place);
+}
+
+/// Like [`run`], with the given number of members. At least one must not be a contact.
+pub fn run_with(members: usize, examples: &[&str], place: impl Fn(SocketAddr) -> String) {
+    assert!(members > CONTACTS);
+    let addrs: Vec<SocketAddr> = (0..members).map(|_| unused_addr()).collect();
     let places: Vec<String> = addrs.iter().copied().map(place).collect();
     let start = |at: usize, version: usize| {
-        await_release(addrs[at]);
+        await_release_within(addrs[at], LIMIT);
         Process::start(examples[(at + version) % examples.len()], at, version, &places)
     };
 
-    let mut running: BTreeMap<usize, Process> = (0..MEMBERS).rev().map(|at| (at, start(at, 1))).collect();
+    let mut running: BTreeMap<usize, Process> = (0..members).rev().map(|at| (at, start(at, 1))).collect();
     await_lists(&mut running, "the start");
 
-    for at in 0..MEMBERS {
+    for at in 0..members {
         running.remove(&at).expect("all members run").quit();
         await_lists(&mut running, "a stop");
         running.insert(at, start(at, 2));
         await_lists(&mut running, "a restart");
     }
 
-    running.retain(|at, _| *at == MEMBERS - 1);
+    running.retain(|at, _| *at == members - 1);
     await_lists(&mut running, "a kill of all but one");
     running.insert(0, start(0, 3));
     await_lists(&mut running, "the return of a contact");

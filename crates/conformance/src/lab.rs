@@ -2,6 +2,7 @@
 
 use std::any::type_name;
 use std::future::Future;
+use std::pin::Pin;
 use std::process;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{PoisonError, RwLock};
@@ -13,9 +14,8 @@ use gossip_core::{Config, Event, MemberChange, NodeId, Status};
 use gossip_handle::{Events, Handle};
 
 use crate::adapter::{Adapter, Start};
+use crate::timeouts::{LIMIT, relaxed};
 
-/// Time limit of each wait. It is far more than anything takes, so that only tests that hang end here.
-pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 /// Interval for checking conditions that no event reports, such as counters.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -54,13 +54,11 @@ fn run_now<A: Adapter>(adapter: &A, behaviour: &'static str, body: impl AsyncFnO
     // A run may reuse the ports of earlier ones. A unique cluster name keeps their nodes apart.
     static RUNS: AtomicUsize = AtomicUsize::new(0);
     let cluster = format!("run {} of process {}", RUNS.fetch_add(1, Relaxed), process::id());
-    let mut config = Config { cluster, ..Config::local() };
-    // Handshakes may take long on a busy machine. Joins that hang still end before the time limit.
-    config.membership.join_timeout = LIMIT / 2;
-    // A leave ends when a member has acknowledged it. On a busy machine that may take longer than the preset allows.
-    config.membership.leave_timeout = LIMIT / 2;
+    let config = relaxed(Config { cluster, ..Config::local() });
     let mut lab = Lab { adapter, behaviour, config };
-    adapter.block_on(body(&mut lab));
+    // Type erasure compiles the runtime's `block_on` once instead of once per behaviour.
+    let test: Pin<Box<dyn Future<Output = ()> + '_>> = Box::pin(body(&mut lab));
+    adapter.block_on(test);
 }
 
 impl<A: Adapter> Lab<'_, A> {
@@ -92,6 +90,11 @@ impl<A: Adapter> Lab<'_, A> {
             self.join(member, &self.place(&members[0])).await;
         }
         self.until_all(&members, "the node knows all members", |handle| live(handle) == names.len()).await;
+
+        // Address hints can arrive after the member itself. Until then, only the contact connects the others.
+        for member in members.iter().filter(|member| has_hints(self.handle(member), member.id)) {
+            self.until_all(&members, "the node knows all addresses", |handle| has_hints(handle, member.id)).await;
+        }
         members
     }
 
@@ -194,15 +197,29 @@ impl<A: Adapter> Lab<'_, A> {
 
     /// Checks that the cluster works: one member reads what the other sets, and both hold each other alive.
     pub(crate) async fn works(&self, writer: &Member<A>, reader: &Member<A>, key: &[u8]) {
+        self.replicates(writer, reader, key).await;
+        self.expect_alive(writer, reader).await;
+        self.expect_alive(reader, writer).await;
+    }
+
+    /// Checks that `observer` has not lost `member`, and waits for any suspicion caused by a late ack to be refuted.
+    pub(crate) async fn expect_alive(&self, observer: &Member<A>, member: &Member<A>) {
+        self.until(observer, &format!("{} is not suspected", member.name), |handle| {
+            let seen = status(handle, member.id);
+            let is_live = matches!(seen, Some(Status::Alive | Status::Suspect));
+            assert!(is_live, "{}: {} is {seen:?} at {}", self.title(), member.name, observer.name);
+            seen == Some(Status::Alive)
+        })
+        .await;
+    }
+
+    /// Checks that one member reads what the other sets.
+    pub(crate) async fn replicates(&self, writer: &Member<A>, reader: &Member<A>, key: &[u8]) {
         let scope = gossip_core::kv::Scope::Shared;
         if let Err(error) = self.handle(writer).set(scope, key, b"works") {
             panic!("{}: {} cannot set a key: {error}", self.title(), writer.name);
         }
         self.until(reader, "the node holds the other member's key", |handle| handle.get(scope, key).is_some()).await;
-        for (member, other) in [(writer, reader), (reader, writer)] {
-            let status = status(self.handle(member), other.id);
-            assert_eq!(status, Some(Status::Alive), "{}: status of {} at {}", self.title(), other.name, member.name);
-        }
     }
 
     /// The beginning of each failure message.
@@ -222,6 +239,10 @@ pub(crate) fn live<P: gossip_core::Peer>(handle: &Handle<P>) -> usize {
 
 pub(crate) fn status<P: gossip_core::Peer>(handle: &Handle<P>, id: NodeId) -> Option<Status> {
     handle.with(|node, _| node.members().get(id).map(|member| member.status))
+}
+
+fn has_hints<P: gossip_core::Peer>(handle: &Handle<P>, id: NodeId) -> bool {
+    handle.inspect(|node, _| node.members().get(id).is_some_and(|member| !member.hints.is_empty()))
 }
 
 /// Describes what a node knows, for failure messages.

@@ -75,12 +75,14 @@ pub mod machine;
 mod mixed;
 mod ports;
 pub mod relay;
+#[doc(hidden)]
+pub mod timeouts;
 pub mod udp;
 mod udp_adapter;
 
 pub use adapter::{Adapter, Start};
 pub use mixed::{Either, Mixed};
-pub use ports::{await_release, probe_tcp, unused_addr};
+pub use ports::{await_release, await_release_within, probe_tcp, unused_addr};
 pub use udp_adapter::{Bind, Udp};
 
 /// Creates a test for each behaviour that every adapter must have.

@@ -138,8 +138,6 @@ pub fn a_refused_value_does_not_hold_up_readiness<A: Adapter>(adapter: &A) {
 /// A watch begins with the present members. A new one comes with its name and metadata.
 pub fn a_watch_of_members_has_names_and_metadata<A: Adapter>(adapter: &A) {
     run(adapter, "a watch of members has names and metadata", async |lab| {
-        // A busy machine must not add a verdict to the changes.
-        lab.config.membership.suspicion.patience = Duration::from_secs(20);
         let a = lab.start("a").await;
         let b = lab.start("b").await;
         let mut watch = lab.handle(&a).watch_members();

@@ -61,6 +61,10 @@ where
         self.first.identity(name, generation)
     }
 
+    fn largest_cluster(&self) -> usize {
+        self.first.largest_cluster().min(self.second.largest_cluster())
+    }
+
     async fn start(&self, start: Start<'_, A::Place>) -> Result<Self::Node, Self::Error> {
         if self.started.fetch_add(1, Relaxed).is_multiple_of(2) {
             self.first.start(start).await.map(Either::First).map_err(Either::First)

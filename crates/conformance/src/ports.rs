@@ -17,6 +17,7 @@ const PORTS: Range<u16> = 10_000..32_768;
 /// Distance between the first ports of two processes that start one after the other.
 const PORTS_PER_PROCESS: usize = 1009;
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Checks that nobody listens at a TCP address. The socket does not listen itself, so a copy of it blocks nobody.
 ///
@@ -46,10 +47,15 @@ fn is_free(addr: SocketAddr) -> bool {
 
 /// Waits for the port of a node that has stopped, if a child may hold it. Wine also frees ports some milliseconds late.
 pub fn await_release(addr: SocketAddr) {
+    await_release_within(addr, RELEASE_TIMEOUT);
+}
+
+/// Like [`await_release`], but gives up after `timeout` instead of one second.
+pub fn await_release_within(addr: SocketAddr, timeout: Duration) {
     if crate::child::HAS_CHILDREN.load(Relaxed) || cfg!(windows) && std::env::var_os("WINEPREFIX").is_some() {
-        let deadline = Instant::now() + RELEASE_TIMEOUT;
+        let deadline = Instant::now() + timeout;
         while !is_free(addr) && Instant::now() < deadline {
-            thread::yield_now();
+            thread::sleep(POLL_INTERVAL);
         }
     }
 }

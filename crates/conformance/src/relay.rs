@@ -221,7 +221,7 @@ mod tests {
 
     fn socket() -> UdpSocket {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-        socket.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+        socket.set_read_timeout(Some(crate::timeouts::LIMIT)).unwrap();
         socket
     }
 

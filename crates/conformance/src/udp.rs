@@ -18,6 +18,7 @@ use crate::behaviour::{delivered_once, set_read_and_deleted};
 use crate::lab::{Lab, Member, live, run, status};
 use crate::machine;
 use crate::relay::{Faults, Relay};
+use crate::timeouts::detect_failures_quickly;
 
 const SEED: u64 = 7;
 /// Far worse than any usual network.
@@ -55,6 +56,7 @@ where
     A: Adapter<Peer = SocketAddr, Place = SocketAddr>,
 {
     run(adapter, "a member that is cut off is reported as down and returns by itself", async |lab| {
+        detect_failures_quickly(&mut lab.config);
         let (relay, members) = relayed(lab, &["a", "b", "c"], Faults::NONE).await;
         let [(a, _), (b, _), (c, at_c)] = &members[..] else { return };
         let mut events = lab.handle(a).events();
@@ -66,7 +68,7 @@ where
             let back = |handle: &_| status(handle, other.id) == Some(Status::Alive);
             lab.until(observer, "the member that was cut off is alive again", back).await;
         }
-        lab.works(c, a, b"key").await;
+        lab.replicates(c, a, b"key").await;
     });
 }
 
@@ -84,7 +86,15 @@ where
         let stats = lab.handle(&node).transport();
         assert_eq!((stats.receive_errors, stats.datagrams_unsent), (0, 0), "{}: {stats:?}", lab.title());
         let other = lab.start("b").await;
-        lab.join(&node, &lab.place(&other)).await;
+        // The short timeout can also expire with a live contact if the machine is busy.
+        let contact = lab.place(&other);
+        lab.within("another join succeeds", async {
+            while let Err(failure) = adapter.join(&node.node, &contact).await {
+                assert_eq!(failure, JoinFailure::NoAnswer, "{}", lab.title());
+            }
+        })
+        .await;
+        lab.until(&other, "it knows the joiner", |handle| live(handle) == 2).await;
         lab.works(&node, &other, b"key").await;
     });
 }
@@ -102,13 +112,17 @@ where
             let mut noise = vec![0; if round < 4 { round } else { random.usize(..9000) }];
             random.fill(&mut noise);
             stranger.send_to(&noise, lab.place(&members[0])).expect("loopback accepts datagrams");
+
+            if round % 10 != 9 {
+                continue;
+            }
+            // Without this wait, the socket's buffer overflows whenever the node is not scheduled.
+            lab.until(&members[0], "most of the garbage is counted", |handle| {
+                let stats = handle.stats();
+                stats.dropped_checksum + stats.dropped_malformed + stats.dropped_version >= (round as u64).div_ceil(2)
+            })
+            .await;
         }
-        // A burst of this size may overflow the socket's buffer.
-        lab.until(&members[0], "most of the garbage is counted", |handle| {
-            let stats = handle.stats();
-            stats.dropped_checksum + stats.dropped_malformed + stats.dropped_version >= 50
-        })
-        .await;
         assert_eq!(live(lab.handle(&members[0])), 2, "{}", lab.title());
         lab.works(&members[1], &members[0], b"key").await;
     });
@@ -129,7 +143,6 @@ where
         parameters.config.direct.max_payload = TransportConfig::MAX_FRAME;
         parameters.config.direct.timeout = Duration::from_secs(600);
         parameters.config.membership.probe_interval = Duration::from_secs(60);
-        parameters.config.membership.suspicion.patience = Duration::from_secs(60);
         let node = lab.start_as(parameters).await;
         let (victim, other) = (lab.start("b").await, lab.start("c").await);
         for member in [&victim, &other] {

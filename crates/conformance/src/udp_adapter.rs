@@ -8,11 +8,17 @@ use gossip_handle::{Handle, JoinFailure};
 use gossip_udp::{BindError, Options, UdpNode};
 
 use crate::adapter::{Adapter, Start};
+use crate::timeouts::{LIMIT, relax_streams};
 
 /// An adapter that runs the node of [`gossip_udp`] on a runtime.
 pub trait Bind: Debug {
     /// See [`Adapter::block_on`].
     fn block_on<T>(&self, future: impl Future<Output = T>) -> T;
+
+    /// See [`Adapter::largest_cluster`].
+    fn largest_cluster(&self) -> usize {
+        64
+    }
 
     /// Calls the adapter's `bind` function.
     fn bind(&self, addr: SocketAddr, options: Options) -> impl Future<Output = Result<UdpNode, BindError>>;
@@ -32,12 +38,17 @@ impl<B: Bind> Adapter for Udp<B> {
         self.0.block_on(future)
     }
 
+    fn largest_cluster(&self) -> usize {
+        self.0.largest_cluster()
+    }
+
     async fn start(&self, start: Start<'_, SocketAddr>) -> Result<UdpNode, BindError> {
         let mut options = Options::new(self.identity(start.name, start.generation), start.config);
+        relax_streams(&mut options);
         options.advertise = start.advertise;
         options.stream.write_timeout = start.write_timeout.unwrap_or(options.stream.write_timeout);
-        if let Some(addr) = start.at {
-            crate::ports::await_release(addr);
+        if let Some(addr) = start.at.filter(|_| start.generation > 1) {
+            crate::ports::await_release_within(addr, LIMIT);
         }
         self.0.bind(start.at.unwrap_or_else(crate::unused_addr), options).await
     }

@@ -1,6 +1,7 @@
 //! Nodes that stop, or fail to start.
 
 use std::thread;
+use std::time::Duration;
 
 use gossip_core::broadcast::BroadcastError;
 use gossip_core::kv::{KvError, Scope};
@@ -8,12 +9,15 @@ use gossip_core::{Event, MemberChange, NodeId, Peer};
 use gossip_handle::{Handle, SendFailure, Sending};
 
 use crate::adapter::Adapter;
-use crate::lab::{LIMIT, run};
+use crate::lab::run;
+use crate::timeouts::LIMIT;
 
-/// A node shuts down while a thread publishes, writes and sends as fast as possible. From then on the node refuses
+/// A node shuts down while a thread publishes, writes and sends continuously. From then on the node refuses
 /// everything and all waiting operations end. The other members see it leave, and continue to work.
 pub fn a_shutdown_in_the_middle_of_traffic_ends_everything_that_waits<A: Adapter>(adapter: &A) {
     run(adapter, "a shutdown in the middle of traffic ends everything that waits", async |lab| {
+        // The direct messages go to a port without an inbox, so the shutdown lasts until they time out.
+        lab.config.direct.timeout = Duration::from_secs(1);
         let mut members = lab.cluster(&["a", "b", "c"]).await;
         let Some(leaving) = members.pop() else { return };
         let mut streams: Vec<_> = members.iter().map(|member| lab.handle(member).events()).collect();
@@ -74,7 +78,11 @@ pub fn a_shutdown_delivers_the_accepted_messages<A: Adapter>(adapter: &A) {
 }
 
 /// Publishes, writes and sends until the node leaves. Returns the messages whose result is still awaited.
+///
+/// An unpaced flood starves the nodes on a busy machine, so it only lasts if `GOSSIP_FULL` or `GOSSIP_LONG` is set.
 fn traffic<P: Peer>(handle: &Handle<P>, to: NodeId) -> Vec<Sending> {
+    const BURST: u32 = 200;
+    let is_unpaced = ["GOSSIP_FULL", "GOSSIP_LONG"].iter().any(|name| std::env::var_os(name).is_some());
     let mut waiting = Vec::new();
     for number in 0_u32.. {
         let set = handle.set(Scope::Shared, &(number % 1000).to_be_bytes(), &number.to_be_bytes());
@@ -85,7 +93,11 @@ fn traffic<P: Peer>(handle: &Handle<P>, to: NodeId) -> Vec<Sending> {
         if set == Err(KvError::Leaving) {
             break;
         }
-        thread::yield_now();
+        if is_unpaced || number < BURST {
+            thread::yield_now();
+        } else {
+            thread::sleep(Duration::from_millis(2));
+        }
     }
     waiting
 }

@@ -2,14 +2,11 @@
 
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
 
 use crate::adapter::Adapter;
 use crate::behaviour::broadcasts::delivered_once;
 use crate::lab::{Lab, run};
-
-/// Time limit for opening a connection on loopback.
-const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+use crate::timeouts::LIMIT;
 
 /// Garbage on connections does not disturb a cluster, which still accepts new members.
 pub fn garbage_on_connections_disturbs_nobody<A: Adapter>(adapter: &A) {
@@ -57,7 +54,7 @@ pub fn connections_that_never_speak_nor_read_disturb_nobody<A: Adapter>(adapter:
 }
 
 fn connect<A: Adapter>(lab: &Lab<'_, A>, target: SocketAddr) -> TcpStream {
-    match TcpStream::connect_timeout(&target, CONNECT_LIMIT) {
+    match TcpStream::connect_timeout(&target, LIMIT) {
         Ok(stream) => stream,
         Err(error) => panic!("{}: cannot connect to {target}: {error}", lab.title()),
     }

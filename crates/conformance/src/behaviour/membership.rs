@@ -4,6 +4,7 @@ use gossip_core::{MemberChange, Status};
 
 use crate::adapter::Adapter;
 use crate::lab::{run, status};
+use crate::timeouts::detect_failures_quickly;
 
 /// Nodes that join through one member hold each other alive, and learn how many members it knows.
 pub fn members_that_join_through_one_know_each_other<A: Adapter>(adapter: &A) {
@@ -11,8 +12,7 @@ pub fn members_that_join_through_one_know_each_other<A: Adapter>(adapter: &A) {
         let members = lab.cluster(&["a", "b", "c"]).await;
         for observer in &members {
             for member in &members {
-                let seen = status(lab.handle(observer), member.id);
-                assert_eq!(seen, Some(Status::Alive), "{}: {} at {}", lab.title(), member.name, observer.name);
+                lab.expect_alive(observer, member).await;
             }
         }
         let newcomer = lab.start("d").await;
@@ -24,6 +24,7 @@ pub fn members_that_join_through_one_know_each_other<A: Adapter>(adapter: &A) {
 /// All members see a crashed node as down, and never as left.
 pub fn a_crash_is_seen_as_down<A: Adapter>(adapter: &A) {
     run(adapter, "a crashed member is reported as down", async |lab| {
+        detect_failures_quickly(&mut lab.config);
         let mut members = lab.cluster(&["a", "b", "c"]).await;
         let Some(crashing) = members.pop() else { return };
         let mut streams: Vec<_> = members.iter().map(|member| lab.handle(member).events()).collect();
@@ -55,6 +56,7 @@ pub fn a_shutdown_is_seen_as_left_and_never_as_down<A: Adapter>(adapter: &A) {
 /// A crashed member starts again at its place, which is free by then, with a higher generation. All members see it.
 pub fn a_crashed_member_comes_back_at_its_place_with_a_higher_generation<A: Adapter>(adapter: &A) {
     run(adapter, "a crashed member comes back at its place with a higher generation", async |lab| {
+        detect_failures_quickly(&mut lab.config);
         let mut members = lab.cluster(&["a", "b", "c"]).await;
         let Some(crashing) = members.pop() else { return };
         let (place, id) = (lab.place(&crashing), crashing.id);

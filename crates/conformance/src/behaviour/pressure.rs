@@ -89,7 +89,6 @@ pub fn who_sends_to_a_full_inbox_waits_and_nothing_is_lost<A: Adapter>(adapter: 
     const MESSAGES: u8 = 100;
     run(adapter, "messages to a full inbox wait and none is lost", async |lab| {
         lab.config.direct.max_pending_per_peer = 16;
-        lab.config.direct.timeout = Duration::from_secs(20);
         let members = lab.cluster(&["a", "b"]).await;
         let (sender, receiver) = (lab.handle(&members[0]), &members[1]);
         let Some(mut inbox) = lab.handle(receiver).inbox(3, 4) else { panic!("{}: no inbox", lab.title()) };

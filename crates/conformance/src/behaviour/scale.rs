@@ -5,15 +5,14 @@ use gossip_core::{Config, Event};
 
 use crate::adapter::Adapter;
 use crate::lab::run_alone;
+use crate::timeouts::relaxed;
 
 /// 64 nodes in one process join through one and know each other. A message and a key reach each of them.
 /// [`Adapter::largest_cluster`] may name fewer.
 pub fn sixty_four_nodes_live_in_one_process<A: Adapter>(adapter: &A) {
     run_alone(adapter, "64 nodes run in one process", async |lab| {
         // With the timers of `local`, so many nodes overload one thread of a busy machine.
-        let mut config = Config { cluster: lab.config.cluster.clone(), ..Config::lan() };
-        config.membership.join_timeout = lab.config.membership.join_timeout;
-        lab.config = config;
+        lab.config = relaxed(Config { cluster: lab.config.cluster.clone(), ..Config::lan() });
 
         let names: Vec<String> = (0..adapter.largest_cluster()).map(|number| format!("node-{number}")).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
