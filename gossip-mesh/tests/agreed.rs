@@ -8,7 +8,7 @@ use gossip_mesh::testing::Network;
 use gossip_mesh::{BoxError, ErrorKind, Mesh, Result, Subscription};
 use tokio::time::timeout;
 
-use crate::S;
+use crate::{S, sized};
 
 const SEATS: [&str; 3] = ["a", "b", "c"];
 
@@ -22,7 +22,7 @@ async fn follow(
     copy: &mut BTreeMap<String, Agreed<u32>>,
 ) -> usize {
     let mut count = 0;
-    while let Ok(Some(change)) = timeout(30 * S, changes.next()).await {
+    while let Ok(Some(change)) = timeout(sized(10, 30) * S, changes.next()).await {
         match change.unwrap() {
             Change::Set(key, value) => _ = copy.insert(key, value),
             Change::Deleted(key) => assert!(copy.remove(&key).is_some()),
@@ -34,20 +34,21 @@ async fn follow(
 
 #[test]
 fn updates_of_several_members_lose_no_addition() {
-    for seed in 1..=3 {
+    let rounds = sized(10, 30);
+    for seed in 1..=sized(1, 3) {
         Network::check(seed, async |net| {
             let [a, b, _c, d] = net.start(["a", "b", "c", "d"]).await?;
             a.found_committee(SEATS).await?;
             net.set_jitter(S / 100);
             net.set_loss(0.02);
             let count = async |member: &Mesh| {
-                for _ in 0..30 {
+                for _ in 0..rounds {
                     numbers(member).update("starts", |old| old.unwrap_or(0) + 1).await?;
                 }
                 Ok::<(), BoxError>(())
             };
             tokio::try_join!(count(&a), count(&b), count(&d))?;
-            assert_eq!(numbers(&d).get("starts").await?.unwrap().value, 90);
+            assert_eq!(numbers(&d).get("starts").await?.unwrap().value, 3 * rounds);
             Ok(())
         });
     }
@@ -133,18 +134,18 @@ fn a_watch_arrives_at_the_present_keys_after_an_absence_and_a_restore() {
         check(2).await;
         let snapshot = a.save_snapshot().await?;
 
-        // After so many decisions the absent member gets the whole state.
+        // Seats keep the last 128 decisions, so the absent member needs the whole state.
         net.partition(&["d"]);
         numbers(&b).delete("gone").await?;
-        for round in 0..1200 {
+        for round in 0..sized(150, 1200) {
             numbers(&b).set("round", round).await?;
         }
-        net.sleep(60 * S).await;
+        net.sleep(sized(20, 60) * S).await;
         net.heal();
         check(4).await;
 
         a.restore_snapshot(snapshot, None).await?;
-        net.sleep(30 * S).await;
+        net.sleep(sized(10, 30) * S).await;
         check(6).await;
         assert!(watches[1].1.contains_key("gone"));
 
@@ -184,7 +185,8 @@ fn claims_that_are_given_up_without_a_majority_do_not_pile_up() {
         a.found_committee(SEATS).await?;
         drop(a.lock("earlier").await?);
         net.partition(&["a"]);
-        for turn in 0..600 {
+        // A member can have 256 pending commands.
+        for turn in 0..sized(300, 600) {
             let outcome = timeout(S / 10, a.lock(&format!("job/{}", turn % 50))).await;
             assert!(outcome.is_err(), "turn {turn}: {outcome:?}");
         }

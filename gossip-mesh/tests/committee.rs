@@ -4,7 +4,7 @@ use gossip_mesh::ErrorKind;
 use gossip_mesh::testing::Network;
 use tokio::time::timeout;
 
-use crate::S;
+use crate::{S, sized};
 
 #[test]
 fn a_lock_has_one_holder_and_passes_on_when_it_is_dropped_or_cut_off() {
@@ -14,7 +14,7 @@ fn a_lock_has_one_holder_and_passes_on_when_it_is_dropped_or_cut_off() {
         let names = ["a", "b", "c"];
         // All may found it, and a member may ask for a lock before it has heard of the committee.
         let (first, ..) = tokio::try_join!(d.lock("x"), a.found_committee(names), b.found_committee(names))?;
-        assert!(timeout(30 * S, b.lock("x")).await.is_err() && first.is_held());
+        assert!(timeout(sized(15, 30) * S, b.lock("x")).await.is_err() && first.is_held());
         let token = first.token();
         drop(first);
         let mut second = a.lock("x").await?;
@@ -82,7 +82,7 @@ fn a_holder_that_is_cut_off_gets_time_to_stop() {
         let [a, _b, _c] = net.start(["a", "b", "c"]).await?;
         a.found_committee(["a", "b", "c"]).await?;
         let mut lock = a.lock("x").await?;
-        assert!(timeout(60 * S, lock.ending()).await.is_err());
+        assert!(timeout(sized(20, 60) * S, lock.ending()).await.is_err());
         net.partition(&["a"]);
         lock.ending().await;
         let told = net.elapsed();

@@ -6,7 +6,7 @@ use gossip_mesh::testing::Network;
 use gossip_mesh::{Awaited, Mesh, Owed, Phase};
 use tokio::time::{sleep, timeout};
 
-use crate::S;
+use crate::{S, sized};
 
 fn problems(mesh: &Mesh) -> Vec<(Kind, bool)> {
     mesh.problems().iter().map(|problem| (problem.kind, problem.is_failure)).collect()
@@ -14,7 +14,7 @@ fn problems(mesh: &Mesh) -> Vec<(Kind, bool)> {
 
 #[test]
 fn a_ready_member_has_all_keys_and_names_though_writes_go_on_and_packets_are_lost() {
-    for seed in 1..=4 {
+    for seed in 1..=sized(2, 4) {
         Network::run(seed, async |net| {
             let [a, b] = net.start(["a", "b"]).await?;
             for number in 0..200 {
@@ -100,7 +100,7 @@ fn messages_arrive_though_their_publisher_and_another_member_leave_at_once() {
 
 #[test]
 fn a_script_that_leaves_before_it_has_joined_loses_nothing() {
-    for seed in 1..=4 {
+    for seed in 1..=sized(2, 4) {
         Network::run(seed, async |net| {
             let [a, _b] = net.start(["a", "b"]).await?;
             net.set_loss(0.05);

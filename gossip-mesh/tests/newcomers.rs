@@ -5,7 +5,7 @@ use gossip_mesh::testing::{Network, Simulated};
 use gossip_mesh::{Awaited, Builder, Mesh, Phase, Result};
 use tokio::time::timeout;
 
-use crate::S;
+use crate::{S, sized};
 
 const OLD: [&str; 3] = ["a", "b", "c"];
 const NEW: [&str; 4] = ["w", "x", "y", "z"];
@@ -48,7 +48,8 @@ fn a_declared_committee_waits_for_the_contacts_of_all_members() {
         Network::run(seed, async |net| {
             net.set_loss(if seed < 4 { 0.0 } else { 0.1 });
             let (_old, new) = start_beside_cluster(&net, layouts[seed as usize % 4]).await?;
-            net.sleep(30 * S).await;
+            // This outlasts the join timeout of 10 s.
+            net.sleep(sized(15, 30) * S).await;
             assert!(new.iter().all(|mesh| mesh.committee().mode() == Mode::None), "seed {seed}");
             assert!(report(&new[3]).contains("may know a committee"), "{}", report(&new[3]));
 
@@ -128,7 +129,7 @@ fn a_silent_contact_counts_after_its_member_has_left() {
         for builder in later {
             new.push(builder.start().await?);
         }
-        net.sleep(30 * S).await;
+        net.sleep(sized(15, 30) * S).await;
         assert!(new.iter().all(|mesh| mesh.committee().mode() == Mode::None));
         assert!(report(&new[0]).contains("a contact of w"));
         Ok(())
@@ -137,8 +138,11 @@ fn a_silent_contact_counts_after_its_member_has_left() {
 
 #[test]
 fn a_stand_in_finds_its_contacts_before_they_found_again() {
-    for declared in [Declared::Size(three_seats()), Declared::Names(OLD.map(String::from).into())] {
-        for (seed, absence) in [(1, S), (2, 3 * S), (3, 45 * S), (4, 600 * S)] {
+    let declarations = [Declared::Size(three_seats()), Declared::Names(OLD.map(String::from).into())];
+    // The ordinary retry interval grows to a sixteenth of the absence, which has to exceed the founders' wait.
+    let absences = [(1, S), (2, 3 * S), (3, 45 * S), (4, sized(200, 600) * S)];
+    for (at, declared) in declarations.into_iter().enumerate() {
+        for (seed, absence) in absences.into_iter().skip(sized(at, 0)).step_by(sized(2, 1)) {
             Network::run(seed, async |net| {
                 let builders = || OLD.map(|name| net.member(name).join(OLD).committee(declared.clone()));
                 let [first, second] = [builders(), builders()];

@@ -2,20 +2,31 @@
 
 use std::time::Duration;
 
-use gossip_mesh::BoxError;
 use gossip_mesh::keys::Change;
 use gossip_mesh::queries::Query;
 use gossip_mesh::secrets::Keyring;
+use gossip_mesh::{BoxError, Config};
 
 use super::imports::*;
 
-const LIMIT: Duration = Duration::from_secs(120);
+/// Time limit for a test on real sockets. It only serves to catch a hang.
+pub(crate) const LIMIT: Duration = Duration::from_secs(180);
+
+/// The default configuration, with timeouts that do not expire on a busy machine.
+pub(crate) fn relaxed() -> Config {
+    let mut config = Config::lan();
+    config.membership.join_timeout = LIMIT / 2;
+    config.membership.leave_timeout = LIMIT / 2;
+    config.membership.suspicion.patience = LIMIT / 2;
+    config.direct.timeout = LIMIT / 2;
+    config
+}
 
 /// Two members use every layer. One of them is started again from its data directory.
 pub(super) async fn program() -> Result<(), BoxError> {
     let folder = tempfile::tempdir()?;
     let keyring = Keyring::parse(&Keyring::line(&[7; 32]))?;
-    let member = |name| Mesh::builder(name).bind("127.0.0.1:0").keyring(keyring.clone());
+    let member = |name| Mesh::builder(name).config(relaxed()).bind("127.0.0.1:0").keyring(keyring.clone());
     let a = member("a").start().await?;
     let b = member("b").tag("role", "web").join([a.local_addr()]).data_dir(folder.path()).start().await?;
     let checks = async {

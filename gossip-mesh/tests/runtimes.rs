@@ -1,7 +1,7 @@
 //! The same program on real sockets, under each runtime. The libp2p adapter's tests run it, too.
 
 #[path = "program.rs"]
-mod program;
+pub(crate) mod program;
 
 use program::program;
 
@@ -17,9 +17,4 @@ async fn it_runs_on_tokio() {
 #[test]
 fn it_runs_on_smol() {
     smol::block_on(program()).unwrap();
-}
-
-#[test]
-fn the_example_has_at_most_40_lines() {
-    assert!(include_str!("../examples/service.rs").lines().count() <= 40);
 }

@@ -9,7 +9,7 @@ use gossip_mesh::testing::{Network, Simulated};
 use gossip_mesh::{Builder, Cause, ErrorKind, Mesh, Result};
 use tokio::time::timeout;
 
-use crate::S;
+use crate::{S, sized};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const MS: Duration = Duration::from_millis(1);
@@ -119,7 +119,7 @@ fn a_declared_committee_is_founded_once_although_members_start_alone() {
 
 #[test]
 fn named_seats_without_disks_stop_together_and_get_their_seats_back() {
-    for seed in 0..4 {
+    for seed in 0..sized(1, 4) {
         Network::run(seed, async |net| {
             let [a, b, c] = net.start(NAMES).await?;
             a.found_committee(NAMES).await?;

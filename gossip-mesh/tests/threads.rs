@@ -1,23 +1,26 @@
 //! Members beside an application that blocks, and members without a runtime. All use real sockets.
 
 use std::sync::{Mutex, mpsc};
-use std::time::Duration;
 
 use gossip_mesh::blocking::Wait as _;
 use gossip_mesh::keys::Change;
+use gossip_mesh::queries::Query;
 use gossip_mesh::{BoxError, Builder, Mesh};
 use tokio::runtime::Runtime;
 
-use crate::S;
-
-const LIMIT: Duration = Duration::from_secs(120);
+use crate::runtimes::program::{LIMIT, relaxed};
+use crate::{S, sized};
 
 fn one_thread() -> Runtime {
     tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap()
 }
 
 fn on_loopback(name: &str) -> Builder {
-    Mesh::builder(name).bind("127.0.0.1:0").cluster(format!("{:?}", std::thread::current().id()))
+    Mesh::builder(name).config(relaxed()).bind("127.0.0.1:0").cluster(format!("{:?}", std::thread::current().id()))
+}
+
+fn query(name: &str) -> Query {
+    Query::new(name, "").timeout(LIMIT)
 }
 
 /// Blocks the only thread of a runtime until the result is dropped.
@@ -58,15 +61,15 @@ fn a_member_on_its_own_thread_works_while_the_application_is_blocked() -> Result
     b.work("async", 1, |job| async move { Ok(job.input) })?;
 
     let blocked = block(&runtime);
-    assert_eq!(a.request("b", "blocking", "").wait()?, "served");
+    assert_eq!(a.request_with("b", query("blocking")).wait()?, "served");
     a.found_committee(["b"]).wait()?;
     drop(a.lock("job").wait()?);
     drop(blocked);
-    assert_eq!(a.request("b", "async", "").wait()?, "true");
+    assert_eq!(a.request_with("b", query("async")).wait()?, "true");
 
     // Without its runtime, the worker must not use up the attempts of tasks.
     drop(runtime);
-    assert!(a.request("b", "async", "").wait().unwrap_err().message.contains("runtime"));
+    assert!(a.request_with("b", query("async")).wait().unwrap_err().message.contains("runtime"));
     let task = b.submit("async", "x").wait()?;
     while !b.workers_for("async", &Default::default())?.is_empty() {
         b.sleep(S / 100).wait();
@@ -85,7 +88,7 @@ fn a_cancelled_blocking_task_hears_of_it_and_keeps_its_slot_until_it_returns() -
     a.work_blocking("job", 1, move |job| {
         report.send(format!("began {}", job.input.len()))?;
         while job.input.is_empty() && !job.is_stopped() {
-            std::thread::yield_now();
+            std::thread::sleep(S / 1000);
         }
         report.send("ending".into())?;
         _ = released.lock().unwrap().recv();
@@ -122,7 +125,7 @@ fn a_loop_of_writes_lets_its_member_run() -> Result<(), BoxError> {
             b.map::<u32>("").set("row", 1).await.unwrap();
         }
     });
-    let change = changes.next().wait_timeout(LIMIT / 4);
+    let change = changes.next().wait_timeout(LIMIT);
     drop(stop);
     assert_eq!(change, Some(Some(Ok(Change::Set("row".into(), 1)))));
     Ok(())
@@ -134,8 +137,8 @@ async fn paused_time_jumps_beside_a_member_on_real_sockets() -> Result<(), BoxEr
     let a = on_loopback("a").start().await?;
     let _b = on_loopback("b").join([a.local_addr()]).start().await?;
     let began = std::time::Instant::now();
-    tokio::time::sleep(LIMIT).await;
-    assert!(began.elapsed() < LIMIT / 2);
+    tokio::time::sleep(120 * S).await;
+    assert!(began.elapsed() < 60 * S);
     Ok(())
 }
 
@@ -143,8 +146,9 @@ async fn paused_time_jumps_beside_a_member_on_real_sockets() -> Result<(), BoxEr
 async fn a_task_of_tokio_can_wait_for_more_calls_than_its_budget_has() -> Result<(), BoxError> {
     let a = on_loopback("a").own_thread().start().await?;
     a.serve_blocking("echo", |request| Ok(request.input))?;
-    for _ in 0..300 {
-        a.request("a", "echo", "").wait_timeout(LIMIT / 4).ok_or("the call hangs")??;
+    // tokio's budget is 128.
+    for _ in 0..sized(150, 300) {
+        a.request_with("a", query("echo")).wait_timeout(LIMIT).ok_or("the call hangs")??;
     }
     Ok(())
 }

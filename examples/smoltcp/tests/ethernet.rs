@@ -124,7 +124,8 @@ fn sensors_stay_together_while_a_neighbour_is_switched_off() {
 #[test]
 fn more_sensors_than_a_default_neighbour_cache_holds_raise_no_suspicion() {
     let mut segment = Segment::default();
-    for number in 1..=20 {
+    // The default cache has 8 entries.
+    for number in 1..=sized(12, 20) {
         segment.switch_on(number, 1);
         segment.run(2);
     }
@@ -133,4 +134,9 @@ fn more_sensors_than_a_default_neighbour_cache_holds_raise_no_suspicion() {
         segment.boards.iter().map(|board| board.sensor.node().stats().suspicions).sum::<u64>()
     });
     assert_eq!(counts[0], counts[1]);
+}
+
+/// Selects the size of a test: `small` by default, or `full` if `GOSSIP_FULL` or `GOSSIP_LONG` is set.
+fn sized<T>(small: T, full: T) -> T {
+    if ["GOSSIP_FULL", "GOSSIP_LONG"].iter().any(|name| std::env::var_os(name).is_some()) { full } else { small }
 }

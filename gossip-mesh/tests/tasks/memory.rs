@@ -3,16 +3,25 @@
 use std::time::Duration;
 
 use gossip_mesh::ErrorKind;
-use gossip_mesh::tasks::Submission;
+use gossip_mesh::tasks::{Submission, TasksConfig};
 use gossip_mesh::testing::Network;
+
+use crate::sized;
 
 #[test]
 fn large_results_go_first_and_their_keys_stay() {
     let folder = tempfile::tempdir().unwrap();
     Network::run(1, async |net| {
-        let start = || net.member("a").data_dir(folder.path().join("a")).start();
+        // The default memory limit and all results are scaled down by the same factor.
+        let divisor = sized(8, 1);
+        let limits = || TasksConfig { max_bytes: TasksConfig::default().max_bytes / divisor, ..TasksConfig::default() };
+        let start = || net.member("a").task_limits(limits()).data_dir(folder.path().join("a")).start();
         let mesh = start().await?;
-        mesh.work("fill", 1, |job| async move { Ok(vec![7; 1 + usize::from(job.input[0]) * 1_000_000]) })?;
+        mesh.work(
+            "fill",
+            1,
+            move |job| async move { Ok(vec![7; 1 + usize::from(job.input[0]) * 1_000_000 / divisor]) },
+        )?;
         let keyed = |megabytes: u8| Submission::new("fill", [megabytes]).idempotency_key([megabytes]);
         let generated = Submission::new("fill", [12]).idempotency_key("generated");
         let first = mesh.enqueue_all([keyed(0), keyed(1), keyed(12), generated.clone().with_generated_key()]).await;
