@@ -6,12 +6,18 @@ use std::net::SocketAddr;
 use gossip_adapter_async_std::{BindError, Options, UdpNode, bind, bind_on};
 use gossip_conformance::{Bind, Mixed, Udp};
 
+use crate::sized;
+
 #[derive(Debug)]
 struct Smol;
 
 impl Bind for Smol {
     fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
         smol::block_on(future)
+    }
+
+    fn largest_cluster(&self) -> usize {
+        sized(12, 64)
     }
 
     async fn bind(&self, addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {
@@ -27,6 +33,10 @@ impl Bind for AsyncStd {
         async_std::task::block_on(future)
     }
 
+    fn largest_cluster(&self) -> usize {
+        sized(12, 64)
+    }
+
     async fn bind(&self, addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {
         bind_on(addr, options, |work| drop(async_std::task::spawn(work))).await
     }
@@ -38,6 +48,10 @@ struct Any;
 impl Bind for Any {
     fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
         futures_lite::future::block_on(future)
+    }
+
+    fn largest_cluster(&self) -> usize {
+        sized(12, 64)
     }
 
     async fn bind(&self, addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {
@@ -52,6 +66,10 @@ impl Bind for Tokio {
     fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
         runtime.expect("a runtime").block_on(future)
+    }
+
+    fn largest_cluster(&self) -> usize {
+        sized(12, 64)
     }
 
     async fn bind(&self, addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {

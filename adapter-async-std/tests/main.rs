@@ -4,3 +4,8 @@ mod conformance;
 mod same_application;
 #[cfg(target_os = "linux")]
 mod wake_ups;
+
+/// Selects the size of a test: `small` by default, or `full` if `GOSSIP_FULL` or `GOSSIP_LONG` is set.
+fn sized<T>(small: T, full: T) -> T {
+    if ["GOSSIP_FULL", "GOSSIP_LONG"].iter().any(|name| std::env::var_os(name).is_some()) { full } else { small }
+}

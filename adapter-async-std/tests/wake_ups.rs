@@ -1,11 +1,12 @@
 //! No datagram stays in the socket, although a node does not read until the socket is empty.
 
 use std::net::UdpSocket;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use gossip_adapter_async_std::{Config, Identity, NodeId, Options, UdpNode};
+use gossip_conformance::timeouts::LIMIT;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+use crate::sized;
 
 fn socket() -> UdpSocket {
     UdpSocket::bind("127.0.0.1:0").unwrap()
@@ -26,17 +27,18 @@ fn check_bursts(node: &UdpNode, shared: &UdpSocket) {
         stats.dropped_checksum + stats.dropped_malformed + stats.dropped_version
     };
 
+    let first_with_errors = sized(40, 80);
     let mut sent = 0;
-    for round in 0..200 {
+    for round in 0..sized(80, 200) {
         for number in 0..=round % 40 {
             sender.send_to(b"no packet", node.local_addr()).unwrap();
             sent += 1;
-            if round >= 80 && number % 7 == round % 7 {
+            if round >= first_with_errors && number % 7 == round % 7 {
                 // This call may report the previous error instead.
                 _ = shared.send_to(b"x", refusing.local_addr().unwrap());
             }
         }
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + LIMIT;
         while read() < sent {
             assert!(Instant::now() < deadline, "round {round}: {} of {sent} datagrams were read", read());
             std::thread::yield_now();

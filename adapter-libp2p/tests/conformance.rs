@@ -5,15 +5,19 @@ use std::net::SocketAddr;
 
 use futures_util::StreamExt as _;
 use gossip_adapter_libp2p::{Behaviour, Config, Handle, JoinFailure, Libp2pPeer};
+use gossip_conformance::timeouts::LIMIT;
 use gossip_conformance::{Adapter, Start};
 use gossip_core::{Identity, NodeId};
+use libp2p::Multiaddr;
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::SwarmEvent;
-use libp2p::{Multiaddr, SwarmBuilder, noise, tcp, yamux};
 use tokio::runtime::Builder;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
+
+use crate::loopback::support::swarm_with_key;
+use crate::sized;
 
 #[derive(Debug)]
 struct Libp2p;
@@ -46,7 +50,7 @@ impl Adapter for Libp2p {
 
     /// The handshakes of 64 nodes take a minute.
     fn largest_cluster(&self) -> usize {
-        if std::env::var_os("GOSSIP_LONG").is_some() { 64 } else { 16 }
+        if std::env::var_os("GOSSIP_LONG").is_some() { 64 } else { sized(6, 16) }
     }
 
     fn identity(&self, name: &str, generation: u64) -> Identity {
@@ -57,18 +61,16 @@ impl Adapter for Libp2p {
     async fn start(&self, start: Start<'_, Multiaddr>) -> Result<Node, io::Error> {
         let mut config = Config::new(start.config);
         config.generation = start.generation;
-        let mut swarm = SwarmBuilder::with_existing_identity(key_of(start.name))
-            .with_tokio()
-            .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)
-            .map_err(io::Error::other)?
-            .with_behaviour(|key| Ok(Behaviour::new(key.public().to_peer_id(), config)?))
-            .map_err(io::Error::other)?
-            .build();
+        let key = key_of(start.name);
+        let behaviour = Behaviour::new(key.public().to_peer_id(), config).map_err(io::Error::other)?;
+        let mut swarm = swarm_with_key(key, LIMIT, behaviour);
         let unused = || format!("/ip4/127.0.0.1/tcp/{}", gossip_conformance::unused_addr().port());
         let at = start.at.unwrap_or_else(|| unused().parse().unwrap());
         let tcp: Multiaddr = at.iter().filter(|part| !matches!(part, Protocol::P2p(_))).collect();
         if let Some(port) = stream_address(&tcp) {
-            gossip_conformance::await_release(port);
+            if start.generation > 1 {
+                gossip_conformance::await_release_within(port, LIMIT);
+            }
             // libp2p sets `SO_REUSEPORT`, and would listen on a port that is already in use.
             gossip_conformance::probe_tcp(port)
                 .map_err(|error| io::Error::other(format!("cannot listen at {at}: {error}")))?;

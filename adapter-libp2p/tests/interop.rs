@@ -4,50 +4,17 @@
 
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 
-use futures_util::StreamExt as _;
-use gossip_adapter_libp2p::{Behaviour, Config, Handle, Libp2pPeer};
 use gossip_conformance::child::child_command;
+use gossip_conformance::timeouts::LIMIT;
 use gossip_core::kv::Scope;
 use gossip_core::{NodeId, Status};
-use libp2p::multiaddr::Protocol;
-use libp2p::swarm::SwarmEvent;
-use libp2p::{Multiaddr, SwarmBuilder, noise, tcp, yamux};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{ChildStdout, Command};
 use tokio::time::timeout;
 
-type Cluster = Handle<Libp2pPeer>;
-
-/// Ends a test that hangs, with a message that shows where.
-const LIMIT: Duration = Duration::from_secs(60);
-
-/// Starts a node driven by a task. Returns its handle and the address for joining it.
-async fn node(contact: Option<&Multiaddr>) -> (Cluster, Multiaddr) {
-    let mut swarm = SwarmBuilder::with_new_identity()
-        .with_tokio()
-        .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)
-        .unwrap()
-        .with_behaviour(|key| {
-            let config = Config::new(gossip_core::Config::local());
-            Behaviour::new(key.public().to_peer_id(), config).unwrap()
-        })
-        .unwrap()
-        .build();
-    swarm.listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap()).unwrap();
-    let addr = loop {
-        if let SwarmEvent::NewListenAddr { address, .. } = swarm.select_next_some().await {
-            break address.with(Protocol::P2p(*swarm.local_peer_id()));
-        }
-    };
-    let handle = swarm.behaviour().handle().clone();
-    if let Some(contact) = contact {
-        swarm.behaviour_mut().join(contact.clone()).unwrap();
-    }
-    tokio::spawn(async move { while swarm.next().await.is_some() {} });
-    (handle, addr)
-}
+use crate::loopback::support::{Cluster, cluster_with, slow_probes, until, until_counted};
+use crate::sized;
 
 /// Returns the next event of the other implementation, which must be `event`. Skips reports of lost packets.
 async fn told(lines: &mut Lines<BufReader<ChildStdout>>, event: &str) -> serde_json::Value {
@@ -63,16 +30,6 @@ async fn told(lines: &mut Lines<BufReader<ChildStdout>>, event: &str) -> serde_j
     }
 }
 
-async fn until(cluster: &Cluster, what: &str, condition: impl Fn(&Cluster) -> bool) {
-    let mut events = cluster.events();
-    let holds = async {
-        while !condition(cluster) {
-            assert!(events.recv().await.is_some(), "closed before: {what}");
-        }
-    };
-    timeout(LIMIT, holds).await.unwrap_or_else(|_| panic!("not within {LIMIT:?}: {what}; {:?}", cluster.stats()));
-}
-
 fn status(cluster: &Cluster, id: NodeId) -> Option<Status> {
     cluster.with(|node, _| node.members().get(id).map(|member| member.status))
 }
@@ -85,9 +42,9 @@ async fn a_node_in_javascript_joins_reads_writes_stays_and_leaves() {
         gossip_conformance::machine::skip(&format!("Node.js 20, and `npm install` in {}", folder.display()));
         return;
     }
-    let (a, addr) = node(None).await;
-    let (b, _) = node(Some(&addr)).await;
-    until(&b, "two members", |cluster| cluster.with(|node, _| node.members().live()) == 2).await;
+    let nodes = cluster_with(2, slow_probes).await;
+    let [a, b] = [0, 1].map(|at| nodes[at].handle.clone());
+    let addr = nodes[0].addr_with_peer();
     a.set(Scope::Shared, b"color", b"blue").unwrap();
 
     let mut foreign = Command::from(child_command("node"))
@@ -116,11 +73,8 @@ async fn a_node_in_javascript_joins_reads_writes_stays_and_leaves() {
         assert_eq!(status(cluster, foreign_id), Some(Status::Alive));
     }
     // The JavaScript node answers probes: both other nodes have probed it several times without suspicion.
-    for cluster in [&a, &b] {
-        let probes = cluster.stats().probes;
-        while cluster.stats().probes < probes + 8 {
-            tokio::task::yield_now().await;
-        }
+    for (cluster, goal) in [&a, &b].map(|cluster| (cluster, cluster.stats().probes + sized(4, 8))) {
+        until_counted(cluster, "several probes", |cluster| cluster.stats().probes >= goal).await;
         assert_eq!((status(cluster, foreign_id), cluster.stats().suspicions), (Some(Status::Alive), 0));
     }
 

@@ -6,3 +6,8 @@ mod loopback;
 mod mesh;
 mod same_application;
 mod swarms;
+
+/// Selects the size of a test: `small` by default, or `full` if `GOSSIP_FULL` or `GOSSIP_LONG` is set.
+fn sized<T>(small: T, full: T) -> T {
+    if ["GOSSIP_FULL", "GOSSIP_LONG"].iter().any(|name| std::env::var_os(name).is_some()) { full } else { small }
+}

@@ -8,9 +8,8 @@ mod transport;
 #[path = "../../gossip-mesh/tests/program.rs"]
 mod program;
 
-use std::time::Duration;
-
 use futures_lite::StreamExt as _;
+use gossip_conformance::timeouts::LIMIT;
 use gossip_mesh::BoxError;
 use libp2p::core::transport::MemoryTransport;
 use libp2p::core::upgrade::Version;
@@ -47,7 +46,7 @@ struct Application {
 
 async fn application(name: &str, contacts: &[&Multiaddr]) -> Result<Application, BoxError> {
     let key = Keypair::generate_ed25519();
-    let settings = gossip_mesh::Mesh::builder(name).join(contacts);
+    let settings = gossip_mesh::Mesh::builder(name).config(program::relaxed()).join(contacts);
     let (mesh, behaviour) = transport::start_in_swarm(settings, key.public().to_peer_id()).await?;
 
     let memory = MemoryTransport::new().upgrade(Version::V1).authenticate(noise::Config::new(&key)?);
@@ -56,7 +55,7 @@ async fn application(name: &str, contacts: &[&Multiaddr]) -> Result<Application,
         memory.multiplex(yamux::Config::default()).boxed(),
         Protocols { mesh: behaviour, identify },
         key.public().to_peer_id(),
-        libp2p::swarm::Config::with_tokio_executor(),
+        libp2p::swarm::Config::with_tokio_executor().with_idle_connection_timeout(LIMIT),
     );
     swarm.listen_on("/memory/0".parse()?)?;
     let address = loop {
@@ -106,14 +105,16 @@ async fn a_member_runs_in_the_swarm_of_the_application() {
         assert!(b.mesh.stopped().await.is_err());
         Ok::<(), BoxError>(())
     };
-    tokio::time::timeout(Duration::from_secs(120), test).await.unwrap().unwrap();
+    tokio::time::timeout(LIMIT, test).await.unwrap().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_data_directory_is_enough_to_find_the_cluster() {
     let test = async {
         let folder = tempfile::tempdir()?;
-        let member = |name| <transport::Mesh as transport::OverLibp2p>::builder(name).bind("127.0.0.1:0");
+        let member = |name| {
+            <transport::Mesh as transport::OverLibp2p>::builder(name).config(program::relaxed()).bind("127.0.0.1:0")
+        };
         let a = member("a").start().await?;
         let b = member("b").join([a.local_addr()]).data_dir(folder.path()).start().await?;
         b.members().wait_for("a").await?;
@@ -125,5 +126,5 @@ async fn a_data_directory_is_enough_to_find_the_cluster() {
         assert_eq!(b.submit("upper", "x").await?.result().await?, "X");
         Ok::<(), BoxError>(())
     };
-    tokio::time::timeout(Duration::from_secs(60), test).await.unwrap().unwrap();
+    tokio::time::timeout(LIMIT, test).await.unwrap().unwrap();
 }

@@ -12,18 +12,27 @@ use std::time::{Duration, Instant};
 use gossip_adapter_tokio_udp::{Options, UdpNode, bind};
 use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};
+use gossip_conformance::timeouts::{LIMIT, relaxed};
 use gossip_core::kv::Scope;
 use gossip_core::{Config, Event, Identity, MemberChange, NodeId};
 use gossip_handle::frame::Preamble;
 use socket2::{Domain, Socket, Type};
 
-const LIMIT: Duration = Duration::from_secs(300);
+use crate::loopback::support::until_counted;
+use crate::sized;
+
 /// Number of connections held open at a time.
 const HELD: usize = 400;
-const KEYS: usize = 1500;
+
+/// Enough keys for a visitor to fetch them over TCP.
+fn keys() -> usize {
+    sized(300, 1500)
+}
 
 fn options(name: &str) -> Options {
-    let mut options = Options::new(Identity::new(NodeId::from_name(name), 1), Config::lan());
+    let mut options = Options::new(Identity::new(NodeId::from_name(name), 1), relaxed(Config::lan()));
+    // The test checks that the flood does not trigger the default failure detector.
+    options.config.membership.suspicion = Config::lan().membership.suspicion;
     options.config.membership.leave_timeout = Duration::from_millis(100);
     options
 }
@@ -84,7 +93,7 @@ async fn visit(target: &UdpNode, round: usize) -> u64 {
     let visitor = start(&format!("visitor-{round}")).await;
     visitor.handle().join(target.local_addr()).await.unwrap();
     let mut events = visitor.handle().events();
-    while visitor.handle().with(|node, _| node.kv().len()) < KEYS {
+    while visitor.handle().with(|node, _| node.kv().len()) < keys() {
         events.recv().await.expect("open");
     }
     let frames = visitor.handle().stats().frames_received;
@@ -123,11 +132,11 @@ async fn connections_that_make_no_sense_cost_no_memory_and_disturb_no_member() {
     let count = std::env::var("GOSSIP_CONNECTIONS").map_or(2000, |count| count.parse().expect("a number"));
     let (target, member) = (start("target").await, start("member").await);
     member.handle().join(target.local_addr()).await.unwrap();
-    for number in 0..KEYS as u32 {
+    for number in 0..keys() as u32 {
         member.handle().set(Scope::Shared, &number.to_be_bytes(), &[7; 800]).unwrap();
     }
     let mut events = target.handle().events();
-    while target.handle().with(|node, _| node.kv().len()) < KEYS {
+    while target.handle().with(|node, _| node.kv().len()) < keys() {
         events.recv().await.expect("open");
     }
     for round in 0..3 {
@@ -154,7 +163,7 @@ async fn connections_that_make_no_sense_cost_no_memory_and_disturb_no_member() {
             most = most.zip(memory()).map(|(a, b)| (a.0.max(b.0), a.1.max(b.1)));
         }
     };
-    tokio::time::timeout(LIMIT, visits).await.expect("visitors get what they come for");
+    tokio::time::timeout(2 * LIMIT, visits).await.expect("visitors get what they come for");
     let took = flooding.await.unwrap();
 
     let stats = target.handle().transport();
@@ -167,15 +176,18 @@ async fn connections_that_make_no_sense_cost_no_memory_and_disturb_no_member() {
         assert!(most.0 - before.0 <= 32, "memory grew by {} MiB", most.0 - before.0);
         assert!(most.1 - before.1 <= 512, "address space grew by {} MiB", most.1 - before.1);
     }
-    let refused = stats.handshake_failed + stats.refused_stranger + stats.closed_pending + stats.closed_frame_length;
-    assert!(refused as usize * 2 > count, "{stats:?}");
+    until_counted(target.handle(), "most connections are refused", |target| {
+        let stats = target.transport();
+        let refused =
+            stats.handshake_failed + stats.refused_stranger + stats.closed_pending + stats.closed_frame_length;
+        refused as usize * 2 > count
+    })
+    .await;
     let member_id = NodeId::from_name("member");
     while let Some(event) = events.try_recv() {
         let Event::Members(changes) = event else { continue };
         let down = changes.iter().any(|change| change.id == member_id && change.change == MemberChange::Down);
         assert!(!down, "the member was taken for dead");
     }
-    while target.handle().transport().connections > 8 {
-        tokio::task::yield_now().await;
-    }
+    until_counted(target.handle(), "the connections are closed", |target| target.transport().connections <= 8).await;
 }

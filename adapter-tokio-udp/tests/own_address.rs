@@ -4,10 +4,10 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
-use std::time::Duration;
 
 use gossip_adapter_tokio_udp::{Config, Options, bind};
 use gossip_conformance::machine::{Need, lacks};
+use gossip_conformance::timeouts::{LIMIT, relaxed};
 
 #[tokio::test]
 async fn a_node_opens_its_sockets_at_the_new_address_and_is_listed_there() {
@@ -16,8 +16,8 @@ async fn a_node_opens_its_sockets_at_the_new_address_and_is_listed_there() {
         return;
     }
     let any_port = SocketAddr::from(([127, 0, 0, 1], 0));
-    let a = bind(any_port, Options::named("a", Config::lan())).await.unwrap();
-    let mut options = Options::named("b", Config::lan());
+    let a = bind(any_port, Options::named("a", relaxed(Config::lan()))).await.unwrap();
+    let mut options = Options::named("b", relaxed(Config::lan()));
     options.follow_with(|_| IpAddr::from([127, 0, 0, HOST.load(Relaxed)]));
     let b = bind(any_port, options).await.unwrap();
     b.handle().join(a.local_addr()).await.unwrap();
@@ -26,7 +26,7 @@ async fn a_node_opens_its_sockets_at_the_new_address_and_is_listed_there() {
     HOST.store(90, Relaxed);
     let mut watch = a.handle().watch_members();
     while watch.members().all(|member| member.addr != new) {
-        tokio::time::timeout(Duration::from_secs(60), watch.recv()).await.unwrap();
+        tokio::time::timeout(LIMIT, watch.recv()).await.unwrap();
     }
     assert_eq!(b.local_addr(), new);
     tokio::net::TcpStream::connect(new).await.unwrap();

@@ -7,7 +7,9 @@ use libp2p::swarm::SwarmEvent;
 use libp2p::{Multiaddr, Swarm};
 use libp2p_swarm_test::SwarmExt as _;
 
-use super::support::{Cluster, Running, cluster, config, live, until, until_counted, within};
+use super::support::{
+    Cluster, Running, cluster, cluster_with, config, fast_detection, live, slow_probes, until, until_counted, within,
+};
 
 #[tokio::test]
 async fn a_contact_is_joined_by_an_address_without_a_peer_id() {
@@ -36,7 +38,7 @@ async fn of_a_contact_that_cannot_be_dialled_the_address_is_told() {
 
 #[tokio::test]
 async fn members_that_learnt_of_each_other_by_gossip_alone_go_on_without_their_contact() {
-    let mut nodes = cluster(3).await;
+    let mut nodes = cluster_with(3, fast_detection).await;
     for (of, by) in [(1, 2), (2, 1)] {
         let id = nodes[of].id();
         let told = |cluster: &Cluster| cluster.with(|node, _| !node.members().get(id).unwrap().hints.is_empty());
@@ -66,7 +68,7 @@ async fn the_swarm_is_told_where_members_listen() {
 
 #[tokio::test]
 async fn connections_that_are_idle_close_and_come_back_and_nobody_is_suspected() {
-    let mut hasty = config();
+    let mut hasty = slow_probes();
     hasty.idle_timeout = Duration::from_millis(20);
     let start = || Running::closing_idle(hasty.clone(), Duration::from_millis(100));
     let (a, b) = (start().await, start().await);

@@ -4,7 +4,10 @@ use gossip_adapter_libp2p::{Behaviour, Error};
 use gossip_core::kv::{Scope, Writes};
 use gossip_core::{Event, Status};
 
-use super::support::{Cluster, Running, cluster, cluster_with, config, live, until, within};
+use super::support::{
+    Cluster, Running, cluster, cluster_with, config, fast_detection, live, slow_probes, until, within,
+};
+use crate::sized;
 
 fn keys(cluster: &Cluster) -> usize {
     cluster.with(|node, _| node.kv().len())
@@ -23,19 +26,12 @@ async fn full(keys: u32) -> Running {
 
 #[tokio::test]
 async fn eight_nodes_that_know_one_address_reach_each_other_in_all_pairs() {
-    // On a busy machine, 28 handshakes take longer than the timeouts for loopback allow.
-    let patient = || {
-        let mut config = config();
-        config.node.membership = gossip_core::Config::wan().membership;
-        config.node.direct = gossip_core::Config::wan().direct;
-        config
-    };
-    let nodes = cluster_with(8, patient).await;
+    let nodes = cluster_with(sized(4, 8), slow_probes).await;
     let mut inboxes: Vec<_> = nodes.iter().map(|node| node.handle.inbox(0, 16).unwrap()).collect();
     for from in &nodes {
         for to in nodes.iter().filter(|to| to.peer != from.peer) {
-            let status = from.handle.with(|node, _| node.members().get(to.id()).map(|member| member.status));
-            assert_eq!(status, Some(Status::Alive));
+            let status = |cluster: &Cluster| cluster.with(|node, _| node.members().get(to.id()).map(|it| it.status));
+            until(&from.handle, "the receiver is alive", |cluster| status(cluster) == Some(Status::Alive)).await;
             let sent = from.handle.send_to(to.id(), 0, b"are you there?").unwrap();
             within("an acknowledgement", sent).await.unwrap();
         }
@@ -57,7 +53,7 @@ async fn the_configuration_takes_a_saved_node() {
 #[tokio::test]
 async fn a_budget_leaves_the_weights_of_the_application() {
     let limited = || {
-        let mut config = config();
+        let mut config = fast_detection();
         config.max_connections = Some(8);
         config
     };
@@ -72,7 +68,7 @@ async fn a_budget_leaves_the_weights_of_the_application() {
 
 #[tokio::test]
 async fn a_broadcast_of_a_megabyte_reaches_all() {
-    let nodes = cluster(4).await;
+    let nodes = cluster(sized(3, 4)).await;
     let mut subscriptions: Vec<_> = nodes[1..].iter().map(|node| node.handle.events()).collect();
     let payload: Vec<u8> = (0..1_u32 << 20).map(|at| (at % 251) as u8).collect();
     nodes[0].handle.publish(b"large", &payload).unwrap();
@@ -90,10 +86,11 @@ async fn a_broadcast_of_a_megabyte_reaches_all() {
 
 #[tokio::test]
 async fn a_member_far_behind_catches_up_by_frames() {
-    let full = full(3000).await;
+    let count = sized(800, 3000);
+    let full = full(count).await;
     let empty = Running::start().await;
     empty.join(full.addr_with_peer());
-    until(&empty.handle, "all keys", |cluster| keys(cluster) == 3000).await;
+    until(&empty.handle, "all keys", |cluster| keys(cluster) == count as usize).await;
     let (sent, received) = (full.handle.stats().frames_sent, empty.handle.stats().frames_received);
     assert!(sent > 5 && received > 5, "{sent} {received}");
     let transport = full.handle.transport();
@@ -112,7 +109,7 @@ async fn what_one_writes_all_read() {
 
 #[tokio::test]
 async fn who_leaves_is_known_to_have_left_and_who_is_gone_is_held_down() {
-    let mut nodes = cluster(4).await;
+    let mut nodes = cluster_with(4, fast_detection).await;
     let (crashed, leaving) = (nodes.pop().unwrap(), nodes.pop().unwrap());
     within("the leave", leaving.handle.leave()).await;
     let ids = [leaving.id(), crashed.id()];
@@ -128,12 +125,13 @@ async fn who_leaves_is_known_to_have_left_and_who_is_gone_is_held_down() {
 
 #[tokio::test]
 async fn a_node_without_a_stream_lane_gets_all_by_datagrams() {
-    let full = full(500).await;
+    let count = sized(200, 500);
+    let full = full(count).await;
     let mut without = config();
     without.node.transport.stream = None;
     let empty = Running::with(without).await;
     empty.join(full.addr_with_peer());
-    until(&empty.handle, "all keys", |cluster| keys(cluster) == 500).await;
+    until(&empty.handle, "all keys", |cluster| keys(cluster) == count as usize).await;
     assert_eq!(full.handle.stats().frames_sent, 0);
 }
 

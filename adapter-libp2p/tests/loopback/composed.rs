@@ -1,8 +1,7 @@
 //! The behaviour in one swarm with other protocols.
 
-use std::time::Duration;
-
 use gossip_adapter_libp2p::Behaviour;
+use gossip_conformance::timeouts::LIMIT;
 use libp2p::swarm::{NetworkBehaviour, Swarm};
 use libp2p::{PeerId, SwarmBuilder, identify, kad, noise, tcp, yamux};
 use libp2p_swarm_test::SwarmExt as _;
@@ -33,7 +32,8 @@ fn swarm() -> Swarm<Composed> {
             }
         })
         .unwrap()
-        .with_swarm_config(|config| config.with_idle_connection_timeout(Duration::from_secs(10)))
+        .with_swarm_config(|config| config.with_idle_connection_timeout(LIMIT))
+        .with_connection_timeout(LIMIT / 2)
         .build()
 }
 

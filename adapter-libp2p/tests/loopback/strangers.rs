@@ -1,14 +1,14 @@
 //! Tests with peers that are no nodes, and send invalid data over the substreams of the protocol.
 
-use std::time::Duration;
-
 use futures_util::{AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _};
 use gossip_adapter_libp2p::Libp2pPeer;
+use gossip_conformance::timeouts::LIMIT;
 use gossip_core::{Clock, Identity, Lane, Node, NodeId};
 use libp2p::{PeerId, Stream, StreamProtocol};
 use libp2p_stream as stream;
 
-use super::support::{Running, live, swarm, until, until_counted, within};
+use super::support::{Running, live, slow_probes, swarm, until, until_counted, within};
+use crate::sized;
 
 const DATAGRAM: StreamProtocol = StreamProtocol::new("/gossip-core/1/datagram");
 const STREAM: StreamProtocol = StreamProtocol::new("/gossip-core/1/stream");
@@ -23,7 +23,7 @@ struct Stranger {
 
 impl Stranger {
     async fn of(node: &Running) -> Self {
-        let mut swarm = swarm(Duration::from_secs(60), |_| stream::Behaviour::new());
+        let mut swarm = swarm(LIMIT, |_| stream::Behaviour::new());
         let (peer, control) = (*swarm.local_peer_id(), swarm.behaviour().new_control());
         swarm.dial(node.addr_with_peer()).unwrap();
         tokio::spawn(async move { while swarm.next().await.is_some() {} });
@@ -145,13 +145,14 @@ async fn a_node_that_is_fed_garbage_serves_the_others() {
 
 #[tokio::test]
 async fn any_frame_ends_a_request_to_close_and_the_connection_stays() {
-    let node = Running::start().await;
+    let node = Running::with(slow_probes()).await;
     let mut stranger = Stranger::of(&node).await;
     let mut packets = stranger.open(DATAGRAM).await;
 
-    // A frame has at most one byte, so these are all valid ones, and each kind of invalid one.
+    // A frame has at most one byte, of which 0 and 1 have a meaning.
+    let values = sized(vec![0, 1, 2, u8::MAX], (0..=u8::MAX).collect());
     let others = [frame(&[]), frame(&[1, 1]), vec![0xff; 20]];
-    for bytes in (0..=u8::MAX).map(|byte| frame(&[byte])).chain(others) {
+    for bytes in values.into_iter().map(|byte| frame(&[byte])).chain(others) {
         let mut request = stranger.open(CLOSE).await;
         let mut reply = [0; 2];
         within("the reply", request.read_exact(&mut reply)).await.unwrap();

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use gossip_adapter_libp2p::{Behaviour, Config, Event, Handle, Libp2pPeer};
+use gossip_conformance::timeouts::{LIMIT, detect_failures_quickly, relaxed};
 use gossip_core::NodeId;
+use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, Swarm, SwarmBuilder, noise, tcp, yamux};
@@ -15,9 +17,6 @@ use tokio::task::JoinHandle;
 pub(crate) type Cluster = Handle<Libp2pPeer>;
 type Command = Box<dyn FnOnce(&mut Swarm<Behaviour>) + Send>;
 
-/// Far longer than any test takes. It ends a test that hangs, with a message that shows where.
-const LIMIT: Duration = Duration::from_secs(30);
-
 pub(crate) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
     match tokio::time::timeout(LIMIT, future).await {
         Ok(result) => result,
@@ -26,22 +25,40 @@ pub(crate) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T 
 }
 
 pub(crate) fn config() -> Config {
-    let mut config = gossip_core::Config::local();
-    // Handshakes may take long on a busy machine.
-    config.membership.join_timeout = LIMIT / 2;
-    config.membership.leave_timeout = LIMIT / 2;
-    Config::new(config)
+    Config::new(relaxed(gossip_core::Config::local()))
+}
+
+/// The configuration for a test that waits until a member is down.
+pub(crate) fn fast_detection() -> Config {
+    let mut config = config();
+    detect_failures_quickly(&mut config.node);
+    config
+}
+
+/// Tolerates late acks, and maximises the reply timeout of connections, which is derived from the probe interval.
+pub(crate) fn slow_probes() -> Config {
+    let mut config = config();
+    config.node.membership.probe_interval = Duration::from_secs(3);
+    config.node.membership.probe_timeout = Duration::from_millis(1500);
+    config
 }
 
 /// Creates a swarm over TCP, Noise and Yamux that closes connections unused for `idle`.
 pub(crate) fn swarm<B: NetworkBehaviour>(idle: Duration, behaviour: impl FnOnce(PeerId) -> B) -> Swarm<B> {
-    SwarmBuilder::with_new_identity()
+    let key = Keypair::generate_ed25519();
+    let behaviour = behaviour(key.public().to_peer_id());
+    swarm_with_key(key, idle, behaviour)
+}
+
+pub(crate) fn swarm_with_key<B: NetworkBehaviour>(key: Keypair, idle: Duration, behaviour: B) -> Swarm<B> {
+    SwarmBuilder::with_existing_identity(key)
         .with_tokio()
         .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)
         .unwrap()
-        .with_behaviour(|key| behaviour(key.public().to_peer_id()))
+        .with_behaviour(|_| behaviour)
         .unwrap()
         .with_swarm_config(|config| config.with_idle_connection_timeout(idle))
+        .with_connection_timeout(LIMIT / 2)
         .build()
 }
 
@@ -75,7 +92,7 @@ impl Running {
     }
 
     pub(crate) async fn with(config: Config) -> Self {
-        Self::closing_idle(config, Duration::from_secs(10)).await
+        Self::closing_idle(config, LIMIT).await
     }
 
     pub(crate) async fn closing_idle(config: Config, after: Duration) -> Self {

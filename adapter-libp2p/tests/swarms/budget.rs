@@ -1,14 +1,16 @@
 //! Tests of clusters with more members than each may have connections.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use gossip_adapter_libp2p::Config;
+use gossip_conformance::timeouts::relaxed;
 use libp2p::StreamProtocol;
 
 use super::member::{Member, Settings};
 use crate::loopback::support::{until_counted, within};
+use crate::sized;
 
 fn settings(budget: Option<usize>, limit: Option<u32>) -> Settings {
     let mut config = Config::new(gossip_core::Config::lan());
@@ -65,25 +67,24 @@ async fn exchange_messages(members: &[Member]) -> u32 {
 /// The settings for a machine that runs other tests, too.
 fn patient(budget: Option<usize>, limit: Option<u32>) -> Settings {
     let mut settings = settings(budget, limit);
-    settings.config.node.direct.timeout = Duration::from_secs(30);
-    settings.config.node.membership.suspicion.patience = Duration::from_secs(10);
+    settings.config.node = relaxed(settings.config.node);
     settings
 }
 
 #[tokio::test]
 async fn all_messages_arrive_within_a_budget() {
-    let members = cluster(8, || patient(Some(5), None)).await;
-    assert!(exchange_messages(&members).await <= 5);
+    let members = cluster(sized(6, 8), || patient(Some(sized(4, 5)), None)).await;
+    assert!(exchange_messages(&members).await <= sized(4, 5));
 }
 
 #[tokio::test]
 async fn all_messages_arrive_within_a_budget_and_the_same_limit_of_the_swarm() {
-    exchange_messages(&cluster(8, || patient(Some(5), Some(5))).await).await;
+    exchange_messages(&cluster(sized(6, 8), || patient(Some(sized(4, 5)), Some(sized(4, 5)))).await).await;
 }
 
 #[tokio::test]
 async fn all_messages_arrive_within_a_limit_of_the_swarm_alone() {
-    exchange_messages(&cluster(8, || patient(None, Some(5))).await).await;
+    exchange_messages(&cluster(sized(6, 8), || patient(None, Some(sized(4, 5)))).await).await;
 }
 
 #[tokio::test]

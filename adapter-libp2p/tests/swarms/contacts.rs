@@ -2,10 +2,10 @@
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use gossip_adapter_libp2p::Behaviour;
+use gossip_conformance::timeouts::LIMIT;
 use libp2p::core::transport::{DialOpts, ListenerId, MemoryTransport, TransportEvent};
 use libp2p::core::upgrade::Version;
 use libp2p::identity::Keypair;
@@ -13,7 +13,7 @@ use libp2p::swarm::{self, NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, Swarm, Transport, TransportError, plaintext, relay, yamux};
 
 use super::member::Settings;
-use crate::loopback::support::{Cluster, config, live, until};
+use crate::loopback::support::{Cluster, config, live, until, within};
 
 const NAME: &str = "/dns4/peers.test/tcp/1";
 
@@ -69,7 +69,8 @@ fn swarm(address: &Multiaddr, records: Vec<Multiaddr>) -> Swarm<WithRelay> {
         transport.upgrade(Version::V1).authenticate(plaintext::Config::new(&key)).multiplex(yamux::Config::default());
     let server = relay::Behaviour::new(peer, relay::Config::default());
     let behaviour = WithRelay { gossip: Behaviour::new(peer, config()).unwrap(), client, server };
-    let mut swarm = Swarm::new(transport.boxed(), behaviour, peer, swarm::Config::with_tokio_executor());
+    let config = swarm::Config::with_tokio_executor().with_idle_connection_timeout(LIMIT);
+    let mut swarm = Swarm::new(transport.boxed(), behaviour, peer, config);
     swarm.listen_on(address.clone()).unwrap();
     swarm
 }
@@ -112,7 +113,7 @@ async fn a_member_keeps_its_circuit_through_a_relay_that_is_its_contact() {
     let mut member = swarm(&format!("{contact}/p2p-circuit").parse().unwrap(), Vec::new());
     member.behaviour().gossip.handle().set_contacts([contact]);
     loop {
-        let event = tokio::time::timeout(Duration::from_secs(60), member.select_next_some()).await.unwrap();
+        let event = within("the reservation", member.select_next_some()).await;
         assert!(!matches!(event, SwarmEvent::ListenerClosed { .. }));
         if matches!(event, SwarmEvent::NewListenAddr { .. }) {
             break;

@@ -1,11 +1,13 @@
 //! Tests of members that start late, vanish, leave and return.
 
-use super::member::{Member, Settings};
-use crate::loopback::support::{until_counted, within};
+use gossip_adapter_libp2p::Config;
 
-/// Returns a member, and a second one that has joined it.
+use super::member::{Member, Settings};
+use crate::loopback::support::{fast_detection, slow_probes, until_counted, within};
+
+/// Returns a member, and a second one that has joined it. Both have the same node configuration.
 async fn pair(second: Settings) -> (Member, Member) {
-    let a = Member::start().await;
+    let a = Settings { config: Config::new(second.config.node.clone()), ..Settings::default() }.start().await;
     let b = second.start().await;
     b.join(&a.address);
     for member in [&a, &b] {
@@ -28,12 +30,13 @@ async fn a_join_by_address_finds_a_contact_that_starts_later() {
 
 #[tokio::test]
 async fn a_join_by_address_finds_a_contact_that_returns_with_a_new_key() {
-    let (mut a, b) = pair(Settings::default()).await;
-    let c = Member::start().await;
+    let settings = || Settings { config: fast_detection(), ..Settings::default() };
+    let (mut a, b) = pair(settings()).await;
+    let c = settings().start().await;
     c.join(&b.address);
     a.until_live(3).await;
     for leaves in [true, false] {
-        let again = Settings { address: a.address.clone(), ..Settings::default() };
+        let again = Settings { address: a.address.clone(), ..settings() };
         if leaves {
             a.handle.leave().await;
         }
@@ -62,7 +65,7 @@ async fn a_contact_with_a_peer_id_accepts_no_other_key() {
 
 #[tokio::test]
 async fn a_member_returns_while_its_old_connection_seems_open() {
-    let (a, b) = pair(Settings { can_freeze: true, ..Settings::default() }).await;
+    let (a, b) = pair(Settings { can_freeze: true, config: slow_probes(), ..Settings::default() }).await;
     let again = Settings { key: b.key.clone(), ..Settings::default() };
     let _frozen = b.stop().await;
     let b = again.start().await;

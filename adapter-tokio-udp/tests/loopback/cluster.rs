@@ -1,16 +1,21 @@
 //! Tests of whole clusters.
 
 use gossip_adapter_tokio_udp::bind;
+use gossip_conformance::await_release_within;
+use gossip_conformance::timeouts::LIMIT;
 use gossip_core::kv::{KvError, Scope};
 use gossip_core::{Event, MemberChange, Status};
 
-use super::support::{any_port, changes_until, cluster, id, join, live, options, start, status, until, within};
+use super::support::{
+    any_port, changes_until, cluster, cluster_with, fast_detection, id, join, live, options, start, status, until,
+    within,
+};
 
 #[tokio::test]
 async fn three_nodes_join_through_one_and_know_each_other() {
-    for node in cluster(&["a", "b", "c"]).await {
+    for node in &cluster(&["a", "b", "c"]).await {
         for name in ["a", "b", "c"] {
-            assert_eq!(status(node.handle(), name), Some(Status::Alive));
+            until(node.handle(), name, |cluster| status(cluster, name) == Some(Status::Alive)).await;
         }
     }
 }
@@ -97,7 +102,7 @@ async fn a_graceful_shutdown_is_seen_as_left_and_never_as_down() {
 
 #[tokio::test]
 async fn an_abort_is_seen_as_down() {
-    let mut nodes = cluster(&["a", "b", "c"]).await;
+    let mut nodes = cluster_with(&["a", "b", "c"], fast_detection).await;
     let mut streams: Vec<_> = nodes[..2].iter().map(|node| node.handle().events()).collect();
     within("abort", nodes.pop().unwrap().abort()).await;
     for stream in &mut streams {
@@ -108,12 +113,13 @@ async fn an_abort_is_seen_as_down() {
 
 #[tokio::test]
 async fn a_crashed_node_comes_back_with_a_higher_generation() {
-    let mut nodes = cluster(&["a", "b", "c"]).await;
+    let mut nodes = cluster_with(&["a", "b", "c"], fast_detection).await;
     let crashed = nodes.pop().unwrap();
     let addr = crashed.local_addr();
     crashed.abort().await;
     until(nodes[0].handle(), "c is down", |a| status(a, "c") == Some(Status::Down)).await;
 
+    await_release_within(addr, LIMIT);
     let back = bind(addr, options("c", 2)).await.unwrap();
     join(&back, &nodes[1]).await;
     for node in &nodes {

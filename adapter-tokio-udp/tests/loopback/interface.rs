@@ -9,7 +9,7 @@ use gossip_conformance::machine::{Need, lacks};
 use gossip_core::Status;
 use gossip_core::kv::Scope;
 
-use super::support::{join, live, options, status, until, until_counted};
+use super::support::{fast_detection, join, live, status, until, until_counted};
 
 /// Set for the process that runs inside the namespace.
 const INSIDE: &str = "GOSSIP_TEST_NAMESPACE";
@@ -41,8 +41,8 @@ async fn goes_away_and_comes_back() {
     ip("link set lo up");
     ip("addr add 10.9.0.1/32 dev lo");
     ip("addr add 10.9.0.2/32 dev lo");
-    let stays = bind("10.9.0.1:0".parse().unwrap(), options("stays", 1)).await.unwrap();
-    let goes = bind("10.9.0.2:0".parse().unwrap(), options("goes", 1)).await.unwrap();
+    let stays = bind("10.9.0.1:0".parse().unwrap(), fast_detection("stays", 1)).await.unwrap();
+    let goes = bind("10.9.0.2:0".parse().unwrap(), fast_detection("goes", 1)).await.unwrap();
     join(&goes, &stays).await;
     until(stays.handle(), "both are there", |cluster| live(cluster) == 2).await;
 

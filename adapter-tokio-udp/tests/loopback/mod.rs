@@ -11,5 +11,5 @@ mod refusals;
 mod shards;
 mod stream_lane;
 mod streams;
-mod support;
+pub(crate) mod support;
 mod upgrade;

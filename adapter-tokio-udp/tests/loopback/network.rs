@@ -7,6 +7,7 @@ use gossip_conformance::machine::{Need, lacks, skip};
 use gossip_conformance::unused_addr;
 
 use super::support::{any_port, cluster, join, live, options, start, until, until_counted, with_keys, within};
+use crate::sized;
 
 #[tokio::test]
 async fn random_bytes_are_dropped_and_counted() {
@@ -40,7 +41,7 @@ async fn a_node_of_another_cluster_is_refused_and_counted() {
     let theirs = bind(any_port(), foreign).await.unwrap();
     let refused = within("the join fails", theirs.handle().join(ours.local_addr())).await;
     assert_eq!(refused, Err(JoinFailure::NoAnswer));
-    assert!(ours.handle().stats().dropped_checksum > 0);
+    until_counted(ours.handle(), "a drop", |cluster| cluster.stats().dropped_checksum > 0).await;
     assert_eq!((live(ours.handle()), live(theirs.handle())), (1, 1));
 }
 
@@ -66,7 +67,7 @@ async fn an_address_of_the_other_family_fails_the_join_but_not_the_node() {
     let failed = within("the join fails", node.handle().join("[2001:db8::1]:7946".parse().unwrap())).await;
     assert_eq!(failed, Err(JoinFailure::NoAnswer));
     assert!(!node.handle().is_closed());
-    assert!(node.handle().transport().datagrams_unsent > 1, "each try is counted");
+    until_counted(node.handle(), "each try is counted", |cluster| cluster.transport().datagrams_unsent > 1).await;
 }
 
 #[tokio::test]
@@ -139,10 +140,11 @@ async fn a_node_on_all_addresses_exchanges_frames_with_one_on_a_named_address() 
     }
     let mut everywhere = options("a", 1);
     everywhere.advertise = Some(any_port());
-    let full = with_keys(everywhere, 2000, "0.0.0.0:0".parse().unwrap()).await;
+    let keys = sized(500, 2000);
+    let full = with_keys(everywhere, keys, "0.0.0.0:0".parse().unwrap()).await;
     let named = bind("127.0.0.2:0".parse().unwrap(), options("b", 1)).await.unwrap();
     let contact = SocketAddr::new("127.0.0.1".parse().unwrap(), full.local_addr().port());
     within("join", named.handle().join(contact)).await.unwrap();
-    until(named.handle(), "all keys", |cluster| cluster.with(|node, _| node.kv().len()) == 2000).await;
+    until(named.handle(), "all keys", |cluster| cluster.with(|node, _| node.kv().len()) == keys as usize).await;
     assert!(named.handle().stats().frames_received > 0, "{:?}", named.handle().transport());
 }

@@ -64,9 +64,10 @@ async fn a_node_starts_with_its_snapshot_its_journal_and_its_cluster() {
 #[tokio::test]
 async fn nodes_with_key_pairs_sign_from_their_first_packet() {
     use gossip_adapter_tokio_udp::{KeyPair, Keyring, Roster};
+    use gossip_conformance::timeouts::relaxed;
 
     let signing = |name: &str, secret: u8| {
-        let mut options = Options::named(name, Config::local());
+        let mut options = Options::named(name, relaxed(Config::local()));
         options.keyring = Some(Keyring::parse(&Keyring::line(&[9; 32])).unwrap());
         options.set_key_pair(KeyPair::new(&[secret; 32]), Roster::default());
         options

@@ -5,15 +5,19 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use gossip_adapter_tokio_udp::{BindError, TransportStats, UdpNode, bind};
+use gossip_conformance::timeouts::LIMIT;
 use gossip_conformance::unused_addr;
 use gossip_core::Config;
 use gossip_handle::frame::{Preamble, encode};
 
-use super::support::{any_port, cluster, join, live, options, start, until, until_counted, with_keys, within};
+use super::support::{
+    any_port, cluster, cluster_with, join, live, options, start, until, until_counted, with_keys, within,
+};
+use crate::sized;
 
-async fn until_keys(node: &UdpNode, keys: usize) {
+async fn until_keys(node: &UdpNode, keys: u32) {
     let held = |cluster: &super::support::Cluster| cluster.with(|node, _| node.kv().len());
-    until(node.handle(), "all keys", |cluster| held(cluster) == keys).await;
+    until(node.handle(), "all keys", |cluster| held(cluster) == keys as usize).await;
 }
 
 async fn until_transport(node: &UdpNode, what: &str, condition: impl Fn(&TransportStats) -> bool) {
@@ -30,7 +34,7 @@ fn connect_as(node: &UdpNode, port: u16) -> TcpStream {
 /// Waits, outside the runtime, for the preamble of the other end, which shows that the connection is in use.
 async fn greeted(mut stream: TcpStream) -> TcpStream {
     let port = stream.peer_addr().unwrap().port();
-    stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    stream.set_read_timeout(Some(LIMIT)).unwrap();
     let read = tokio::task::spawn_blocking(move || {
         let mut greeting = [0; 6];
         stream.read_exact(&mut greeting).map(|()| (stream, greeting))
@@ -42,7 +46,7 @@ async fn greeted(mut stream: TcpStream) -> TcpStream {
 
 /// Waits, outside the runtime, until the other end has closed the connection.
 async fn until_closed(mut stream: TcpStream) {
-    stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    stream.set_read_timeout(Some(LIMIT)).unwrap();
     let read = tokio::task::spawn_blocking(move || {
         let mut rest = Vec::new();
         stream.read_to_end(&mut rest).map_err(|error| error.kind())
@@ -53,10 +57,11 @@ async fn until_closed(mut stream: TcpStream) {
 
 #[tokio::test]
 async fn a_member_far_behind_catches_up_by_frames_and_the_connection_is_used_again() {
-    let full = with_keys(options("a", 1), 3000, any_port()).await;
+    let keys = sized(1000, 3000);
+    let full = with_keys(options("a", 1), keys, any_port()).await;
     let empty = start("b").await;
     join(&empty, &full).await;
-    until_keys(&empty, 3000).await;
+    until_keys(&empty, keys).await;
     let (sent, received) = (full.handle().stats().frames_sent, empty.handle().stats().frames_received);
     assert!(sent > 5 && received > 5, "{sent} {received}");
     let (a, b) = (full.handle().transport(), empty.handle().transport());
@@ -66,13 +71,14 @@ async fn a_member_far_behind_catches_up_by_frames_and_the_connection_is_used_aga
 
 #[tokio::test]
 async fn a_node_without_a_stream_lane_opens_no_port_and_catches_up_by_datagrams() {
-    let full = with_keys(options("a", 1), 500, any_port()).await;
+    let keys = sized(200, 500);
+    let full = with_keys(options("a", 1), keys, any_port()).await;
     let mut without = options("b", 1);
     without.config.transport.stream = None;
     let empty = bind(unused_addr(), without).await.unwrap();
     assert!(TcpStream::connect(empty.local_addr()).is_err());
     join(&empty, &full).await;
-    until_keys(&empty, 500).await;
+    until_keys(&empty, keys).await;
     assert_eq!((full.handle().stats().frames_sent, full.handle().transport().dialed), (0, 0));
 }
 
@@ -105,7 +111,13 @@ async fn who_says_nothing_or_half_of_it_or_nonsense_is_disconnected_and_counted(
 
 #[tokio::test]
 async fn a_stranger_is_refused_and_counted() {
-    let nodes = cluster(&["a", "b"]).await;
+    // The node waits this long for a frame that would identify the stranger as a joiner.
+    let nodes = cluster_with(&["a", "b"], |name, generation| {
+        let mut options = options(name, generation);
+        options.stream.handshake_timeout = Duration::from_secs(1);
+        options
+    })
+    .await;
     until_closed(connect_as(&nodes[0], 9)).await;
     until_transport(&nodes[0], "a refusal", |stats| stats.refused_stranger == 1).await;
 }
@@ -144,13 +156,14 @@ async fn a_frame_that_does_not_end_closes_the_connection() {
 async fn who_says_nothing_cannot_keep_a_member_out() {
     let mut small = options("a", 1);
     (small.stream.max_pending, small.stream.handshake_timeout) = (4, Duration::from_secs(3600));
-    let full = with_keys(small, 1000, any_port()).await;
+    let keys = sized(300, 1000);
+    let full = with_keys(small, keys, any_port()).await;
     let silent: Vec<TcpStream> = (0..40).map(|_| TcpStream::connect(full.local_addr()).unwrap()).collect();
     until_transport(&full, "all but four are closed", |stats| stats.closed_pending == 36 && stats.connections == 4)
         .await;
     let empty = start("b").await;
     join(&empty, &full).await;
-    until_keys(&empty, 1000).await;
+    until_keys(&empty, keys).await;
     drop(greeted(connect_as(&full, empty.local_addr().port())).await);
     drop(silent);
 }
@@ -159,10 +172,11 @@ async fn who_says_nothing_cannot_keep_a_member_out() {
 async fn a_connection_that_nobody_uses_is_closed() {
     let mut hasty = options("a", 1);
     hasty.stream.idle_timeout = Duration::from_millis(300);
-    let full = with_keys(hasty, 1000, any_port()).await;
+    let keys = sized(300, 1000);
+    let full = with_keys(hasty, keys, any_port()).await;
     let empty = start("b").await;
     join(&empty, &full).await;
-    until_keys(&empty, 1000).await;
+    until_keys(&empty, keys).await;
     assert!(empty.handle().stats().frames_received > 0);
     until_transport(&full, "closed", |stats| stats.connections == 0).await;
     until_transport(&empty, "closed", |stats| stats.connections == 0).await;
@@ -171,12 +185,14 @@ async fn a_connection_that_nobody_uses_is_closed() {
 
 #[tokio::test]
 async fn the_rate_of_a_host_is_kept_by_reading_later() {
-    let full = with_keys(options("a", 1), 1000, any_port()).await;
+    let keys = sized(150, 1000);
+    let full = with_keys(options("a", 1), keys, any_port()).await;
     let mut slow = options("b", 1);
-    slow.stream.bytes_per_second_per_host = 400_000;
+    // A single frame exceeds the smaller rate, however slowly the sender runs.
+    slow.stream.bytes_per_second_per_host = sized(50_000, 400_000);
     let empty = bind(any_port(), slow).await.unwrap();
     join(&empty, &full).await;
-    until_keys(&empty, 1000).await;
+    until_keys(&empty, keys).await;
     assert!(empty.handle().transport().throttled > 0, "{:?}", empty.handle().transport());
     assert_eq!(empty.handle().transport().closed_frame_timeout, 0);
 }

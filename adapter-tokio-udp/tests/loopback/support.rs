@@ -5,14 +5,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use gossip_adapter_tokio_udp::{Handle, Options, UdpNode, bind};
+use gossip_conformance::timeouts::{LIMIT, detect_failures_quickly, relax_streams, relaxed};
 use gossip_conformance::unused_addr;
 use gossip_core::kv::Scope;
 use gossip_core::{Config, Identity, MemberChange, NodeId, Status};
 
 pub(crate) type Cluster = Handle<SocketAddr>;
-
-/// Far longer than any test takes. It ends a test that hangs, with a message that shows where.
-const LIMIT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
     match tokio::time::timeout(LIMIT, future).await {
@@ -27,9 +25,17 @@ pub(crate) fn id(name: &str) -> NodeId {
 
 pub(crate) fn options(name: &str, generation: u64) -> Options {
     // A test may get a port that the members of another one still send to. The label keeps them apart.
-    let mut config = Config { cluster: format!("{:?}", std::thread::current().id()), ..Config::local() };
-    config.membership.leave_timeout = LIMIT / 2;
-    Options::new(Identity::new(id(name), generation), config)
+    let config = relaxed(Config { cluster: format!("{:?}", std::thread::current().id()), ..Config::local() });
+    let mut options = Options::new(Identity::new(id(name), generation), config);
+    relax_streams(&mut options);
+    options
+}
+
+/// Options for a test that waits until a member is down.
+pub(crate) fn fast_detection(name: &str, generation: u64) -> Options {
+    let mut options = options(name, generation);
+    detect_failures_quickly(&mut options.config);
+    options
 }
 
 pub(crate) fn any_port() -> SocketAddr {
@@ -59,9 +65,13 @@ pub(crate) async fn join(node: &UdpNode, contact: &UdpNode) -> usize {
 
 /// Starts nodes that join through the first one, and waits until all know each other.
 pub(crate) async fn cluster(names: &[&str]) -> Vec<UdpNode> {
+    cluster_with(names, options).await
+}
+
+pub(crate) async fn cluster_with(names: &[&str], options: fn(&str, u64) -> Options) -> Vec<UdpNode> {
     let mut nodes = Vec::new();
     for name in names {
-        nodes.push(start(name).await);
+        nodes.push(bind(unused_addr(), options(name, 1)).await.unwrap());
     }
     for node in &nodes[1..] {
         join(node, &nodes[0]).await;
