@@ -10,7 +10,7 @@ from gossip_mesh import Busy, Conflict, LockLost
 from gossip_mesh._committee import _Lease
 from gossip_mesh._values import Json
 
-from .support import LONG, Case, agent_pid, eventually, pause_agent, soon
+from .support import LONG, PATIENCE, Case, agent_pid, eventually, pause_agent, soon
 
 LEASE_SECONDS = 10
 
@@ -26,7 +26,7 @@ class CommitteeTest(Case):
                         async with a.lock("l", timeout=timeout):
                             self.fail("two holders")
                 raise OSError("of the block")
-        async with b.lock("l", timeout=30) as second, b.elect("l", timeout=30):
+        async with b.lock("l", timeout=PATIENCE) as second, b.elect("l", timeout=PATIENCE):
             self.assertGreater(second, first)
 
     async def test_a_lost_lock_cancels_its_block(self) -> None:
@@ -75,7 +75,7 @@ class CommitteeTest(Case):
         holder = asyncio.create_task(hold())
         await soon(held.wait())
         holder.cancel()
-        async with a.lock("l", timeout=30):
+        async with a.lock("l", timeout=PATIENCE):
             self.assertTrue(holder.cancelled())
 
     async def test_members_without_a_seat_vote(self) -> None:

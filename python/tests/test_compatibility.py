@@ -11,7 +11,7 @@ from typing import Any, Literal, TypedDict
 import gossip_mesh
 from gossip_mesh import InvalidInput, TaskFailed
 
-from .support import Case, eventually, soon
+from .support import PATIENCE, Case, eventually, soon
 
 
 class Address(TypedDict):
@@ -61,7 +61,7 @@ class ReleasedProgramTest(Case):
         a = await self.member("a")
         a.handler("echo")(annotated(list[int]))
         await eventually(lambda: a.query("echo", [1]))
-        self.assertEqual([it.error or it.value for it in await a.query("echo", [2.5])], [[2.5]])
+        self.assertEqual([it.error or it.value for it in await a.query("echo", [2.5], timeout=PATIENCE)], [[2.5]])
 
     async def test_an_executor_passes_such_arguments_and_results(self) -> None:
         a = await self.member("a")

@@ -5,7 +5,7 @@ import pickle
 
 from gossip_mesh import Change, Error, InvalidInput, Message, NotFound
 
-from .support import Case, eventually, soon, take
+from .support import PATIENCE, Case, eventually, soon, take
 
 VALUES = [
     "",
@@ -114,14 +114,15 @@ class DataTest(Case):
             return -number
 
         async def answers(number: int) -> dict[str, object]:
-            return {it.sender: it.error or it.value for it in await b.query("inverse", number)}
+            return {it.sender: it.error or it.value for it in await b.query("inverse", number, timeout=PATIENCE)}
 
         async def are(expected: object) -> bool:
             return await answers(4) == expected
 
         await eventually(lambda: are({"a": 0.25, "b": -4}))
         self.assertEqual(await answers(0), {"a": "ZeroDivisionError: division by zero", "b": 0})
-        self.assertEqual([it.sender for it in await a.query("inverse", 1, tags={"role": "b"})], ["b"])
+        tagged = await a.query("inverse", 1, tags={"role": "b"}, timeout=PATIENCE)
+        self.assertEqual([it.sender for it in tagged], ["b"])
         a.handler("inverse")(negative)
         with self.assertRaisesRegex(Error, "has a handler"):
             await soon(a.serve())

@@ -92,6 +92,7 @@ class TaskTest(Case):
         with self.assertRaises(AgentUnreachable):
             await soon(task.result())
 
+    @mock.patch("gossip_mesh.mesh._FINISH_SECONDS", PATIENCE)
     async def test_closing_lets_running_work_end_and_takes_no_more(self) -> None:
         a, b = await self.pair()
         started: asyncio.Queue[str] = asyncio.Queue()

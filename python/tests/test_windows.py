@@ -46,7 +46,7 @@ class WindowsTest(Case):
         command = [*(["wine", exe] if exe else [sys.executable]), "-c", CLIENT, url]
         environment = os.environ | {"XDG_RUNTIME_DIR": str(self.folder), "GOSSIP_SOCKET": ""}
         done = await asyncio.to_thread(
-            subprocess.run, command, input="", env=environment, capture_output=True, text=True, timeout=3 * PATIENCE
+            subprocess.run, command, input="", env=environment, capture_output=True, text=True, timeout=PATIENCE
         )
         expected = ["value", "[2, 4] 600000", "locked", *["refused"] * 3]
         self.assertEqual((done.returncode, done.stdout.splitlines()), (0, expected), done.stderr)
