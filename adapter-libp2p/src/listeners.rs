@@ -5,14 +5,17 @@ use std::time::{Duration, Instant};
 use libp2p_core::transport::ListenerId;
 use libp2p_swarm::FromSwarm;
 
-/// Maximum time for which gossip waits for a new listener.
-const HEAD_START: Duration = Duration::from_millis(100);
+/// Gossip waits this many steps for a new listener. A stall of the process uses up only one step, so the swarm is polled
+/// often enough for the listener to dial.
+const HEAD_START_STEPS: u8 = 10;
+const STEP: Duration = Duration::from_millis(10);
 
 /// The listeners that have no address yet.
 #[derive(Default)]
 pub(crate) struct NewListeners {
     pending: Vec<ListenerId>,
     until: Option<Instant>,
+    steps: u8,
 }
 
 impl NewListeners {
@@ -26,9 +29,26 @@ impl NewListeners {
 
     /// The time until which gossip must not dial. It counts from the first poll of the swarm.
     pub(crate) fn hold_until(&mut self, now: Instant) -> Option<Instant> {
-        if self.pending.is_empty() || *self.until.get_or_insert(now + HEAD_START) <= now {
+        if self.until.is_none_or(|until| until <= now) {
+            self.until = Some(now + STEP);
+            self.steps += 1;
+        }
+        if self.pending.is_empty() || self.steps > HEAD_START_STEPS {
             *self = Self::default();
         }
         self.until
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stall_does_not_use_up_the_head_start() {
+        let mut listeners = NewListeners { pending: vec![ListenerId::next()], ..NewListeners::default() };
+        let start = Instant::now();
+        let held = (0..100).map_while(|second| listeners.hold_until(start + Duration::from_secs(second)));
+        assert_eq!(held.count(), usize::from(HEAD_START_STEPS));
     }
 }
