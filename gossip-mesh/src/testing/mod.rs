@@ -48,6 +48,7 @@
 mod runtime;
 mod transport;
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use futures_lite::future::or;
@@ -97,8 +98,13 @@ impl Network {
     /// # Panics
     /// If the test fails, or has not ended after an hour of virtual time.
     pub fn run(seed: u64, test: impl AsyncFnOnce(Self) -> Result<(), BoxError>) {
+        Self::run_boxed(seed, Box::pin(async move { test(Self::new(seed)).await }));
+    }
+
+    /// Not generic, so that tokio's scheduler is compiled once instead of once per test.
+    fn run_boxed(seed: u64, test: Pin<Box<dyn Future<Output = Result<(), BoxError>> + '_>>) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-        match runtime.expect("a runtime without I/O").block_on(async { timeout(LIMIT, test(Self::new(seed))).await }) {
+        match runtime.expect("a runtime without I/O").block_on(async { timeout(LIMIT, test).await }) {
             Ok(Ok(())) => {}
             Ok(Err(error)) => panic!("the test failed with seed {seed}: {error}"),
             Err(_) => panic!("the test still waits after {LIMIT:?} of virtual time, with seed {seed}"),
