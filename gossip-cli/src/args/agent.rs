@@ -16,25 +16,26 @@ Examples:
   gossip agent --on-event member=/etc/gossip/on-member --on-event 'message=logger -t gossip'
   gossip agent --on-query 'load=cat /proc/loadavg' --on-query 'df=df -h'
 
-Once it takes commands, the agent prints one line with its address and its socket on standard output. Logs go
-to standard error. On SIGTERM, SIGINT and `gossip leave` the agent leaves the cluster and ends with exit
-code 0; a second signal ends it at once. On SIGHUP it reads the --config and --keyring files again. To see
-what the first would change, run `gossip config check FILE`.
+Once it accepts commands, the agent prints one line with its address and socket to standard output. Logs go to standard
+error. On SIGTERM, SIGINT or `gossip leave`, it leaves the cluster and exits with code 0; a second signal stops it
+immediately. SIGHUP reloads the --config and --keyring files. To preview a configuration change, run
+`gossip config check FILE`.
 
-Handlers of events (--on-event) and queries (--on-query) get three environment variables: GOSSIP_EVENT
-(the kind of event, or `query`), GOSSIP_NAME (this member's name) and GOSSIP_SOCKET (the agent's socket).
-Their standard error goes to the agent's log. By default four handlers run at a time, 256 events wait, and
-a handler is killed after 30 seconds. `gossip info` counts the results and the dropped events.";
+Handlers of events (--on-event) and queries (--on-query) get three environment variables: GOSSIP_EVENT (the kind of
+event, or `query`), GOSSIP_NAME (this member's name) and GOSSIP_SOCKET (the agent's socket). Their standard error goes
+to the agent's log. By default up to four handlers run concurrently, up to 256 events are queued, and a handler is
+killed after 30 seconds. `gossip info` counts the results and the dropped events.";
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct AgentArgs {
-    /// Address to listen on, IP or IP:PORT; port 0 picks a free port. An interface or a host name can replace the IP.
-    /// Default: 127.0.0.1:7946; with an invite all addresses, at the port of its first contact or else a free one
+    /// Address to listen on, IP or IP:PORT; port 0 picks a free port. An interface or hostname can replace the IP.
+    /// Default: 127.0.0.1:7946. With an invite, the default is all addresses, on the port of its first contact (seed
+    /// node), falling back to a free port
     #[arg(long, value_name = "ADDR")]
     pub(crate) bind: Option<String>,
-    /// File with an invite of `gossip invite`, which gives contacts, label and keyring. Default: the invite in the
-    /// variable GOSSIP_INVITE. --cluster and --keyring count instead. SIGHUP reads the file again
+    /// File containing an invite (join token) from `gossip invite`, which provides seed nodes, the cluster label and
+    /// the keyring. Default: the invite in GOSSIP_INVITE. --cluster and --keyring take precedence. Reloaded on SIGHUP
     #[arg(long, value_name = "FILE")]
     pub(crate) invite_file: Option<PathBuf>,
     #[arg(skip)]
@@ -43,46 +44,46 @@ pub(crate) struct AgentArgs {
     /// unspecified (0.0.0.0, `[::]`) the local address of the route to the first contact
     #[arg(long, value_name = "ADDR")]
     pub(crate) advertise: Option<String>,
-    /// Seed node to join through, HOST or HOST:PORT. Repeatable, or separated by commas: one that answers is enough
+    /// Seed node to join through, HOST or HOST:PORT. Repeatable, or separated by commas: only one needs to respond
     #[arg(long, value_name = "CONTACT", value_delimiter = ',')]
     pub(crate) join: Vec<String>,
-    /// Committee to found, unless the cluster has one: a number of seats, or names with commas between them. Give all
-    /// agents the same
+    /// Bootstrap a committee (consensus group) if the cluster has none: a number of seats (voters), or comma-separated
+    /// names. Use the same value on all agents
     #[arg(long, value_name = "SIZE|NAMES")]
     pub(crate) committee: Option<crate::declared::DeclaredCommittee>,
-    /// Label of the cluster; packets of clusters with another label are refused and counted
+    /// Cluster label; packets with a different label are rejected and counted
     #[arg(long, value_name = "LABEL")]
     pub(crate) cluster: Option<String>,
-    /// File with the keys that encrypt and authenticate all packets; `gossip keygen FILE` creates one. SIGHUP reads
-    /// it again
+    /// File with the keys that encrypt and authenticate all packets; `gossip keygen FILE` creates one. Reloaded on
+    /// SIGHUP
     #[arg(long, value_name = "FILE", env = "GOSSIP_KEYRING", hide_env_values = true)]
     pub(crate) keyring: Option<PathBuf>,
-    /// File with this member's key pair; `gossip keygen --identity FILE` creates one. The member then has the id of that
-    /// key, nobody else can speak for it, and it believes only members that have a key pair, too
+    /// Key pair file for this member; `gossip keygen --identity FILE` creates one. The member's id is derived from the
+    /// key, so it cannot be impersonated. It trusts only members that also have a key pair
     #[arg(long, value_name = "FILE")]
     pub(crate) identity: Option<PathBuf>,
-    /// File with the members that may take part: lines `allow ID`, `admit ID`, `deny ID` and `unsigned`. Default: all
-    /// that have the keyring and a key pair. SIGHUP reads it again
+    /// Access control file with `allow ID`, `admit ID`, `deny ID` and `unsigned` lines. Default: allow any member that
+    /// has the keyring and a key pair. Reloaded on SIGHUP
     #[arg(long, value_name = "FILE")]
     pub(crate) members: Option<PathBuf>,
-    /// Run only with a keyring that refuses packets that are not encrypted
+    /// Require a keyring that rejects unencrypted packets
     #[arg(long)]
     pub(crate) sealed_only: bool,
     /// Name of this member, unique in the cluster. Default: the one in the data directory, else the host name and a
     /// suffix
     #[arg(long)]
     pub(crate) name: Option<String>,
-    /// Tag that all members see. Repeatable
+    /// Tag visible to all members. Repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) tag: Vec<String>,
-    /// Use UDP only, without the TCP stream lane; members with and without it work together
+    /// Use UDP only, without the TCP stream transport; members with and without it interoperate
     #[arg(long)]
     pub(crate) no_stream: bool,
     /// TOML configuration file; `gossip config default` prints a template
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Directory that keeps identity, keys, tasks and votes across restarts; one for each agent. Key writes are on disk
-    /// before they are answered, everything else within about a second
+    /// Directory that persists identity, keys, tasks and votes across restarts; each agent needs its own. Key writes
+    /// reach disk before they are acknowledged, everything else within about a second
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
     /// Shell command to run on events, with the event as one line of JSON on standard input. KIND is one event kind, or
@@ -98,34 +99,36 @@ pub(crate) struct AgentArgs {
     /// Default port: 7980; port 0 picks a free port
     #[arg(long, value_name = "ADDR")]
     pub(crate) http: Option<String>,
-    /// Allow --http on any address. Without a token, everybody who reaches it can read and write everything, run tasks
+    /// Allow --http on any address. Without a token, anyone who can connect can read and write everything, run tasks
     /// and stop the agent
     #[arg(long)]
     pub(crate) http_allow_remote: bool,
-    /// File with a token that clients of --http must send, as `Authorization: Bearer TOKEN` or as a password. SIGHUP
-    /// reads it again
+    /// File with a token that clients of --http must send, as `Authorization: Bearer TOKEN` or as a password. Reloaded
+    /// on SIGHUP
     #[arg(long, value_name = "FILE", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) http_token_file: Option<String>,
-    /// Serve only /metrics, status, members, the page and the card at this address, IP or IP:PORT. Other machines may
-    /// reach it, and it needs no token. Default port: 7981
+    /// Serve only /metrics, status, members, the status page and the agent card at this address, IP or IP:PORT. Remote
+    /// access is allowed, and no token is required. Default port: 7981
     #[arg(long, value_name = "ADDR")]
     pub(crate) http_read_only: Option<String>,
     /// File mode of the Unix socket
     #[arg(long, value_name = "MODE", default_value = "600")]
     pub(crate) socket_mode: SocketMode,
-    /// A second socket for the agent's group, which cannot print the invite, or change members or the committee
+    /// Additional socket for the agent's group. Its clients cannot read the invite or change the membership or
+    /// committee
     #[arg(long, value_name = "PATH")]
     pub(crate) app_socket: Option<PathBuf>,
-    /// Time for running tasks to end when the agent stops, up to 24h. Let a supervisor wait 25s longer. Default: 5s
+    /// How long running tasks may take to finish at shutdown, up to 24h. Set your supervisor's stop timeout 25s higher.
+    /// Default: 5s
     #[arg(long, value_name = "TIME", value_parser = duration::parse_or_zero, overrides_with = "drain_time")]
     pub(crate) drain_time: Option<Duration>,
-    /// Leave the cluster and end when the parent process has ended, or when a pipe at standard input closes
+    /// Leave the cluster and exit when the parent process exits or a pipe on standard input closes
     #[arg(long)]
     pub(crate) end_with_parent: bool,
-    /// Lowest severity of messages to log. Default: info
+    /// Minimum log level. Default: info
     #[arg(long, value_name = "LEVEL", env = "GOSSIP_LOG", hide_env_values = true)]
     pub(crate) log: Option<LogLevel>,
-    /// Format of the log: text, or a JSON object on each line. Default: text
+    /// Log format: text, or one JSON object per line. Default: text
     #[arg(long, value_name = "FORMAT", env = "GOSSIP_LOG_FORMAT", hide_env_values = true)]
     pub(crate) log_format: Option<LogFormat>,
 }
@@ -135,7 +138,7 @@ pub(crate) enum SocketMode {
     /// Only the agent's user can use the socket
     #[value(name = "600", alias = "0600")]
     Owner = 0o600,
-    /// The agent's group can use it too, with all rights
+    /// The agent's group also has full access
     #[value(name = "660", alias = "0660")]
     Group = 0o660,
 }

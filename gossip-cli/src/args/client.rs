@@ -26,9 +26,9 @@ Examples:
   gossip members --why web-3                why web-3 has its status
   gossip members --why --status down        the same for all members that are down
 
---why also lists members that are down or have left. For a member that is down it shows since when, and
-which member decided that. Agents that took part in the decision also show who accused it and who
-confirmed. For a live member --why shows its last ping to this agent, and how soon it answers.";
+--why includes members that are down or have left. For a member that is down, it shows when and by whom it was declared
+down. Agents that took part in the decision also show who suspected the failure and who confirmed it. For a live member,
+--why shows its last ping to this agent and its response time.";
 const RTT_EXAMPLES: &str = "\
 Examples:
   gossip rtt                          from this member to all others, the nearest first
@@ -43,14 +43,14 @@ Examples:
   gossip keyring
   gossip keyring --json | jq -r .next
 
-For each line of this agent's keyring it shows the members that packets go to by that line, and what to do
-next. While the line `unsealed` is there, the exit code is 1.";
+For each line of this agent's keyring, lists the members whose packets are sent using that line, and suggests the next
+step. The exit code is 1 as long as the keyring contains `unsealed`.";
 const REPORT_EXAMPLES: &str = "\
 Examples:
   gossip report
   gossip report --json | jq '.hours[].counts.tasks_done'
 
-An agent with --data-dir remembers the hours before its last start.";
+With --data-dir, the report also covers the time before the agent's last restart.";
 const INFO_EXAMPLES: &str = "Examples:\n  gossip info\n  gossip info --json";
 const JOIN_EXAMPLES: &str =
     "Examples:\n  gossip join 10.0.0.5:7946\n  gossip join seed-1.example.net seed-2.example.net";
@@ -61,14 +61,14 @@ Examples:
   gossip force-leave --all-down
   gossip force-leave 0f3c7a52b8e94d1c6a7be0f2d4c59318
 
-Use this for a member that is down and will not come back. It is shown as left, and the others stop
-contacting it. A live member is refused with exit code 1, because it would come back at once. If the
-member is alive after all, it returns as soon as it contacts another one.
+Use this for a member that has failed permanently. It is marked as left, and other members stop contacting it. A live
+member is rejected with exit code 1, because it would rejoin immediately. If a removed member turns out to be alive, it
+rejoins as soon as it contacts a peer.
 
-Make sure that this agent is not the one that is cut off. Once it is no longer in a minority, it decides
-the tasks of the removed members, and may end them as lost.
+First make sure that this agent is not the one isolated by a partition. Once it is no longer in a minority, it takes
+over the removed members' tasks and may mark them as lost.
 
-A member that is refused does not keep the others from being marked. With --json, each member is one line.";
+If one member is rejected, the others are still marked. With --json, the output has one line per member.";
 const PUBLISH_EXAMPLES: &str = "\
 Examples:
   gossip publish deploy --text 'v1.4.2 is out'
@@ -80,15 +80,14 @@ Examples:
 
 A message can be any bytes. Subscribers see bytes that are not UTF-8 text as hexadecimal digits.
 
-With --wait-coverage the agent asks a random sample of the members whether they have the message. The
-sample is as large as needed to confirm the share with 95 % confidence. Up to 1024 members are all asked;
-with more of them, no share above 0.996 can be confirmed. A large payload counts as received when its
-announcement has arrived. After --timeout the command ends with exit code 4, and the message goes on
-spreading.
+With --wait-coverage, the agent polls a random sample of members, large enough to confirm the requested coverage with
+95 % confidence. With up to 1024 members, all are polled; in larger clusters, coverage above 0.996 cannot be confirmed.
+A large payload counts as received once its announcement arrives. After --timeout, the command exits with code 4, but
+the message continues to propagate.
 
-If too much waits to be sent, nothing is published and the exit code is 6. With --each-line the command
-waits for room instead, and prints the number of messages at the end. An ordered message must fit one
-datagram. Other messages may have up to 32 MiB by default.";
+If the send queue is full, nothing is published and the exit code is 6. With --each-line, the command waits for space
+instead, and prints the message count when it finishes. An ordered message must fit in one datagram. Other messages can
+be up to 32 MiB by default.";
 const CANCEL_EXAMPLES: &str = "\
 Examples:
   gossip cancel 6e87284d.1763700000000.5
@@ -106,8 +105,8 @@ Examples:
 If a message is not UTF-8 text, its first bytes are shown as hexadecimal digits, with its length. With
 --json the field `payload_hex` has all bytes. Text is in `payload` instead. A gzip file is never text.
 
-Missed messages are reported on standard error, or with --json as an object: `lagged` if this reader was
-too slow, `gap` if messages of a member can no longer be obtained.
+Missed messages are reported on standard error, or with --json as an object: `lagged` if this reader was too slow, `gap`
+if messages from a member are no longer available.
 
 Messages sent through this agent are shown, too. With --json the first line is {\"event\":\"start\"}; every
 message after it is included.";
@@ -127,33 +126,33 @@ Examples:
   gossip mcp --read-only                         no tool that changes or sends anything
   gossip mcp --allow take_task,finish_task       only these tools
 
-An AI agent starts this command and uses its tools. Most programs want it in their configuration like this:
+An AI agent starts this command and uses its tools. Most MCP clients are configured like this:
   {\"mcpServers\": {\"mesh\": {\"command\": \"gossip\", \"args\": [\"mcp\"]}}}";
 
 /// Commands that talk to the local agent.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClientCommand {
-    /// Show whether everything is all right, and what to do if not
+    /// Show cluster health and how to fix any problems
     #[command(after_help = STATUS_EXAMPLES)]
     Status(super::status::StatusArgs),
-    /// Sum up the last 24 hours of the agent
+    /// Summarize the agent's last 24 hours
     #[command(after_help = REPORT_EXAMPLES)]
     Report,
     /// List the members of the cluster
     Members(MembersArgs),
     /// Show round-trip times between members
     Rtt(RttArgs),
-    /// Sum up the values that members contribute: count, mean, quantiles and so on
+    /// Aggregate the values that members contribute: count, mean, quantiles and so on
     Aggregate(AggregateArgs),
     /// Contribute this agent's value to an aggregate
     Contribute(ContributeArgs),
-    /// Show which members use which encryption key, and the next step of a key change
+    /// Show which members use which encryption key, and the next step of a key rotation
     #[command(after_help = KEYRING_EXAMPLES)]
     Keyring,
     /// Show the local agent's identity, address and counters
     #[command(after_help = INFO_EXAMPLES)]
     Info,
-    /// Give the cluster to an AI agent, as tools of the Model Context Protocol
+    /// Expose the cluster to an AI agent as Model Context Protocol (MCP) tools
     #[command(hide = cfg!(not(feature = "mcp")))]
     Mcp(McpArgs),
     /// Make the agent join a cluster through other members
@@ -161,12 +160,12 @@ pub(crate) enum ClientCommand {
     /// Make the agent leave the cluster gracefully and stop
     #[command(after_help = LEAVE_EXAMPLES)]
     Leave {
-        /// Give up the seat in the committee, because this agent will not start again
+        /// Leave permanently, giving up this agent's committee seat
         #[arg(long)]
         for_good: bool,
     },
-    /// Make the agent read its configuration and key files again, as SIGHUP does
-    #[command(after_help = "Examples:\n  gossip reload\n\nA file with a mistake changes nothing.")]
+    /// Reload the agent's configuration and key files, like SIGHUP
+    #[command(after_help = "Examples:\n  gossip reload\n\nAn invalid file is not applied.")]
     Reload,
     /// Mark members that are down as left, on all members
     ForceLeave(ForceLeaveArgs),
@@ -176,15 +175,15 @@ pub(crate) enum ClientCommand {
     Get(GetArgs),
     /// Delete a key, and print the version of the write
     Delete(DeleteArgs),
-    /// Change a counter, and print its new value
+    /// Increment or decrement a counter, and print its new value
     Incr(IncrArgs),
     /// Add elements to a set, and print the version of the write
     Add(ElementsArgs),
     /// Remove elements from a set, and print the version of the write
     Remove(ElementsArgs),
-    /// Show the values of a key that were written at the same time
+    /// Show a key's concurrently written values
     Siblings(SiblingsArgs),
-    /// Replace values that were written at the same time by a single value
+    /// Replace concurrently written values with a single value
     Resolve(ResolveArgs),
     /// List keys and values
     List(ListArgs),
@@ -196,51 +195,51 @@ pub(crate) enum ClientCommand {
     Diff(DiffArgs),
     /// Send a message to all members
     Publish(PublishArgs),
-    /// Stop a message of this agent from reaching members that do not have it yet
+    /// Stop propagating a message that this agent published
     Cancel(CancelArgs),
     /// Print broadcast messages as they arrive
     Subscribe(SubscribeArgs),
-    /// Print changes of keys as they happen
+    /// Print key changes as they happen
     Watch(WatchArgs),
     /// Send a message to one member, and wait until it is delivered
     Send(SendArgs),
     /// Print messages that other members sent to this agent
     Inbox(InboxArgs),
-    /// Ask all members, or some of them, and print their answers
+    /// Query all or some members, and print their responses
     Query(QueryArgs),
     /// Find links between members that are broken or work in one direction only
     Reachability(ReachabilityArgs),
     /// Run a command while this member holds a lock, and stop it if the lock is lost
     Lock(LockArgs),
-    /// List the locks, who has them, and who waits
+    /// List locks with their holders and waiters
     Locks(LocksArgs),
-    /// Take part in the election of a leader
+    /// Take part in a leader election
     Elect(ElectArgs),
-    /// Put a text to the vote of the committee
+    /// Submit a proposal for the committee to vote on
     Propose(ProposeArgs),
-    /// Vote about a proposal
+    /// Vote on a proposal
     Vote(VoteArgs),
     /// List proposals, their votes and their outcomes
     Decisions(DecisionsArgs),
-    /// Show, create or change the committee: the members that decide about locks by majority
+    /// Show, create or change the committee, the consensus group that grants locks
     Committee(CommitteeArgs),
     /// Print cluster events as they happen
     Events(EventsArgs),
-    /// Submit a task, which some worker in the cluster runs
+    /// Submit a task to run on a worker in the cluster
     Submit(SubmitArgs),
-    /// Be a worker: run a local command for each task
+    /// Start a worker that runs a local command for each task
     Work(WorkArgs),
-    /// List tasks, and why they wait
+    /// List tasks and why they are waiting
     Tasks(TasksArgs),
-    /// Print the result of one task, cancel it or repeat it
+    /// Print a task's result, cancel it or retry it
     #[command(subcommand)]
     Task(TaskCommand),
-    /// Describe this member to others by an agent card, or print one
+    /// Publish this member's agent card, or print a member's card
     #[command(subcommand)]
     Card(CardCommand),
-    /// List the workers, with their load and success
+    /// List workers with their load and success rate
     Workers(WorkersArgs),
-    /// Show the trust in workers, and where it comes from
+    /// Show and explain workers' trust scores
     Trust(TrustArgs),
     /// Rank the members for a routing key, by rendezvous hashing
     Owners(OwnersArgs),
@@ -255,7 +254,7 @@ pub(crate) struct MembersArgs {
     /// Show only members with this status. Repeatable: any may match. Default: alive and suspect
     #[arg(long, value_delimiter = ',', value_parser = one_of(Status::ALL, |it| (it.name(), it.about())))]
     pub(crate) status: Vec<Status>,
-    /// Show only members with this skill, as workers or by their card
+    /// Show only members that offer this skill (task type) as a worker or in their agent card
     #[arg(long)]
     pub(crate) skill: Option<String>,
     /// Show only members with this name; `*` matches any text
@@ -294,7 +293,7 @@ pub(crate) struct RttArgs {
 #[derive(Args, Debug)]
 #[command(after_help = JOIN_EXAMPLES)]
 pub(crate) struct JoinArgs {
-    /// Members to join through (seed nodes), HOST or HOST:PORT; one that answers is enough
+    /// Members to join through (seed nodes), HOST or HOST:PORT; only one needs to respond
     #[arg(required = true, value_name = "CONTACT", value_delimiter = ',')]
     pub(crate) contacts: Vec<String>,
 }
@@ -321,22 +320,22 @@ pub(crate) struct PublishArgs {
     /// Text of the message, instead of a file
     #[arg(long, value_name = "TEXT", conflicts_with = "file", allow_hyphen_values = true)]
     pub(crate) text: Option<String>,
-    /// Publish each line of the input as a message of its own, except for blank lines
+    /// Publish each non-blank input line as a separate message
     #[arg(long, conflicts_with_all = ["text", "key", "wait_coverage"])]
     pub(crate) each_line: bool,
-    /// Urgency: urgent messages use more links, bulk messages are sent when nothing else waits
+    /// Priority class: urgent messages use more links; bulk messages are sent when nothing else is queued
     #[arg(long, value_name = "CLASS", default_value = "normal", value_parser = ["urgent", "normal", "bulk"])]
     pub(crate) class: String,
     /// Stop delivering the message after this time, such as 500ms or 10s. Default: as long as messages are kept
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) expires: Option<Duration>,
-    /// Replace older messages of this agent with the same topic and key that are still spreading
+    /// Replace older messages from this agent with the same topic and key that are still propagating
     #[arg(long, value_name = "KEY")]
     pub(crate) key: Option<String>,
-    /// Deliver the message after earlier ordered messages of this agent, on every member
+    /// Deliver the message after earlier ordered messages from this agent, on every member
     #[arg(long)]
     pub(crate) ordered: bool,
-    /// Wait until this share of the other members, 0 to 1, has the message with 95 % confidence
+    /// Wait until this fraction of the other members, 0 to 1, has the message with 95 % confidence
     #[arg(long, value_name = "SHARE", value_parser = share)]
     pub(crate) wait_coverage: Option<f64>,
     /// Maximum time to wait, such as 500ms or 5s, up to 60s. Default: 10s
@@ -361,13 +360,13 @@ pub(crate) struct CancelArgs {
 pub(crate) struct SubscribeArgs {
     /// Show only messages of this topic
     pub(crate) topic: Option<String>,
-    /// Start with the messages of the last minutes that this agent and others still keep, oldest first
+    /// First replay the last few minutes of messages retained by this agent and its peers, oldest first
     #[arg(long)]
     pub(crate) history: bool,
     /// Stop after N messages
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) count: Option<u64>,
-    /// Stop after this time. The exit code is 4 if fewer messages came than --count asks for
+    /// Stop after this long. The exit code is 4 if fewer than --count messages arrived
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) timeout: Option<Duration>,
 }
@@ -388,23 +387,25 @@ pub(crate) struct EventsArgs {
 #[derive(Debug, Args)]
 #[command(after_help = MCP_EXAMPLES)]
 pub(crate) struct McpArgs {
-    /// Start a member of its own with the invite in this file, which ends with the session. Default: the invite in the
-    /// variable GOSSIP_INVITE, if --name or --tag is given, or if no socket is named and no local agent runs
+    /// Run a dedicated member for this session, using the invite in this file. Default: the invite in GOSSIP_INVITE, if
+    /// --name or --tag is given, or if no socket is specified and no local agent is running
     #[arg(long, value_name = "FILE")]
     pub(crate) invite_file: Option<PathBuf>,
-    /// Name of that member. A further session on this machine gets NAME-2, and so on. Default: the host name and a suffix
+    /// Name of the session's member. A second session on this machine gets NAME-2, and so on. Default: the host name
+    /// and a suffix
     #[arg(long)]
     pub(crate) name: Option<String>,
-    /// Tag of that member. Repeatable
+    /// Tag of the session's member. Repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) tag: Vec<String>,
-    /// Key pair of that member, from `gossip keygen --identity`. Only one session at a time can use it
+    /// Key pair of the session's member, from `gossip keygen --identity`. Only one session at a time can use it
     #[arg(long, value_name = "FILE", requires = "name")]
     pub(crate) identity: Option<PathBuf>,
-    /// Members file of that member, as for `gossip agent`
+    /// Members file of the session's member, as for `gossip agent`
     #[arg(long, value_name = "FILE", requires = "identity")]
     pub(crate) members: Option<PathBuf>,
-    /// Offer only tools that change and send nothing: `members`, `read_keys` and `show_tasks`, or those of --allow
+    /// Offer only tools that neither modify nor send anything: `members`, `read_keys` and `show_tasks`, or the
+    /// read-only tools in --allow
     #[arg(long)]
     pub(crate) read_only: bool,
     /// Offer only these tools. Repeatable, or separated by commas

@@ -16,13 +16,12 @@ Examples:
   gossip committee 5                  the same, unless a member has this name
   gossip committee --byzantine a b c d
 
-Three members can decide while one is down, five while two are. Those that are no longer named leave
-once all new ones have joined. Give the agents data directories (--data-dir), so that they keep their
-seats over restarts.
+A committee of three tolerates one failure, and a committee of five tolerates two. Members that are no longer listed
+leave it once all new members have joined. Run the agents with --data-dir so that they keep their seats (remain voters)
+across restarts.
 
-The committee decides about locks, leaders, proposals, and the keys of `gossip set --agreed`.
-Without a majority it is read-only, and the exit code is 4. Whatever waits is decided once the
-majority is back.";
+The committee provides consensus for locks, leader election, proposals and linearizable keys (`gossip set --agreed`).
+Without a majority it is read-only, and the exit code is 4. Pending requests are decided once quorum is restored.";
 const LOCK_EXAMPLES: &str = "\
 Examples:
   gossip lock backup -- pg_dump -f /srv/backup.sql shop
@@ -30,16 +29,15 @@ Examples:
   gossip lock nightly --timeout 0 -- ./report.sh    skip it if another member has the lock
   gossip lock report -- sh -c 'curl -H \"Fencing-Token: $GOSSIP_LOCK_TOKEN\" ...'
 
-The command runs while the lock is held, and its exit code becomes that of gossip. GOSSIP_LOCK_TOKEN
-has a number that is higher for each holder: storage that refuses lower numbers is safe even from a
-holder that hangs.
+The command runs while the lock is held, and gossip exits with its exit code. GOSSIP_LOCK_TOKEN contains a fencing token
+that increases with each holder. Storage that rejects lower tokens is safe even if a holder hangs.
 
-If the lock is lost, the command's process group gets SIGTERM, and SIGKILL after --grace, but before the lock \
-passes on. Signals are passed on. Exit codes of gossip itself:
+If the lock is lost, the command's process group receives SIGTERM, then SIGKILL after --grace, but always before the
+next holder acquires the lock. Signals are forwarded. Exit codes of gossip itself:
   1 the lock was lost, or the command cannot be started
   3 no agent at the socket
   4 the committee has no majority
-  6 others still had the lock after --timeout";
+  6 the lock was still held after --timeout";
 const LOCKS_EXAMPLES: &str = "\
 Examples:
   gossip locks
@@ -50,9 +48,9 @@ Examples:
   gossip elect primary                              take part, and print who leads
   gossip elect primary -- ./serve --as-primary      run a command while this member leads
 
-One of those that run it leads, and the next one follows when it ends or fails. GOSSIP_LOCK_TOKEN is
-higher for each leader. `gossip events --only leader` prints each change on any agent. Exit codes
-are those of `gossip lock`.";
+One candidate becomes the leader, and the next takes over when it exits or fails. The fencing token in GOSSIP_LOCK_TOKEN
+increases with each leader. Run `gossip events --only leader` on any agent to watch leadership changes. Exit codes are
+the same as for `gossip lock`.";
 const PROPOSE_EXAMPLES: &str = "\
 Examples:
   gossip propose plan.md
@@ -60,8 +58,8 @@ Examples:
   gossip propose plan.md --threshold 3/4 --open 48h
   gossip propose plan.md --voter ada,bob --tag role=reviewer
 
-The voters answer with `gossip vote`, and the committee counts. They are its members, unless --voter or
---tag chooses up to 64 others. Exit codes with --wait:
+Voters respond with `gossip vote`, and the committee tallies the votes. The voters are the committee's members, unless
+you select up to 64 others with --voter or --tag. Exit codes with --wait:
   0 accepted
   1 rejected, or not decided while it was open
   4 still open";
@@ -70,7 +68,7 @@ Examples:
   gossip vote 3 yes
   gossip vote 3 no --reason 'the disks are full'
 
-It is the vote of this agent. Until the proposal is decided, a later vote replaces it.";
+Casts this agent's vote. You can change it by voting again until the proposal is decided.";
 const DECISIONS_EXAMPLES: &str = "\
 Examples:
   gossip decisions
@@ -79,23 +77,23 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = COMMITTEE_EXAMPLES)]
 pub(crate) struct CommitteeArgs {
-    /// Members that shall form the committee, by name or id: 1 to 13, with spaces or commas between them
+    /// Committee members, by name or id: 1 to 13, separated by spaces or commas
     #[arg(value_name = "MEMBER")]
     pub(crate) members: Vec<String>,
-    /// Let it keep N members by itself: first those with a disk, then by zone, host and age
+    /// Maintain N members automatically, preferring those with a disk, then choosing by zone, host and age
     #[arg(long, value_name = "N", conflicts_with = "members", value_parser = clap::value_parser!(u64).range(1..=13))]
     pub(crate) size: Option<u64>,
     /// Choose the members by this tag. Repeatable: all must match
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "members")]
     pub(crate) tag: Vec<String>,
-    /// Tolerate also members that lie: fewer than a third of them. All agents need key pairs (--identity)
+    /// Also tolerate Byzantine faults in fewer than a third of the members. All agents need key pairs (--identity)
     #[arg(long)]
     pub(crate) byzantine: bool,
-    /// Change the members even if too few of them can vote. Nothing is decided then until the others return. Also
-    /// found a committee at an agent that has refused keys, and so may have missed one
+    /// Change the membership even if too few members can vote, which blocks decisions until the others return. Also
+    /// allows bootstrapping on an agent that has rejected keys and so may be unaware of an existing committee
     #[arg(long, conflicts_with = "size")]
     pub(crate) force: bool,
-    /// Maximum time to wait until all of them have joined
+    /// Maximum time to wait for all members to join
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration::parse)]
     pub(crate) timeout: Duration,
 }
@@ -121,7 +119,7 @@ pub(crate) struct HoldArgs {
     /// Text that all members see in `gossip locks`. Default: the program's name, without arguments
     #[arg(long, value_name = "TEXT")]
     pub(crate) note: Option<String>,
-    /// Time from SIGTERM to SIGKILL. Default: 2s, and unlimited for a SIGTERM that gossip passes on
+    /// Time from SIGTERM to SIGKILL. Default: 2s, and unlimited for a SIGTERM that gossip forwards
     #[arg(long, value_name = "TIME", value_parser = duration::parse_or_zero)]
     pub(crate) grace: Option<Duration>,
 }
@@ -135,12 +133,12 @@ pub(crate) struct LocksArgs {}
 pub(crate) struct ElectArgs {
     /// Name of the role
     pub(crate) role: String,
-    /// Maximum time to wait until this member leads; 0 tries once. Default: no limit
+    /// Maximum time to wait for leadership; 0 tries once. Default: no limit
     #[arg(long, value_name = "TIME", requires = "command", value_parser = duration::parse_or_zero)]
     pub(crate) timeout: Option<Duration>,
     #[command(flatten)]
     pub(crate) hold: HoldArgs,
-    /// Command to run while this member leads, and its arguments
+    /// Command to run while this member is the leader, and its arguments
     #[arg(last = true, value_name = "COMMAND")]
     pub(crate) command: Vec<std::ffi::OsString>,
 }
@@ -154,13 +152,13 @@ pub(crate) struct ProposeArgs {
     /// A member that votes, by name or id. Repeatable, or separated by commas
     #[arg(long, value_name = "MEMBER", value_delimiter = ',')]
     pub(crate) voter: Vec<String>,
-    /// The members that are live now and have this tag vote. Repeatable: all must match
+    /// Use the currently live members with this tag as voters. Repeatable: all must match
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) tag: Vec<String>,
-    /// Share of the voters that has to agree: a fraction, or a number from 0.01 to 1
+    /// Proportion of voters that must agree: a fraction, or a number from 0.01 to 1
     #[arg(long, value_name = "SHARE", default_value = "2/3", value_parser = share)]
     pub(crate) threshold: Share,
-    /// Time for which it is open
+    /// How long voting stays open
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = duration::parse)]
     pub(crate) open: Duration,
     /// Wait for the outcome, at most this long
@@ -192,7 +190,7 @@ pub(crate) struct VoteArgs {
     pub(crate) id: u64,
     /// The vote
     pub(crate) vote: Ballot,
-    /// The reason, which everybody can read
+    /// Reason for the vote, visible to all members
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub(crate) reason: String,
     #[command(flatten)]

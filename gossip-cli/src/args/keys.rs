@@ -19,49 +19,50 @@ Examples:
   gossip set users/anna 'Anna B.' --field name
   gossip set --agreed config v2 --if-version 17
 
-A value replaces everything in the key, of whatever type, that this agent has seen. Values that members
-write at the same time are all kept; see `gossip siblings`.
+A write replaces every value of the key that this agent has seen, regardless of type. Concurrently written values are
+all kept; see `gossip siblings`.
 
-With --type or --field the command changes the current value. The types max and min keep the highest and
-the lowest number. A sketch records the number for its quantiles. A flag is true or false. If a flag is
-turned on and off at the same time, it is on, and a strict-flag is off. A strict-flag is on at first.
+With --type or --field the command changes the current value. The types max and min keep the highest and the lowest
+number. A sketch records the number for its quantiles. A flag is true or false. If a flag is turned on and off
+concurrently, on wins; for a strict-flag, off wins. A strict-flag is initially on.
 
---if-absent and --if-version compare the key as this agent sees it; another agent may see something else
-at the same time. If the key does not match, nothing is written and the exit code is 7. A key written with
---expires is removed everywhere after that time, unless it is written again.
+--if-absent and --if-version check only the local replica, which may differ from those of other agents. If the key does
+not match, nothing is written and the exit code is 7. A key written with --expires is removed everywhere after that
+time, unless it is written again.
 
-An own key with --expires run ends with this run of the agent: its leave or its next start deletes the key.
-Other members drop the key a minute after they have declared the agent down.
+An own key written with --expires run is ephemeral: it is deleted when the agent leaves or restarts. Other members drop
+the key one minute after declaring the agent down.
 
-With --wait the command ends when the given number of other members have the write. It lists the members
-with and without it. Only members that were alive at the start count. This member always has the write,
-with --data-dir on its disk. After --timeout the command ends with exit code 4; the write stays and goes on
-spreading.
+With --wait, the command returns once the given number of other members have acknowledged the write, and lists which
+members have and have not. Only members that were alive at the start count. The write is always applied locally, and
+persisted with --data-dir. After --timeout, the command exits with code 4; the write is not rolled back and continues to
+replicate.
 
-With --agreed the committee writes the key, which is apart from all others: see `gossip committee --help`. Its
-writes have one order, so --if-version is exact. The version is a whole number. Exit code 4: no majority.";
+With --agreed, the committee writes a linearizable key in a separate namespace; see `gossip committee --help`. These
+writes are totally ordered, so --if-version is an atomic compare-and-swap. The version is an integer. Exit code 4 means
+that there is no quorum.";
 const INCR_EXAMPLES: &str = "\
 Examples:
   gossip incr visits
   gossip incr stock/apples -3
   gossip incr users/anna --field logins
 
-Amounts that members add at the same time all count. The command prints the counter as this agent sees it.";
+Concurrent increments are summed. The command prints the counter's value in the local replica.";
 const ELEMENTS_EXAMPLES: &str = "\
 Examples:
   gossip add tags/web-1 blue canary
   gossip remove tags/web-1 blue
   gossip add admins anna --type strict-set   a concurrent removal wins
 
-If an element is added and removed at the same time, it is in a set, but not in a strict-set. If the key
+If an element is added and removed concurrently, the add wins in a set and the remove wins in a strict-set. If the key
 has another type, nothing is written and the exit code is 1.";
 const SIBLINGS_EXAMPLES: &str = "\
 Examples:
   gossip siblings config
   gossip siblings config --json | jq -r '.siblings[].version'
 
-Each line has the version of a value and the value. Usually there is only one. Values are siblings if their
-writers had not heard of each other's write. `gossip get` shows the latest one by the members' clocks.";
+Each line shows a version and its value. Usually there is only one. Values are siblings if they were written
+concurrently, with neither writer aware of the other's write. `gossip get` returns the one with the latest timestamp.";
 const RESOLVE_EXAMPLES: &str = "\
 Examples:
   gossip resolve config 'both of them'
@@ -78,13 +79,12 @@ Examples:
   gossip get visits --json            also the type, versions, siblings and remaining time
   gossip get --agreed config          the last value that the committee has decided
 
-A set is printed with one element per line, and a map as JSON. Without --raw, backslashes and invisible
-characters in elements are escaped. With --json, `siblings` has the values written at the same time, if
-there are several, and `expires_ms` the time until the key is removed. A key written with --expires run has
-`ends_with_run` instead.
+A set is printed with one element per line, and a map as JSON. Without --raw, backslashes and invisible characters in
+elements are escaped. With --json, `siblings` contains the concurrently written values, if there are several, and
+`expires_ms` the time until the key is removed. A key written with --expires run has `ends_with_run` instead.
 
---agreed asks the committee, so the answer contains every earlier write. Without a majority the exit code is
-4. With --local, too, this agent answers at once, and the value may be old.";
+--agreed performs a linearizable read through the committee, which reflects every earlier write. Without a quorum, the
+exit code is 4. Add --local for an immediate but possibly stale read from this agent.";
 const DELETE_EXAMPLES: &str = "\
 Examples:
   gossip delete greeting
@@ -112,29 +112,27 @@ unless --plain-strings is given.
 Bytes, counters, sets and other types are written as by `gossip export`, such as
 {\"$gossip\": {\"type\": \"counter\", \"value\": 5}}. They replace everything in the key.
 
-The whole file is checked first. If anything in it is wrong, nothing is imported. A member imports its own
-keys, which are written as @NAME/KEY, and leaves out those of other members.";
+The whole file is validated first. If it contains an error, nothing is imported. A member imports its own keys, which
+are written as @NAME/KEY, and skips those of other members.";
 const EXPORT_EXAMPLES: &str = "\
 Examples:
   gossip export > keys.json
   gossip export --prefix services/
   gossip export --all                 own keys, too, as @NAME/KEY
 
-Text that is valid JSON is written as that JSON, other text as a string. Values that an import would not
-restore byte for byte, also after `jq .`, and counters, sets and other types, are written as
-{\"$gossip\": {\"type\", \"value\"}}.
-Sketches are left out, and their number is printed on standard error. If a key has several values, only
-the one that `gossip get` shows is exported. Times of expiry are not exported. Own keys that end with their
-run are left out.";
+Text that is valid JSON is written as that JSON, other text as a string. Values that an import would not restore byte
+for byte, including after `jq .`, and counters, sets and other types, are written as {\"$gossip\": {\"type\",
+\"value\"}}. Sketches are skipped, and their number is printed on standard error. If a key has several values, only the
+one that `gossip get` shows is exported. TTLs are not exported. Ephemeral keys (--expires run) are skipped.";
 const DIFF_EXAMPLES: &str = "\
 Examples:
   gossip diff web-2
   gossip diff web-2 --limit 0         only the number of keys that differ, and the traffic
   gossip diff web-2 --json | jq -r '.keys[].key'
 
-The table shows each key that differs, with its last writes here and there. Deleted keys are not compared.
-The two members also exchange the writes that either of them lacks, so the table shows the state before
-that. The last line shows the traffic, first for finding the difference, then for exchanging the entries.
+The table shows each key that differs, with its latest writes on both members. Deleted keys are not compared. The two
+members also exchange any missing writes, so the table shows the state before that repair. The last line shows the
+traffic, first for finding the difference, then for exchanging the entries.
 
 The exit code is 0 if both members have the same keys, 8 if not, and 1 if the member is unknown or did not
 answer.";
@@ -144,12 +142,11 @@ Examples:
   gossip watch --json | jq 'select(.deleted)'
   gossip watch services/ --from 6e87284d-1763700000000-42
 
-Each line begins with the revision of the agent at that change. To continue after it, pass it to --from. A
-revision counts the changes that this agent has seen since it started, so other agents do not know it, and
-it is invalid after a restart. A slow reader, or one that continues with --from, gets each changed key
-once, with its current value. If changes were missed because too many keys changed (agent.watch_history),
-a separate line has their number; then read the list again. With --json the first line is
-{\"event\":\"start\"}, with the revision at which the changes begin.";
+Each line starts with a revision, the agent's sequence number for that change. Pass it to --from to resume after it.
+Revisions are valid only on this agent, until it restarts. A reader that is slow or resumes with --from receives each
+changed key once, with its current value. If it falls too many keys behind (agent.watch_history), a separate line
+reports how many changes were missed, and you should list the keys again. With --json, the first line is
+{\"event\":\"start\"} and includes the starting revision.";
 
 #[derive(Args, Debug)]
 #[command(after_help = SET_EXAMPLES)]
@@ -162,16 +159,16 @@ pub(crate) struct SetArgs {
     /// Type of the value. Default: text or bytes, which replace whatever the key holds
     #[arg(long = "type", value_name = "TYPE")]
     pub(crate) kind: Option<SetType>,
-    /// Write this field of a map. Repeat the option for a field of a map in that field
+    /// Write this field of a map. Repeat for nested maps
     #[arg(long, value_name = "NAME")]
     pub(crate) field: Vec<String>,
     /// Write only if the key does not exist
     #[arg(long, conflicts_with = "if_version")]
     pub(crate) if_absent: bool,
-    /// Write only if VERSION is the key's only last write
+    /// Write only if VERSION is the key's latest write and has no siblings
     #[arg(long, value_name = "VERSION")]
     pub(crate) if_version: Option<String>,
-    /// Have the committee write the key, one write after the other
+    /// Write a linearizable key through the committee
     #[arg(long, group = "waits", conflicts_with_all = ["kind", "field", "own", "expires"])]
     pub(crate) agreed: bool,
     #[command(flatten)]
@@ -194,8 +191,8 @@ pub(crate) struct HowArgs {
     /// Write this member's own key, which no other member can change
     #[arg(long)]
     pub(crate) own: bool,
-    /// TTL: remove the key everywhere after this time, such as 10s, unless it is written again. With `run` an own
-    /// key ends with this run of the agent. Default: never
+    /// TTL: remove the key everywhere after this time, such as 10s, unless it is written again. With `run`, an own key
+    /// lasts as long as the agent's process. Default: never
     #[arg(long, value_name = "TIME", value_parser = lifetime)]
     pub(crate) expires: Option<Duration>,
     #[command(flatten)]
@@ -230,13 +227,13 @@ pub(crate) struct GetArgs {
     /// Read this member's own key
     #[arg(long)]
     pub(crate) own: bool,
-    /// Print the exact bytes of the value, without a newline at the end and with elements of sets unescaped
+    /// Print the exact bytes of the value, without a trailing newline and with set elements unescaped
     #[arg(long)]
     pub(crate) raw: bool,
-    /// Read a key that the committee writes, as it is now
+    /// Read a linearizable key through the committee
     #[arg(long, conflicts_with = "own")]
     pub(crate) agreed: bool,
-    /// Read it as this agent knows it, without asking the committee
+    /// Read this agent's possibly stale copy without querying the committee
     #[arg(long, requires = "agreed")]
     pub(crate) local: bool,
     /// Maximum time to wait for the committee. Default: 10s
@@ -249,10 +246,10 @@ pub(crate) struct GetArgs {
 pub(crate) struct DeleteArgs {
     /// Key to delete
     pub(crate) key: String,
-    /// Delete only this field of a map. Repeat the option for a field of a map in that field
+    /// Delete only this field of a map. Repeat for nested maps
     #[arg(long, value_name = "NAME")]
     pub(crate) field: Vec<String>,
-    /// Delete only if VERSION is the key's only last write
+    /// Delete only if VERSION is the key's latest write and has no siblings
     #[arg(long, value_name = "VERSION")]
     pub(crate) if_version: Option<String>,
     /// Delete this member's own key
@@ -261,7 +258,7 @@ pub(crate) struct DeleteArgs {
     /// With --field, the TTL of the remaining map: a time such as 10s, or `run`. Default: never
     #[arg(long, value_name = "TIME", requires = "field", conflicts_with = "agreed", value_parser = lifetime)]
     pub(crate) expires: Option<Duration>,
-    /// Have the committee delete a key that it writes
+    /// Delete a linearizable key through the committee
     #[arg(long, group = "waits", conflicts_with_all = ["field", "own"])]
     pub(crate) agreed: bool,
     #[command(flatten)]
@@ -273,10 +270,10 @@ pub(crate) struct DeleteArgs {
 pub(crate) struct IncrArgs {
     /// Key of the counter
     pub(crate) key: String,
-    /// Amount to add; a negative number counts down
+    /// Amount to add; a negative number decrements
     #[arg(default_value_t = 1, allow_negative_numbers = true)]
     pub(crate) by: i64,
-    /// Change a counter in this field of a map. Repeat the option for a field of a map in that field
+    /// Change a counter in this field of a map. Repeat for nested maps
     #[arg(long, value_name = "NAME")]
     pub(crate) field: Vec<String>,
     #[command(flatten)]
@@ -294,7 +291,7 @@ pub(crate) struct ElementsArgs {
     /// Type of the set
     #[arg(long = "type", value_name = "TYPE", default_value = "set", value_parser = ["set", "strict-set"])]
     pub(crate) kind: String,
-    /// Change a set in this field of a map. Repeat the option for a field of a map in that field
+    /// Change a set in this field of a map. Repeat for nested maps
     #[arg(long, value_name = "NAME")]
     pub(crate) field: Vec<String>,
     #[command(flatten)]
@@ -335,10 +332,10 @@ pub(crate) struct ListArgs {
     /// List only this member's own keys
     #[arg(long)]
     pub(crate) own: bool,
-    /// List the keys that the committee writes, as this agent knows them
+    /// List this agent's copy of the linearizable keys
     #[arg(long, conflicts_with_all = ["own", "watch"])]
     pub(crate) agreed: bool,
-    /// After the list, print changes as they happen, without a gap or a repetition
+    /// After the list, print changes as they happen, without gaps or duplicates
     #[arg(long)]
     pub(crate) watch: bool,
 }
@@ -352,7 +349,7 @@ pub(crate) struct WatchArgs {
     /// Print only this member's own keys
     #[arg(long)]
     pub(crate) own: bool,
-    /// Start after this revision of the agent, as far back as it keeps changes. Default: start now
+    /// Resume after this revision, within the agent's retained history. Default: start now
     #[arg(long, value_name = "REVISION")]
     pub(crate) from: Option<String>,
     /// Stop after N changes
@@ -375,13 +372,14 @@ pub(crate) struct ImportArgs {
     /// Write the entries as this member's own keys
     #[arg(long)]
     pub(crate) own: bool,
-    /// TTL of the entries: a time such as 10s, or `run` for own keys that end with this run of the agent. Default: never
+    /// TTL of the entries: a time such as 10s, or `run` for own keys that last as long as the agent's process. Default:
+    /// never
     #[arg(long, value_name = "TIME", value_parser = lifetime)]
     pub(crate) expires: Option<Duration>,
-    /// Store every string without its quotes, also "8080" and "true". For files that `gossip export` did not write
+    /// Store every string without its quotes, including "8080" and "true". For files that `gossip export` did not write
     #[arg(long)]
     pub(crate) plain_strings: bool,
-    /// Maximum length of the file. The import needs several times as much memory
+    /// Maximum file size. The import needs several times as much memory
     #[arg(long, value_name = "BYTES", default_value_t = crate::entries::MAX_FILE)]
     #[arg(value_parser = gossip_cli_common::size::parse)]
     pub(crate) max_bytes: u64,

@@ -91,23 +91,23 @@ pub(crate) enum Command {
     /// Create a keyring: the file with the key that encrypts a cluster's packets
     #[command(after_help = KEYGEN_EXAMPLES)]
     Keygen {
-        /// Create the key pair of one member instead, for which nobody else can speak
+        /// Create a key pair instead, which protects one member from impersonation
         #[arg(long)]
         identity: bool,
         /// File to create
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Print the secret string with which a new member joins
+    /// Print an invite: the secret token that lets a new member join
     Invite(InviteArgs),
-    /// List the admin's used invites, and the members that came by each
+    /// List the admin's used invites, and the members that joined with each
     #[command(after_help = "Examples:\n  gossip invites")]
     Invites,
-    /// Shut a member out of the cluster
+    /// Revoke a member's access to the cluster
     Expel(ExpelArgs),
-    /// Close an invite
+    /// Revoke an invite
     Revoke(RevokeArgs),
-    /// Change the key of a cluster that has an admin
+    /// Rotate the encryption key of a cluster that has an admin
     #[command(after_help = "Examples:\n  gossip rotate --admin admin.key")]
     Rotate(AdminArgs),
     /// Sign a certificate that lets a member join
@@ -116,7 +116,7 @@ pub(crate) enum Command {
         /// Label of the cluster
         #[arg(long, value_name = "LABEL", default_value = "")]
         cluster: String,
-        /// File with the key pair that the members files name in a line `admit`
+        /// Signing key pair, whose id appears in an `admit` line of the members files
         #[arg(value_name = "FILE")]
         file: PathBuf,
         /// Id of the new member
@@ -136,13 +136,13 @@ pub(crate) enum Command {
         #[arg(allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Show the cluster live in the terminal: members, round trips, keys, rates and events
+    /// Show a live terminal dashboard of members, round-trip times, keys, rates and events
     #[command(hide = cfg!(not(feature = "top")))]
     Top(TopArgs),
-    /// Find a configuration for a network, a budget and a target in the simulator
+    /// Use the simulator to tune the configuration for a network, bandwidth budget and latency target
     #[cfg(feature = "sim")]
     Tune(TuneArgs),
-    /// Be a node of Jepsen's Maelstrom, which tests distributed systems
+    /// Run as a node in Maelstrom, Jepsen's distributed systems test harness
     #[cfg(feature = "sim")]
     Maelstrom(MaelstromArgs),
     /// Print a completion script for a shell
@@ -160,16 +160,16 @@ Examples:
   umask 077; gossip keygen new && cat new keyring > both     the new key first, to begin a key rotation
   gossip keygen --identity /etc/gossip/identity              for one member; never copy this file
 
-Copy the keyring to all members. Only its owner may read it. docs/security.md explains how to encrypt a running
-cluster and how to change keys.";
+Copy the keyring to all members. Only its owner may read it. docs/security.md explains how to encrypt a running cluster
+and how to rotate keys.";
 
 const ADMIT_EXAMPLES: &str = "\
 Examples:
   gossip keygen --identity admission                  once; keep this file away from the members
   gossip admit admission 5f0c8a9b… >> identity        for each new member, whose file `identity` has this id
 
-Members with a line `admit ID` in their members file accept members with a certificate by the key pair of that id.
-If the cluster has a label, give it with --cluster.";
+Members with an `admit ID` line in their members file accept members with a certificate signed by the key pair with that
+id. If the cluster has a label, pass it with --cluster.";
 
 const CHECK_EXAMPLES: &str = "\
 Examples:
@@ -181,7 +181,7 @@ socket, or with the defaults if no agent runs there.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Check a configuration file, and show what it would change by SIGHUP or after a restart
+    /// Validate a configuration file, and show what would change on SIGHUP or restart
     #[command(after_help = CHECK_EXAMPLES)]
     Check {
         /// Configuration file to check

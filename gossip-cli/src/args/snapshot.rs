@@ -10,35 +10,36 @@ pub(crate) const EXAMPLES: &str = "Examples:
   gossip snapshot restore monday.snapshot
   gossip snapshot restore monday.snapshot --seats a,b,c
 
-A snapshot has the shared keys, the agreed keys and the highest token.
-It has no own keys, tasks, messages, locks, proposals or secrets.";
+A snapshot contains the shared keys, the agreed (linearizable) keys and the highest fencing token. It excludes own keys,
+tasks, messages, locks, proposals and secrets.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SnapshotCommand {
-    /// Save the cluster's data to a file, while the cluster goes on
+    /// Save a snapshot of the running cluster's data to a file
     #[command(
         after_help = "Examples:\n  gossip snapshot save monday.snapshot\n  gossip snapshot save - | gzip > monday.gz"
     )]
     Save {
-        /// The file, or - for standard output. An older file is replaced only when the new one is whole
+        /// Output file, or - for standard output. An existing file is replaced only once the new one is complete
         file: PathBuf,
-        /// Replace a file, or write to standard output, even if this agent has refused keys and so lacks some
+        /// Replace a file, or write to standard output, even if this agent has rejected keys, leaving its replica
+        /// incomplete
         #[arg(long)]
         force: bool,
     },
-    /// Check a snapshot, and show what it has. This needs no agent
+    /// Verify a snapshot and summarize its contents. Does not require an agent
     #[command(after_help = "Examples:\n  gossip snapshot inspect monday.snapshot")]
     Inspect {
         /// The file, or - for standard input
         file: PathBuf,
     },
-    /// Write a snapshot's shared keys, and replace the committee by a new one with its agreed keys
+    /// Restore a snapshot's shared keys, and replace the committee with one that holds its agreed keys
     #[command(after_help = "Examples:\n  gossip snapshot restore monday.snapshot --seats a,b,c\n\n\
-                            The present agreed keys, locks and proposals are gone afterwards.")]
+                            This discards the current agreed keys, locks and proposals.")]
     Restore {
         /// The file, or - for standard input
         file: PathBuf,
-        /// Members of the new committee. Default: as the present one, or else as the saved one
+        /// Members of the new committee. Default: those of the current committee, or else those in the snapshot
         #[arg(long, value_name = "NAMES", value_delimiter = ',')]
         seats: Vec<String>,
     },

@@ -11,10 +11,10 @@ Examples:
   gossip status --json | jq .limits        the use of each limit
   gossip status --ready                    wait until the agent has started and joined
 
-It shows the members by status, who lacks writes, the traffic, and each problem with the next
-step. The exit code is 1 if this agent cannot do its work: it hears no other member, has never found
-its cluster, or cannot store writes. It also fails if the committee needs a restore or has another history.
-Other problems are warnings, which do not change the exit code.";
+Shows members by status, members that are missing writes, traffic, and each problem with a suggested fix. The exit code
+is 1 if this agent is unhealthy: it is isolated from all other members, has never joined its cluster, or cannot store
+writes. The check also fails if the committee needs to be restored or its history has diverged. Other problems are
+warnings and do not affect the exit code.";
 const AGGREGATE_EXAMPLES: &str = "\
 Examples:
   gossip aggregate                         list all aggregates
@@ -23,9 +23,9 @@ Examples:
   gossip aggregate p99 load --by zone      one answer for each zone, or for each value of a tag
   gossip aggregate top version             the most frequent texts, or the members with the highest numbers
 
-FUNCTION is one of count, sum, mean, min, max, deviation, distinct, top and histogram, or a quantile such as
-p50 or p99.9. Every live member counts that has contributed a value with `gossip contribute`. The answer
-also shows how many members that are, and the age of the oldest value.";
+FUNCTION is one of count, sum, mean, min, max, deviation, distinct, top and histogram, or a quantile such as p50 or
+p99.9. The result covers every live member that has contributed a value with `gossip contribute`. It also shows the
+number of contributors and the age of the oldest value.";
 const CONTRIBUTE_EXAMPLES: &str = "\
 Examples:
   gossip contribute load 0.42
@@ -33,12 +33,13 @@ Examples:
   gossip contribute --text version 1.2
   gossip contribute --withdraw load
 
-A value stands until it is replaced or withdrawn, and counts only while this agent is alive. Each call sends
-one write to all members, so contribute as often as the answer has to be fresh, not more.";
+A value remains until it is replaced or withdrawn, and counts only while this agent is alive. Each call replicates one
+write to all members, so contribute only as often as you need fresh results.";
 
 #[derive(Args, Debug)]
 pub(crate) struct StatusArgs {
-    /// Wait until the agent runs and is ready: it has met the cluster, has its keys, and votes if it has a seat
+    /// Wait until the agent is running and ready: it has joined the cluster, synchronized its keys, and is voting if it
+    /// has a committee seat
     #[arg(long)]
     pub(crate) ready: bool,
     /// Give up after this time, with exit code 1, or 3 if no agent runs
@@ -54,10 +55,10 @@ pub(crate) struct AggregateArgs {
     pub(crate) function: Option<String>,
     /// Name of the aggregate
     pub(crate) name: Option<String>,
-    /// Answer for each zone (`zone`) or for each value of this tag
+    /// Group by zone (`zone`) or by the value of this tag
     #[arg(long, value_name = "TAG", requires = "name")]
     pub(crate) by: Option<String>,
-    /// Answer again every second until interrupted
+    /// Refresh every second until interrupted
     #[arg(long, requires = "name")]
     pub(crate) watch: bool,
 }
@@ -67,10 +68,10 @@ pub(crate) struct AggregateArgs {
 pub(crate) struct ContributeArgs {
     /// Name of the aggregate
     pub(crate) name: String,
-    /// This agent's value: a number, or else a text
+    /// This agent's value: a number or text
     #[arg(allow_negative_numbers = true, required_unless_present = "withdraw")]
     pub(crate) value: Option<String>,
-    /// Treat the value as a text even if it looks like a number
+    /// Treat the value as text even if it looks like a number
     #[arg(long)]
     pub(crate) text: bool,
     /// Withdraw this agent's value

@@ -11,16 +11,16 @@ Examples:
   gossip top --once                         one look, as plain text
   gossip top --json | jq .rates
 
-Keys: q quits, tab switches between members and tasks, the arrows and the page keys scroll, p holds the events.
-Without a terminal, or with --json, the command prints one look and ends.";
+Keys: q quits, tab switches between members and tasks, the arrows and the page keys scroll, p pauses the events. Without
+a terminal, or with --json, the command prints one snapshot and exits.";
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct TopArgs {
-    /// Time between two looks, from 100ms to 1m
+    /// Refresh interval, 100ms to 1m
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = interval)]
     pub(crate) interval: Duration,
-    /// Print one look as plain text and end
+    /// Print one snapshot as plain text and exit
     #[arg(long)]
     pub(crate) once: bool,
 }

@@ -8,9 +8,9 @@ Examples:
   gossip trust gpu-1                the score of gpu-1, and where it comes from
   gossip trust --json | jq -r '.members[] | select(.avoided).name'
 
-A score goes from 0 to 1, and begins at 0.5. Each agent computes its own: from the tasks that it has submitted, its \
-verdicts (`gossip task rate`), and for at most 0.3 from the opinions of other members. A worker with bad verdicts is \
-avoided while there are others. Bad outcomes fade within 45 minutes, good ones within a day.";
+Scores range from 0 to 1 and start at 0.5. Each agent computes its own scores from the tasks it has submitted, its
+ratings (`gossip task rate`) and other members' opinions, which account for at most 0.3. A poorly rated worker is
+avoided if there are others. Bad outcomes decay within 45 minutes, good ones within a day.";
 const OWNERS_EXAMPLES: &str = "\
 Examples:
   gossip owners customer-7                among all live members
@@ -22,8 +22,8 @@ pub(super) const RATE_EXAMPLES: &str = "\
 Examples:
   gossip task rate 6e87284d.1763700000000.t42 bad
 
-The verdict changes this agent's trust in the worker, and other members learn of it within seconds. A second verdict \
-on the same task replaces the first. `gossip trust` shows the scores.";
+The rating updates this agent's trust in the worker and reaches other members within seconds. Rating the same task again
+replaces the earlier rating. `gossip trust` shows the scores.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Verdict {
@@ -41,24 +41,24 @@ pub(crate) struct TrustArgs {
 #[derive(Args, Debug)]
 #[command(after_help = OWNERS_EXAMPLES)]
 pub(crate) struct OwnersArgs {
-    /// The key, as in `gossip submit --key`
+    /// Routing key, as in `gossip submit --key`
     pub(crate) key: String,
-    /// Name only workers with this skill. Repeatable, as in `gossip submit`
+    /// List only workers with this skill. Repeatable, as in `gossip submit`
     #[arg(long, value_name = "SKILL", value_delimiter = ',')]
     pub(crate) can: Vec<String>,
     #[command(flatten)]
     pub(crate) filter: WorkerFilter,
-    /// Number of members to name
+    /// Number of members to list
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) limit: u64,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct WorkerFilter {
-    /// A worker needs more than this percentage of several skills, or all of them [default: 70]
+    /// With several skills, require more than this percentage of them, or all of them [default: 70]
     #[arg(long, value_name = "PERCENT", value_parser = |text: &str| percent(text, 0))]
     pub(crate) share: Option<u8>,
-    /// The worker's member needs this tag. Repeatable: all must match
+    /// Require this tag on the worker's member. Repeatable: all must match
     #[arg(long, value_name = "KEY=VALUE", value_parser = tag)]
     pub(crate) tag: Vec<String>,
 }

@@ -25,7 +25,7 @@ _DECLARATION = "__gossip_worker__"
 
 
 class TaskOptions(TypedDict, total=False):
-    """The options of `gossip submit`. A time is a number of seconds or a timedelta."""
+    """Task options, as for `gossip submit`. Durations are seconds or timedeltas."""
 
     retries: int
     timeout: float | timedelta
@@ -69,7 +69,8 @@ def worker(
 def worker(skill: Any = None, /, *, slots: int = 1, max_load: int | None = None, **options: Any) -> Any:
     """Declares a function as a worker, without a mesh. `python -m gossip_mesh MODULE` and `Mesh.offer` run it.
 
-    The default skill is the function's name. The options are defaults for the tasks that name the function.
+    The skill (task type) defaults to the function's name. The options are defaults for tasks submitted with this
+    function.
     """
     if callable(skill):
         return worker()(skill)
@@ -154,7 +155,7 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Call(Generic[T_co]):
-    """A skill with its arguments, for `run`, `submit` and `stream`. It comes from `call`."""
+    """A skill with its arguments, for `run`, `submit` and `stream`. Created by `call`."""
 
     target: Target
     data: bytes
@@ -179,7 +180,7 @@ def call(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Call
 @overload
 def call(function: Skills, /, *args: object, **kwargs: object) -> Call[Any]: ...
 def call(function: Any, /, *args: Any, **kwargs: Any) -> Call[Any]:
-    """Describes a task with any arguments. The annotation of the function gives the kind of the result."""
+    """Describes a task with arbitrary arguments. The function's return annotation determines the result type."""
     target = Target.of(function)
     if target.signature:
         target.signature.check_call(args, kwargs)

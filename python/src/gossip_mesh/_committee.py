@@ -23,7 +23,7 @@ _SILENT = "the committee has not answered the claim for %r in %d s: `gossip comm
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """A proposal. The outcome is open, accepted, rejected or expired. `votes` and `reasons` are by member."""
+    """A proposal. The outcome is open, accepted, rejected or expired. `votes` and `reasons` are keyed by member."""
 
     id: int
     text: str
@@ -74,7 +74,10 @@ class _Lease:
 
 class Committee(Session):
     async def set_committee(self, *members: str, size: int | None = None) -> None:
-        """Creates or changes the committee: these members, or `size` members that it chooses itself."""
+        """Creates or changes the committee (consensus group).
+
+        Pass its members, or `size` to have them selected automatically.
+        """
         await self.api.call("PUT /v1/committee", members=members, size=size)
         info = await self.api.call("GET /v1/info")
         if not info.get("data_dir") and (size or info["name"] in members) and (size or len(members)) > 1:
@@ -84,11 +87,14 @@ class Committee(Session):
             )
 
     def lock(self, name: str, *, timeout: float | None = None) -> contextlib.AbstractAsyncContextManager[int]:
-        """Holds a lock for a block, and gives its fencing token. A lost lock cancels the block with `LockLost`."""
+        """Acquires a distributed lock for the duration of a block, and yields its fencing token.
+
+        If the lock is lost, the block is cancelled and `LockLost` is raised.
+        """
         return self._hold(name, False, timeout)
 
     def elect(self, role: str, *, timeout: float | None = None) -> contextlib.AbstractAsyncContextManager[int]:
-        """Waits to be the leader of a role, and stays it for a block. Otherwise like `lock`."""
+        """Waits to be elected leader of a role, and holds leadership for the block. Otherwise like `lock`."""
         return self._hold(role, True, timeout)
 
     @contextlib.asynccontextmanager
@@ -156,12 +162,12 @@ class Committee(Session):
         percent: int | None = None,
         expires: float | None = None,
     ) -> int:
-        """Puts a text to a vote, and returns its id. Without `voters` and `tags` the committee's members vote."""
+        """Submits a proposal and returns its id. Without `voters` or `tags`, the committee's members vote."""
         fields = {"voters": voters, "tags": tag_list(tags) or None, "percent": percent, "open_ms": millis(expires)}
         return int((await self.api.call("POST /v1/committee/propose", text=text, **fields))["id"])
 
     async def vote(self, proposal: int, yes: bool, reason: str = "") -> None:
-        """Votes for this member."""
+        """Casts this member's vote on a proposal."""
         await self.api.call("POST /v1/committee/vote", id=proposal, yes=yes, reason=reason)
 
     async def decisions(self) -> list[Decision]:
@@ -176,7 +182,7 @@ class Committee(Session):
                 return decision
 
     async def get_agreed(self, key: str, kind: Kind = None) -> tuple[Any, int]:
-        """Reads an agreed key after all earlier writes. Returns its value and version, or None and 0."""
+        """Performs a linearizable read of an agreed key. Returns its value and version, or None and 0 if absent."""
         try:
             entry = await self.api.call("GET /v1/committee/key", key=key)
         except NotFound:
@@ -184,10 +190,10 @@ class Committee(Session):
         return decode(from_field("value", entry), kind), entry["version"]
 
     async def set_agreed(self, key: str, value: object, *, if_version: int | None = None) -> int:
-        """Writes an agreed key, and returns its version. Raises `Conflict` if it has another than `if_version`."""
+        """Writes a linearizable key and returns its version. Raises `Conflict` if `if_version` does not match."""
         fields = to_field("value", encode(value))
         return int((await self.api.call("PUT /v1/committee/key", key=key, if_version=if_version, **fields))["version"])
 
     async def delete_agreed(self, key: str, *, if_version: int | None = None) -> None:
-        """Deletes an agreed key."""
+        """Deletes an agreed (linearizable) key."""
         await self.api.call("DELETE /v1/committee/key", key=key, if_version=if_version)

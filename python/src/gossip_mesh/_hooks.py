@@ -16,9 +16,9 @@ _arounds: list[Callable[[], Any]] = []
 
 
 def on_start(hook: Start) -> Start:
-    """Declares a function that each process of `python -m gossip_mesh` calls before it takes jobs.
+    """Declares a function that each process of `python -m gossip_mesh` calls before accepting jobs.
 
-    A plain function runs before the command imports its next module. A coroutine runs later, in the loop of the jobs.
+    A plain function runs before the command imports its next module. A coroutine runs later, in the jobs' event loop.
     """
     if not callable(hook) or _is_generator(hook):
         raise InvalidInput(f"{hook!r} cannot run at the start", "decorate a function or a coroutine without `yield`")
@@ -27,10 +27,10 @@ def on_start(hook: Start) -> Start:
 
 
 def around_job(hook: Around) -> Around:
-    """Declares a generator that yields once. Each job of this process runs at that `yield`.
+    """Registers job middleware: a generator that yields once. Each job in this process runs at that `yield`.
 
-    The hook runs in the job's own thread or coroutine. An asynchronous one applies only to jobs that are coroutines.
-    It gets the job's exception, and may raise another one. The first hook is the outermost.
+    The hook runs in the job's own thread or coroutine. An asynchronous one applies only to jobs that are coroutines. It
+    receives the job's exception, and may raise another one. The first hook is the outermost.
     """
     if not _is_generator(hook):
         raise InvalidInput(f"{hook!r} is no generator", "write `yield` where the job runs, without @contextmanager")

@@ -26,7 +26,7 @@ def _value(entry: Json, kind: Kind) -> Any:
 
 class Keys(Session):
     async def get(self, key: str, kind: Kind = None, *, default: Any = None) -> Any:
-        """Reads a key from this member's copy. `@NAME/KEY` is the own key of member NAME."""
+        """Reads a key from the local replica. `@NAME/KEY` is the own key of member NAME."""
         try:
             return _value(await self.api.call("GET /v1/key", key=key), kind)
         except NotFound:
@@ -41,9 +41,9 @@ class Keys(Session):
         expires: float | Literal["run"] | None = None,
         wait: int | Literal["all", "majority"] | None = None,
     ) -> None:
-        """Writes a key. With `wait` it raises `Unconfirmed` unless that many other members have it within 10 s.
+        """Writes a key. With `wait`, raises `Unconfirmed` unless that many peers acknowledge it within 10 s.
 
-        `expires` is a time in seconds. With `"run"` an own key ends with this run of the agent.
+        `expires` is a TTL in seconds. With `"run"`, an own key lasts as long as the agent's process.
         """
         expires_ms = "run" if expires == "run" else millis(expires)
         fields = to_field("value", encode(value)) | {"expires_ms": expires_ms, "wait": str(wait) if wait else None}
@@ -52,7 +52,7 @@ class Keys(Session):
             raise Unconfirmed(f"{key!r} is written, but not confirmed by {', '.join(written['acks']['missing'])}")
 
     async def update(self, values: Mapping[str, object]) -> None:
-        """Writes many keys with few requests."""
+        """Writes multiple keys in batches."""
         fields = ((key, to_field("value", encode(value))) for key, value in values.items())
         entries = (
             ((key, it.get("value", [{"type": "register", **it}])), len(key) + len(*it.values())) for key, it in fields
@@ -61,9 +61,9 @@ class Keys(Session):
             await self.api.call("POST /v1/keys", entries=batch)
 
     async def increment(self, key: str, amount: int = 1, *, expires: float | None = None) -> int:
-        """Adds to a counter that all members may change at once. Returns the sum that this member knows.
+        """Increments a counter that members can update concurrently. Returns its value in the local replica.
 
-        The counter ends `expires` seconds after its last change, and then starts at zero.
+        The counter expires `expires` seconds after its last update, and then restarts from zero.
         """
         change = {"type": "counter", "value": amount}
         written = await self.api.call("POST /v1/key", key=key, change=change, expires_ms=millis(expires))
@@ -78,7 +78,7 @@ class Keys(Session):
         return True
 
     async def items(self, prefix: str = "", kind: Kind = None) -> dict[str, Any]:
-        """Reads all keys with a prefix. Without one, it leaves out the own keys of members."""
+        """Reads all keys with a prefix. If no prefix is given, members' own keys are excluded."""
         listed = await self.api.call("GET /v1/keys", prefix=prefix or None)
         return {entry["key"]: _value(entry, kind) for entry in listed["entries"] if prefix or entry["key"][:1] != "@"}
 

@@ -29,7 +29,7 @@ _MAX_TRACEBACK = 8000
 
 
 class CurrentTask:
-    """The task that the calling code works on. `id` is the same in each try, and `attempt` counts them from 1."""
+    """The task being executed. `id` is stable across attempts, and `attempt` counts from 1."""
 
     def __init__(self, order: Json, client: Client) -> None:
         self.id: str = order["task"]
@@ -41,11 +41,11 @@ class CurrentTask:
 
     @property
     def is_stopped(self) -> bool:
-        """Whether this try was cancelled or has timed out. A plain function can look at this, and return early."""
+        """Whether this attempt was cancelled or timed out. Synchronous functions can poll this to return early."""
         return self._is_stopped
 
     def progress(self, text: str) -> None:
-        """Shows up to 200 bytes in the task's status. It does not wait, and any thread may call it."""
+        """Reports up to 200 bytes of progress text in the task's status. Non-blocking and thread-safe."""
         tell(service_loop(), functools.partial(self._set_progress, str(text)[:200]))
 
     def _set_progress(self, text: str) -> None:
@@ -65,7 +65,7 @@ CURRENT: contextvars.ContextVar[CurrentTask | None] = contextvars.ContextVar("go
 
 
 def current_task() -> CurrentTask:
-    """Returns the task that the calling worker runs."""
+    """Returns the task that the calling worker is running."""
     if task := CURRENT.get():
         return task
     hint = "call current_task() in the function of a worker, and pass it to other threads; tests have testing.fake_task"

@@ -64,7 +64,7 @@ class Tasks(Workers):
     @overload
     async def submit(self, skill: Skills, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]: ...
     async def submit(self, skill: Skill, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]:
-        """Submits a task, and returns once other members have copies of it."""
+        """Submits a task, and returns once it has been replicated to other members."""
         return await self._submit(*self._prepare(skill, value, None, options))
 
     async def _submit(self, ticket: Ticket, kind: object) -> Task[Any]:
@@ -81,7 +81,7 @@ class Tasks(Workers):
     @overload
     def task(self, id: str, kind: Kind = None) -> Task[Any]: ...
     def task(self, id: str, kind: Kind = None) -> Task[Any]:
-        """Returns the handle of a task that any member has submitted. It asks the cluster only when it is used."""
+        """Returns a handle to a task submitted by any member. No request is made until the handle is used."""
         if not isinstance(id, str) or not id:
             raise InvalidInput(f"{id!r:.80} is no id of a task", "to declare a function, write @gossip_mesh.worker")
         reader(kind)
@@ -174,7 +174,7 @@ class Tasks(Workers):
         return_exceptions: bool = False,
         **options: "Unpack[TaskOptions]",
     ) -> list[Any]:
-        """Runs a task for each value, and returns the results in their order. A failure cancels the other tasks."""
+        """Runs a task for each value, and returns the results in input order. A failure cancels the other tasks."""
         self.api.check()
         batch = self._batch(skill, kind, return_exceptions, options)
         turn = self._loop.time()
@@ -197,9 +197,9 @@ class Tasks(Workers):
     async def stream(
         self, skill: Skill, value: object = "", kind: Kind = None, **options: "Unpack[TaskOptions]"
     ) -> AsyncGenerator[Any, None]:
-        """Runs a task, and yields its result as it grows: pieces of text or bytes, or whole values of another kind.
+        """Runs a task and streams its result, as chunks of text or bytes, or as complete values of another type.
 
-        The default kind is that of the function's annotation, or else text.
+        `kind` defaults to the type in the function's annotation, or to text if there is none.
         """
         self.api.check()
         signature = self._target(skill).signature
@@ -240,5 +240,5 @@ class Tasks(Workers):
             self._submitter.cancel(ticket)
 
     async def trust(self) -> dict[str, float]:
-        """Returns this member's scores of the workers by name, from 0 to 1. A newcomer has 0.5."""
+        """Returns this member's trust scores (0 to 1), keyed by worker name. New workers start at 0.5."""
         return {it["name"]: it["score"] for it in (await self.api.call("GET /v1/trust"))["members"]}

@@ -35,9 +35,10 @@ class Workers(Session):
         return Pool(self._service_api, self._slots, outlives_agent=self._outlives_agent)
 
     def worker(self, skill: Skills, *, slots: int = 1, max_load: int | None = None) -> Callable[[F], F]:
-        """Decorates a function that runs the tasks of a skill, `slots` at a time. A generator streams its result.
+        """Registers the decorated function as a worker for a skill (task type).
 
-        A new definition for the same skill replaces the old one.
+        It runs up to `slots` tasks concurrently. A generator streams its result. A new definition for the same skill
+        replaces the old one.
         """
         if callable(skill):
             raise InvalidInput("a worker needs the name of its skill", 'write @mesh.worker("NAME")')
@@ -61,7 +62,8 @@ class Workers(Session):
         return register
 
     def offer(self, *sources: ModuleType | Callable[..., Any]) -> None:
-        """Runs functions that `gossip_mesh.worker` has declared. A module stands for all such functions in it."""
+        """Starts workers for functions declared with `gossip_mesh.worker`. Pass a module to offer all of its workers.
+        """
         self._offer({function: it for source in sources for function, it in declared_in(source)})
 
     def _offer(self, declared: dict[Callable[..., Any], Declaration]) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 
 
 class Error(Exception):
-    """An operation failed. `hint` has the next step, if one is known."""
+    """An operation failed. `hint` suggests a fix, if one is known."""
 
     kind: str | None = None
     """The agent's name for the kind of the error, such as `task_not_safe`. None if no agent has named one."""
@@ -21,7 +21,7 @@ class Error(Exception):
 
 
 class InvalidInput(Error, ValueError):
-    """The same call will never work, or a value is not of the expected type."""
+    """The call is invalid and should not be retried, or a value has the wrong type."""
 
 
 class NotFound(Error, LookupError):
@@ -29,31 +29,31 @@ class NotFound(Error, LookupError):
 
 
 class Conflict(Error):
-    """The key is not as `if_absent` or `if_version` requires, or an idempotency key names a task of another skill."""
+    """An `if_absent` or `if_version` condition failed, or an idempotency key was reused with a different skill."""
 
 
 class Busy(Error):
-    """The agent has no room, or another holder has the lock. Try again later."""
+    """The agent is at capacity, or the lock is already held. Try again later."""
 
 
 class Unconfirmed(Error):
-    """The cluster has not answered in time. The operation may still take effect."""
+    """The cluster did not respond in time. The operation may still take effect."""
 
 
 class WaitTimeout(Unconfirmed, TimeoutError):
-    """The caller's time to wait is over. The task or the feed goes on."""
+    """The wait timed out. The task or feed is unaffected."""
 
 
 class AgentUnreachable(Error, ConnectionError):
-    """The agent does not answer, or the mesh is closed."""
+    """The agent is not responding, or the mesh is closed."""
 
 
 class LockLost(Error):
-    """A lock or a role was lost while its block ran."""
+    """A lock or leadership was lost while its block was running."""
 
 
 class TaskFailed(Error):
-    """A task has ended without a result. The message has the worker's exception, with its traceback."""
+    """A task ended without a result. The message contains the worker's exception and traceback."""
 
     reason = ""
     """The worker's own words, without the task's id and state."""
@@ -64,7 +64,7 @@ class TaskFailed(Error):
 
 
 class Retry(Error):
-    """A worker raises this to end a try. The next one starts `after` seconds later at the earliest, if one is left."""
+    """Raise this in a worker to retry the task after at least `after` seconds, if any retries remain."""
 
     def __init__(self, message: str = "", *, after: float | timedelta | None = None) -> None:
         if isinstance(after, timedelta):
@@ -76,7 +76,7 @@ class Retry(Error):
 
 
 class Fail(Error):
-    """A worker raises this to end its task as failed, without a further try."""
+    """Raise this in a worker to fail the task without retrying."""
 
 
 _BY_EXIT_CODE: dict[int, type[Error]] = {2: InvalidInput, 3: AgentUnreachable, 4: Unconfirmed, 6: Busy, 7: Conflict}

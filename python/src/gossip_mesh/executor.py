@@ -1,4 +1,4 @@
-"""An executor of `concurrent.futures` whose calls run on any member."""
+"""A `concurrent.futures` executor that runs calls on any member."""
 
 import asyncio
 import builtins
@@ -122,9 +122,9 @@ def _as_raised(failure: TaskFailed, function: Callable[..., Any] | None) -> Task
 
 
 class Executor(concurrent.futures.Executor):
-    """Comes from `Mesh.executor`. A function is not sent: its name is the skill that a worker must offer.
+    """Created by `Mesh.executor`. Functions are not serialized: a worker must offer the function's name as a skill.
 
-    The calls do not need the mesh's event loop. Their callbacks run in a thread of the executor.
+    Calls do not depend on the mesh's event loop. Their callbacks run in a thread owned by the executor.
     """
 
     def __init__(self, client: Client, target_of: Callable[[Any], Target], options: TaskOptions) -> None:

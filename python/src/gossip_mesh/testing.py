@@ -1,4 +1,4 @@
-"""Lets a test call the function of a job directly, without an agent."""
+"""Helpers for unit testing job functions without an agent."""
 
 import contextlib
 from collections.abc import Iterator
@@ -7,7 +7,7 @@ from ._run import CURRENT, CurrentTask
 
 
 class FakeTask(CurrentTask):
-    """`reports` has the texts that the job has passed to `progress`."""
+    """A test double for the current task. `reports` records the messages passed to `progress`."""
 
     def __init__(self, id: str, attempt: int) -> None:
         self.id = id
@@ -21,7 +21,7 @@ class FakeTask(CurrentTask):
 
 @contextlib.contextmanager
 def fake_task(id: str = "test", *, attempt: int = 1) -> Iterator[FakeTask]:
-    """Makes `current_task()` return a stand-in within a block."""
+    """Makes `current_task()` return a `FakeTask` within a block."""
     task = FakeTask(id, attempt)
     token = CURRENT.set(task)
     try:

@@ -19,7 +19,7 @@ pub struct MaelstromArgs {
     /// Workload that Maelstrom runs
     #[arg(value_name = "WORKLOAD")]
     pub(crate) workload: Workload,
-    /// Hold packets to other nodes for this time, so that fewer messages carry more
+    /// Delay outgoing packets by this long to batch them into fewer messages
     #[arg(long, value_name = "TIME", default_value = "10ms", value_parser = duration::parse)]
     pub(crate) hold: Duration,
 }

@@ -34,14 +34,14 @@ pub enum SimCommand {
     List,
     /// Run the built-in scenarios and check their results against thresholds; exit code 1 if one is missed
     ///
-    /// Time and bytes have two bounds: one for the median of the seeds (p50), and a wider one for the worst seed.
-    /// Bounds on safety hold in every seed.
+    /// Time and traffic each have two thresholds: one for the median across seeds (p50), and a looser one for the worst
+    /// seed. Safety thresholds apply to every seed.
     #[command(visible_alias = "check", after_help = FLOORS_EXAMPLES)]
     Floors(SimFloorsArgs),
     /// Run random scenarios and check each against its own bounds; exit code 1 if a bound is missed
     ///
-    /// Each seed draws a network: size, latencies, losses, links, load and faults. For the worst runs outside their
-    /// bounds, the output includes scenarios that replay them, reduced to the conditions that matter.
+    /// Each seed generates a network: size, latencies, packet loss, links, load and faults. For the worst runs outside
+    /// their bounds, the output includes scenarios that replay them, reduced to the conditions that matter.
     #[command(visible_alias = "random")]
     Weather(SimWeatherArgs),
 }
@@ -49,24 +49,24 @@ pub enum SimCommand {
 #[derive(Args, Debug)]
 #[command(after_help = WEATHER_EXAMPLES)]
 pub struct SimWeatherArgs {
-    /// Check this scenario against the same bounds, instead of randomly drawn networks
+    /// Check this scenario against the same bounds, instead of randomly generated networks
     #[arg(value_name = "FILE|NAME")]
     pub(crate) scenario: Option<String>,
-    /// Draw whole members, with disks, committees, locks and tasks. Exit code 1 only if a promise is broken; runs that
-    /// are slower than their bound are listed
+    /// Simulate full members, with disks, committees, locks and tasks. Exits with code 1 only if a guarantee is
+    /// violated; runs that exceed their time bound are listed
     #[arg(long, conflicts_with = "scenario")]
     pub(crate) members: bool,
-    /// Draw faults that stay, and check that the healthy members know who is alive, get work done, and become quiet.
-    /// With --members, check their tasks
+    /// Inject permanent faults, and verify that healthy members know who is alive, make progress and quiesce. With
+    /// --members, verify their tasks
     #[arg(long, conflicts_with = "scenario")]
     pub(crate) lasting: bool,
     /// Print the member events and all bounds of each run. Needs --lasting, or a scenario with `lasting = true`
     #[arg(long, conflicts_with = "save")]
     pub(crate) trace: bool,
-    /// Seeds to draw networks from: N, or A..B with B included
+    /// Seeds to generate networks from: N, or A..B (inclusive)
     #[arg(long, value_name = "A..B", default_value = "1..20")]
     pub(crate) seeds: Seeds,
-    /// Only list the runs that miss a bound. The search for their smallest scenarios can take minutes
+    /// List the runs that miss a bound without shrinking them to minimal scenarios, which can take minutes
     #[arg(long, conflicts_with = "save")]
     pub(crate) no_shrink: bool,
     /// Directory to write a scenario file to for each run that misses a bound
@@ -76,16 +76,16 @@ pub struct SimWeatherArgs {
 
 #[derive(Args, Debug)]
 pub struct SimFloorsArgs {
-    /// Seeds to run: N, or A..B with B included. Default: as set for each scenario
+    /// Seeds to run: N, or A..B (inclusive). Default: as set for each scenario
     #[arg(long, value_name = "A..B")]
     pub(crate) seeds: Option<Seeds>,
     /// Run only the scenarios of this table, such as basic or membership, or those whose names start with this prefix
     #[arg(long, value_name = "TABLE|PREFIX")]
     pub(crate) only: Option<String>,
-    /// Leave out runs with more nodes than this. Those with thousands take many minutes and gigabytes each
+    /// Skip runs with more nodes than this. Runs with thousands of nodes take many minutes and gigabytes each
     #[arg(long, value_name = "N")]
     pub(crate) max_nodes: Option<usize>,
-    /// Change one value of all scenarios. Repeatable
+    /// Override a setting in all scenarios. Repeatable
     #[arg(long = "set", value_name = "PATH=VALUE")]
     pub(crate) settings: Vec<Setting>,
 }
@@ -96,10 +96,10 @@ pub struct SimRunArgs {
     /// Scenario file, or the name of a built-in scenario
     #[arg(value_name = "FILE|NAME")]
     pub(crate) scenario: String,
-    /// Seeds to run: N, or A..B with B included
+    /// Seeds to run: N, or A..B (inclusive)
     #[arg(long, value_name = "A..B", default_value = "1")]
     pub(crate) seeds: Seeds,
-    /// Change one value of the scenario. Repeatable
+    /// Override a scenario setting. Repeatable
     #[arg(long = "set", value_name = "PATH=VALUE")]
     pub(crate) settings: Vec<Setting>,
 }

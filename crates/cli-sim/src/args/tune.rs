@@ -12,9 +12,9 @@ Examples:
   gossip tune --nodes 1000 --loss 0.01 --budget 1000 --target 1s --latency 40ms --plot tune.svg
   gossip tune --nodes 100 --loss 0 --budget 400 --target 200ms --json | jq -r .config > gossip.toml
 
-Each configuration runs in the simulator: a message of 256 bytes each second goes to the whole cluster, then a
-member crashes. Among the configurations within budget and target, the one that finds crashes first is proposed.
-If there is none, the exit code is 1.";
+Each configuration is simulated by broadcasting one 256-byte message per second and then crashing a member. Of the
+configurations that meet the budget and target, the one that detects crashes fastest is recommended. If none qualifies,
+the exit code is 1.";
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
@@ -22,7 +22,7 @@ pub struct TuneArgs {
     /// Number of members, 8 to 5000
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(8..=5000))]
     pub(crate) nodes: u32,
-    /// Share of packets that the network loses, 0 to 0.5
+    /// Packet loss rate, 0 to 0.5
     #[arg(long, value_name = "P", value_parser = share)]
     pub(crate) loss: f64,
     /// Maximum traffic that each member sends, in bytes per second
@@ -34,7 +34,7 @@ pub struct TuneArgs {
     /// Longest one-way latency between two members. The shortest is a tenth of it
     #[arg(long, value_name = "TIME", default_value = "50ms", value_parser = duration::parse)]
     pub(crate) latency: Duration,
-    /// Seeds to run each configuration with: N, or A..B with B included
+    /// Seeds to run each configuration with: N, or A..B (inclusive)
     #[arg(long, value_name = "A..B", default_value = "1..2")]
     pub(crate) seeds: Seeds,
     /// SVG file to write: time to 99 % against traffic, for each configuration
