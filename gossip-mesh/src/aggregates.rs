@@ -8,7 +8,7 @@ use crate::mesh::Mesh;
 use crate::transport::Address;
 
 impl<P: Address> Mesh<P> {
-    /// Sets this member's number in an aggregate. It counts while the member is live.
+    /// Contributes a number to an aggregate. The contribution counts for as long as this member is live.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -20,15 +20,15 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// If the name or the number is invalid, or other members contribute texts.
+    /// Returns an error if the name or the number is invalid, or other members contribute text values.
     pub fn contribute(&self, name: &str, number: f64) -> Result<()> {
         self.contribute_any(name, &Contribution::Number(number))
     }
 
-    /// Sets this member's text in an aggregate, such as its version.
+    /// Contributes a text value, such as this member's version, to an aggregate.
     ///
     /// # Errors
-    /// If the name or the text is invalid, or other members contribute numbers.
+    /// Returns an error if the name or the text is invalid, or other members contribute numbers.
     pub fn contribute_text(&self, name: &str, text: &str) -> Result<()> {
         self.contribute_any(name, &Contribution::Text(text.into()))
     }
@@ -50,15 +50,15 @@ impl<P: Address> Mesh<P> {
         })
     }
 
-    /// Takes this member's value out of an aggregate.
+    /// Removes this member's contribution from an aggregate.
     ///
     /// # Errors
-    /// If it has none there.
+    /// Returns an error if this member has no contribution in that aggregate.
     pub fn withdraw(&self, name: &str) -> Result<()> {
         self.try_contribute(name, None).map_err(|error| refused(name, error))
     }
 
-    /// The values of the live members, as far as they have arrived. None if nobody contributes.
+    /// Aggregates the contributions received so far from live members. Returns `None` if there are none.
     pub fn aggregate(&self, name: &str) -> Option<Aggregate> {
         self.handle().with(|node, _| node.aggregates().get(name).ok())
     }

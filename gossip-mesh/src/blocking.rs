@@ -1,6 +1,6 @@
-//! Calls from plain threads, without an async runtime.
+//! A blocking API for use without an async runtime.
 //!
-//! Start the member with [`Builder::own_thread`](crate::Builder::own_thread), and write `.wait()` in place of `.await`.
+//! Start the member with [`Builder::own_thread`](crate::Builder::own_thread), and write `.wait()` instead of `.await`.
 //! [`Mesh::serve_blocking`](crate::Mesh::serve_blocking) and `Mesh::work_blocking` take handlers that block.
 //!
 //! ```
@@ -28,15 +28,15 @@ use futures_timer::Delay;
 /// Longest time limit. A longer one might overflow the clock.
 const MAX_TIMEOUT: Duration = Duration::from_secs(1 << 30);
 
-/// Blocks the calling thread until a call has ended. Async code should not use it: it holds up the other tasks of its
-/// thread, and waits for ever if the member is among them.
+/// Blocks the calling thread until a future completes. Do not use it in async code: it stalls the thread's other tasks,
+/// and deadlocks if the member is one of them.
 pub trait Wait: Future + Sized {
-    /// Waits without a time limit.
+    /// Blocks until the future completes, with no timeout.
     fn wait(self) -> Self::Output {
         block_on(self)
     }
 
-    /// Waits for at most this time. After that it drops the call, and returns `None`.
+    /// Blocks for at most the given duration. On timeout, drops the future and returns `None`.
     fn wait_timeout(self, time: Duration) -> Option<Self::Output> {
         let over = async {
             Delay::new(time.min(MAX_TIMEOUT)).await;

@@ -20,7 +20,7 @@ use crate::mesh::Mesh;
 use crate::secrets::Secrets;
 use crate::transport::{Plan, Runtime, Start, Transport, Udp};
 
-/// The settings of a member, from [`Mesh::builder`]. [`Builder::start`] checks all of them.
+/// A builder for a member, created by [`Mesh::builder`]. Settings are validated by [`Builder::start`].
 #[derive(Debug)]
 #[must_use]
 pub struct Builder<T = Udp> {
@@ -53,7 +53,7 @@ pub(crate) struct Wishes {
 }
 
 impl Mesh<SocketAddr> {
-    /// Begins the settings of a member over UDP and TCP. The name must be unique in the cluster: up to 64 letters,
+    /// Creates a builder for a member over UDP and TCP. The name must be unique in the cluster: up to 64 letters,
     /// digits, `.`, `_` and `-`.
     pub fn builder(name: impl Into<String>) -> Builder {
         Builder::new(name, Udp)
@@ -62,11 +62,12 @@ impl Mesh<SocketAddr> {
 
 #[cfg(any(feature = "tokio", feature = "smol"))]
 impl Builder<Udp> {
-    /// Runs the member on a thread of its own. It then answers probes and renews its locks while the application blocks,
-    /// and it needs no runtime of the application: see [`blocking`](crate::blocking).
+    /// Runs the member on a dedicated thread. It then answers probes and renews its locks while the application blocks,
+    /// and the application does not need to provide a runtime: see [`blocking`](crate::blocking).
     ///
-    /// Async handlers still run on the runtime that calls [`Builder::start`], and wait while nothing drives it. Others cannot tell that the application
-    /// hangs, so it keeps its locks and its tasks. Give tasks a time limit, and end a process that hangs.
+    /// Async handlers still run on the runtime that calls [`Builder::start`], and make no progress unless it is driven.
+    /// Other members cannot detect a hung application, so it keeps its locks and its tasks. Set timeouts on tasks, and
+    /// terminate hung processes.
     pub fn own_thread(mut self) -> Self {
         self.wishes.has_own_thread = true;
         self
@@ -74,7 +75,7 @@ impl Builder<Udp> {
 }
 
 impl<T: Transport> Builder<T> {
-    /// Begins the settings of a member over any transport.
+    /// Creates a builder for a member over any transport.
     pub fn new(name: impl Into<String>, transport: T) -> Self {
         let plan = Plan {
             bind: "127.0.0.1".into(),
@@ -110,8 +111,8 @@ impl<T: Transport> Builder<T> {
         Self { transport, wishes }
     }
 
-    /// Replaces the transport, and keeps the settings. The new transport chooses the runtime, so `own_thread` no longer
-    /// counts.
+    /// Replaces the transport, keeping the other settings. The new transport chooses the runtime, so `own_thread` no
+    /// longer has any effect.
     pub fn transport<U: Transport>(mut self, transport: U) -> Builder<U> {
         self.wishes.has_own_thread = false;
         Builder { transport, wishes: self.wishes }
@@ -123,15 +124,16 @@ impl<T: Transport> Builder<T> {
         self
     }
 
-    /// Sets the address to listen on, as `IP` or `IP:PORT`. Port 0 picks a free one. Default `127.0.0.1:7946`.
+    /// Sets the address to listen on, as `IP` or `IP:PORT`. Port 0 picks a free one. Defaults to `127.0.0.1:7946`.
     #[allow(clippy::needless_pass_by_value, reason = "takes texts and addresses")]
     pub fn bind(mut self, addr: impl ToString) -> Self {
         (self.wishes.plan.bind, self.wishes.is_bound) = (addr.to_string(), true);
         self
     }
 
-    /// Sets the address at which others reach this member. A member that is bound to `0.0.0.0` or `[::]` needs this or
-    /// a contact, whose route then gives the address. In that case it follows a change of the machine's address.
+    /// Sets the address advertised to other members. A member bound to `0.0.0.0` or `[::]` needs either this setting or
+    /// a contact. In the latter case it uses the source address of its route to the contact, and tracks changes to the
+    /// machine's address.
     #[allow(clippy::needless_pass_by_value, reason = "takes texts and addresses")]
     pub fn advertise(mut self, addr: impl ToString) -> Self {
         self.wishes.plan.advertise = Some(addr.to_string());
@@ -145,8 +147,8 @@ impl<T: Transport> Builder<T> {
         self
     }
 
-    /// Adds members to join through, as `HOST` or `HOST:PORT`. The member keeps trying them in the background, so they
-    /// may start later. The list may name the member itself.
+    /// Adds contacts (seed nodes) to join through, as `HOST` or `HOST:PORT`. The member keeps trying them in the
+    /// background, so they may start later. The list may include the member itself.
     pub fn join(mut self, contacts: impl IntoIterator<Item: ToString>) -> Self {
         self.wishes.plan.contacts.extend(contacts.into_iter().map(|contact| contact.to_string()));
         self
@@ -158,76 +160,80 @@ impl<T: Transport> Builder<T> {
         self
     }
 
-    /// Sets the timing and the limits of the node. Default [`Config::lan`].
+    /// Sets the timing and the limits of the node. Defaults to [`Config::lan`].
     pub fn config(mut self, config: Config) -> Self {
         self.wishes.plan.config = config;
         self
     }
 
-    /// Sets further settings of the node, such as its memory budget.
+    /// Sets additional node settings, such as the memory budget.
     pub fn extra(mut self, extra: ExtraConfig) -> Self {
         self.wishes.extra = extra;
         self
     }
 
-    /// Turns the stream lane on or off. It is on by default, and carries large payloads over TCP at the same port.
+    /// Enables or disables the stream lane. It is enabled by default, and carries large payloads over TCP on the same
+    /// port.
     pub fn stream_lane(mut self, is_on: bool) -> Self {
         self.wishes.has_stream_lane = is_on;
         self
     }
 
     /// Sets how many bytes per second this member relays for others that cannot reach each other. With 0 it relays
-    /// nothing, and still uses relays itself. Default 16 MiB.
+    /// nothing, and still uses relays itself. Defaults to 16 MiB.
     pub fn relay_limit(mut self, bytes_per_second: u64) -> Self {
         self.wishes.relay_limit = bytes_per_second;
         self
     }
 
-    /// Sets how long running work may go on in [`Mesh::drain`]. An idle member does not wait. Default 5 s.
+    /// Sets the grace period for in-flight work during [`Mesh::drain`]. An idle member does not wait. Defaults to 5 s.
     pub fn drain_time(mut self, time: Duration) -> Self {
         self.wishes.drain_time = Some(time);
         self
     }
 
-    /// Gives the member an [inbox](Mesh::inbox) for direct messages, as an agent has. Without one it refuses those of
-    /// `gossip send`.
+    /// Gives the member an [inbox](Mesh::inbox) for direct messages, as an agent has. Without one it rejects messages
+    /// from `gossip send`.
     pub fn inbox(mut self) -> Self {
         self.wishes.has_inbox = true;
         self
     }
 
-    /// Keeps keys, tasks, votes and the ids of received messages in a directory, which is created if it is missing. A
-    /// write is answered once it is on disk. On Windows choose a private directory: the files inherit its access list.
+    /// Persists keys, tasks, votes and the ids of received messages in a directory, which is created if it is missing.
+    /// A write is acknowledged once it is on disk. On Windows choose a private directory: the files inherit its access
+    /// control list.
     #[cfg(feature = "data-dir")]
     pub fn data_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.wishes.plan.data_dir = Some(path.into());
         self
     }
 
-    /// Keeps the name that the data directory has. Without this, a directory of another name is an error.
+    /// Uses the name stored in the data directory. By default, opening a directory that belongs to a different name is
+    /// an error.
     #[cfg(feature = "data-dir")]
     pub fn prefer_stored_name(mut self) -> Self {
         self.wishes.prefers_stored_name = true;
         self
     }
 
-    /// Encrypts and authenticates all packets by the keyring in a file of `gossip keygen`.
+    /// Encrypts and authenticates all packets using a keyring file created by `gossip keygen`.
     #[cfg(feature = "encryption")]
     pub fn keyring_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.wishes.secrets.keyring = Some(crate::secrets::read_keyring(&path.into()));
         self
     }
 
-    /// Encrypts and authenticates all packets by a keyring.
+    /// Encrypts and authenticates all packets using a keyring.
     #[cfg(feature = "encryption")]
     pub fn keyring(mut self, keyring: Keyring) -> Self {
         self.wishes.secrets.keyring = Some(Ok(keyring));
         self
     }
 
-    /// Joins by an invite, which gives contacts, the cluster's label and its keyring. A label or keyring that is set by
-    /// itself counts instead. Without [`Builder::bind`] the member listens on all addresses, or on the loopback device if
-    /// the first contact is there. It takes that contact's port, or a free one if that is in use.
+    /// Joins using an invite (join token), which provides contacts, the cluster label and the keyring. An explicitly
+    /// set label or keyring takes precedence. Without [`Builder::bind`], the member listens on all addresses, or on
+    /// loopback if the first contact is a loopback address. It uses that contact's port, or a free port if that one is
+    /// in use.
     #[cfg(feature = "encryption")]
     pub fn invite(mut self, invite: crate::Invite) -> Self {
         let Wishes { plan, cluster, secrets, .. } = &mut self.wishes;
@@ -242,30 +248,31 @@ impl<T: Transport> Builder<T> {
         self
     }
 
-    /// Signs by a key pair, and accepts the members of the roster. Needs a keyring. [`crate::secrets`] reads the key.
+    /// Enables per-member authentication: signs with the key pair and accepts the members in the roster. Requires a
+    /// keyring. Use [`crate::secrets`] to load the key.
     #[cfg(feature = "encryption")]
     pub fn identity(mut self, key: KeyPair, roster: Roster) -> Self {
         self.wishes.secrets.signing = Some((key, roster));
         self
     }
 
-    /// Sets the limits of tasks.
+    /// Sets the limits of the task queue.
     #[cfg(feature = "tasks")]
     pub fn task_limits(mut self, limits: gossip_tasks::TasksConfig) -> Self {
         self.wishes.tasks = limits;
         self
     }
 
-    /// Sets how many tasks from this member may wait for the end of a delay. They do not count towards `max_tasks`
-    /// meanwhile. The default is 100 000, or `max_tasks` if that is higher.
+    /// Sets how many tasks from this member may be delayed at a time. They do not count towards `max_tasks` while
+    /// delayed. The default is 100 000, or `max_tasks` if that is higher.
     #[cfg(feature = "tasks")]
     pub fn max_delayed(mut self, tasks: usize) -> Self {
         self.wishes.max_delayed = Some(tasks);
         self
     }
 
-    /// Declares the committee. The members found it once they have met, unless the cluster has one. Give all of them the
-    /// same, at each start.
+    /// Declares the committee (consensus group). Unless the cluster already has one, the members bootstrap it once they
+    /// have discovered each other. Pass the same declaration to every member on every start.
     #[cfg(feature = "committee")]
     pub fn committee(mut self, declared: gossip_member::Declared) -> Self {
         self.wishes.committee = Some(declared);
@@ -276,7 +283,8 @@ impl<T: Transport> Builder<T> {
     /// [`Mesh::ready`] does.
     ///
     /// # Errors
-    /// If a setting is invalid, or the data directory or a socket cannot be opened. Nothing runs then.
+    /// Returns an error if a setting is invalid, or the data directory or a socket cannot be opened. Nothing is left
+    /// running in that case.
     pub async fn start(self) -> Result<Mesh<T::Address>> {
         #[cfg(any(feature = "tokio", feature = "smol"))]
         if self.wishes.has_own_thread {

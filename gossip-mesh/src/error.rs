@@ -11,22 +11,22 @@ use gossip_member::ProfileError;
 /// The result of a call to this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// The error of a handler or a worker. Its text goes to the member that asked.
+/// An error returned by a handler or worker. Its message is sent to the requesting member.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// A failure, with a kind for programs, and a message and often a hint for people.
+/// An error with a machine-readable kind, a human-readable message and an optional hint.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Error {
-    /// The kind.
+    /// The category of the error.
     pub kind: ErrorKind,
-    /// The problem.
+    /// A description of the problem.
     pub message: String,
-    /// The next step.
+    /// A suggestion for resolving the problem.
     pub hint: Option<String>,
-    /// The cause, where a program may want to know more than the kind.
+    /// A more specific cause than the kind, if available.
     pub cause: Option<Cause>,
-    /// The key whose value has another type, without the prefix of its map.
+    /// The key whose value has a different type, without the prefix of its map.
     pub key: Option<String>,
     pub(crate) source: Source,
 }
@@ -55,19 +55,19 @@ pub enum Cause {
     StreamLane,
     /// The contact is this member itself.
     OwnAddress,
-    /// The call was under way, and its outcome is lost. It may have taken effect.
+    /// The operation was in flight and its outcome is unknown. It may have taken effect.
     Unconfirmed,
     /// Another member has the data directory open.
     DirectoryInUse,
-    /// The data directory belongs to a member of another name.
+    /// The data directory belongs to a member with a different name.
     OtherName,
     /// The member has no keyring.
     NoKeyring,
     /// The member has no key pair.
     NoKeyPair,
-    /// The file of the key pair cannot be read.
+    /// The key pair file cannot be read.
     KeyPairFile,
-    /// The pass of the key pair is for another member or cluster.
+    /// The key pair's pass (certificate) was issued for a different member or cluster.
     ForeignPass,
 }
 
@@ -75,25 +75,25 @@ pub enum Cause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// An argument or a setting is wrong or too long. The same call will never work.
+    /// An argument or setting is invalid or too long. Retrying will not help.
     Invalid,
     /// There is no such member, handler, task or committee.
     NotFound,
-    /// A limit is reached. The same call may work a little later.
+    /// A limit has been reached. Retrying shortly may succeed.
     Busy,
-    /// There was no answer in time. The call may still take effect.
+    /// The operation timed out. It may still take effect.
     Timeout,
-    /// A key has another version than the write requires.
+    /// The key's version does not match the version that the write requires.
     Conflict,
-    /// A value has another type than the one that was asked for.
+    /// A value could not be decoded as the requested type.
     Decode,
-    /// A subscription has missed messages. It goes on.
+    /// A subscription has missed messages. It remains usable.
     Lagged,
     /// A handler or a task has failed, or was not reached.
     Remote,
-    /// The data directory is damaged, full or in use.
+    /// The data directory is corrupt, full or in use.
     Disk,
-    /// Another socket has the address.
+    /// The address is already in use.
     AddressInUse,
     /// A socket cannot be opened for another reason, or a contact does not answer.
     Network,
@@ -111,7 +111,7 @@ impl Error {
         Self { kind, message: message.to_string(), hint: None, cause: None, key: None, source: Source(None) }
     }
 
-    /// Sets the error of a lower layer that has led to this one.
+    /// Sets the underlying error that caused this one.
     #[must_use]
     pub fn with_source(self, source: impl Into<BoxError>) -> Self {
         Self { source: Source(Some(source.into().into())), ..self }

@@ -6,7 +6,7 @@ use gossip_member::Limit;
 
 use crate::lock;
 
-/// A row that a program has added to the limits of its member. Dropping the gauge removes the row.
+/// An application-defined entry in the member's list of limits. Dropping the gauge removes the entry.
 #[derive(Debug)]
 pub struct Gauge(Arc<Mutex<Limit>>);
 

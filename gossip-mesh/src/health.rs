@@ -1,4 +1,4 @@
-//! The problems and the counters of a member.
+//! Health checks and metrics for a member.
 
 pub use gossip_handle::Metrics;
 use gossip_member::query::Dropped;
@@ -15,28 +15,29 @@ use crate::transport::Address;
 pub struct DiskState {
     /// Total size of the files, in bytes.
     pub bytes: u64,
-    /// The reason why writes are refused now.
+    /// The reason why writes are currently rejected, if they are.
     pub refusal: Option<String>,
-    /// The counters of writes.
+    /// Write statistics.
     pub stats: DiskStats,
 }
 
-/// The load of the handlers of queries and requests.
+/// Load statistics for query and request handlers.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct QueryStats {
-    /// Handlers that run.
+    /// Number of running handlers.
     pub running: usize,
-    /// Questions that wait for a handler.
+    /// Number of requests waiting for a handler.
     pub waiting: usize,
-    /// Questions that were refused because too many waited.
+    /// Number of requests rejected because the queue was full.
     pub refused: u64,
-    /// Questions and replies that were dropped, by the name of the reason.
+    /// Number of dropped requests and replies, by reason.
     pub dropped: Vec<(&'static str, u64)>,
 }
 
 impl<P: Address> Mesh<P> {
-    /// Everything that is wrong with this member or its cluster, as `gossip status` shows it. Empty if all parts work.
+    /// Returns the current problems of this member and its cluster, as shown by `gossip status`. The list is empty if
+    /// everything is healthy.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -52,7 +53,8 @@ impl<P: Address> Mesh<P> {
         problems
     }
 
-    /// The limits that ordinary use can reach, with their use. Each is among the [problems](Self::problems) from 80 % on.
+    /// Returns the limits that normal operation can reach, with their current usage. A limit is also reported among the
+    /// [problems](Self::problems) once usage reaches 80 %.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -86,7 +88,7 @@ impl<P: Address> Mesh<P> {
         self.with(|services, _, now| services.handle_missing_key(now, is_missing));
     }
 
-    /// The state of the data directory, if there is one.
+    /// Returns the state of the data directory, if there is one.
     pub fn disk(&self) -> Option<DiskState> {
         let bytes = self.shared.disk.files()?.bytes();
         self.shared.with_disk_space_checked(|services, _, _| {
@@ -94,7 +96,7 @@ impl<P: Address> Mesh<P> {
         })
     }
 
-    /// The counters of queries and requests.
+    /// Returns the counters of queries and requests.
     pub fn query_stats(&self) -> QueryStats {
         let refused = self.shared.queries.refused();
         self.with(|services, _, _| {
@@ -105,8 +107,8 @@ impl<P: Address> Mesh<P> {
         })
     }
 
-    /// All metrics of the member, under the names that an agent gives them. [`Metrics::into_text`] returns the page for
-    /// Prometheus, after the application has added its own.
+    /// Returns all of the member's metrics, using the same names as an agent. Add any application metrics, then call
+    /// [`Metrics::into_text`] to get the Prometheus text format.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {

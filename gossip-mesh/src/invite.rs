@@ -15,10 +15,10 @@ use crate::transport::{Address, Contact};
 const CONTACTS: usize = 3;
 pub(crate) const HINT: &str = "`gossip invite` prints one";
 
-/// Everything that a new member needs. It is as secret as the keyring, and works until the cluster's key changes.
-/// An invite of an [admin](crate::access) works until it expires or is revoked.
+/// A join token containing everything that a new member needs. It is as sensitive as the keyring, and is valid until
+/// the cluster key changes. An invite issued by an [admin](crate::access) is valid until it expires or is revoked.
 ///
-/// `Debug` shows no key.
+/// The `Debug` output omits all keys.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Invite {
@@ -28,14 +28,15 @@ pub struct Invite {
     pub cluster: String,
     /// The keys of the cluster.
     pub keyring: Keyring,
-    /// The admin's part, if the cluster has an admin. The keyring is then empty, except in the founding invite.
+    /// The admin-issued ticket, if the cluster has an admin. The keyring is then empty, except in the invite that
+    /// bootstraps the cluster.
     pub ticket: Option<Ticket>,
 }
 
 impl Invite {
     /// The environment variable that [`Invite::from_env`] reads.
     pub const VARIABLE: &'static str = "GOSSIP_INVITE";
-    /// Set in place of [`Invite::VARIABLE`] for the commands that the `gossip` binary runs.
+    /// Set instead of [`Invite::VARIABLE`] for the commands that the `gossip` binary runs.
     pub const WITHHELD_VARIABLE: &'static str = "GOSSIP_INVITE_WITHHELD";
 
     /// Creates an invite to a cluster without a label.
@@ -48,11 +49,11 @@ impl Invite {
         }
     }
 
-    /// Reads the variable `GOSSIP_INVITE`. `None` if it is unset or empty. An empty one logs a warning.
+    /// Reads the variable `GOSSIP_INVITE`. Returns `None` if it is unset or empty. An empty one logs a warning.
     ///
     /// # Errors
-    /// As [`Invite::parse`]. Also if the `gossip` binary has withheld the invite from this program, which would
-    /// otherwise found a cluster of its own.
+    /// Returns the same errors as [`Invite::parse`]. Also fails if the `gossip` binary has withheld the invite from
+    /// this program, which would otherwise bootstrap a separate cluster.
     pub fn from_env() -> Result<Option<Self>> {
         let value = std::env::var_os(Self::VARIABLE).filter(|value| !value.is_empty());
         if value.is_none() && std::env::var_os(Self::WITHHELD_VARIABLE).is_some_and(|mark| !mark.is_empty()) {
@@ -76,19 +77,19 @@ impl Invite {
         }
     }
 
-    /// Reads a file with an invite.
+    /// Reads an invite from a file.
     ///
     /// # Errors
-    /// If the file is missing or invalid, or every user of the machine may read it.
+    /// Returns an error if the file is missing, invalid or world-readable.
     pub fn read(path: &Path) -> Result<Self> {
         let text = crate::secrets::read_secret(path, "invite", HINT)?;
         Self::parse(&text).map_err(|error| error.prefixed(&format!("{}: ", path.display())))
     }
 
-    /// Reads an invite. Quotes around it, white space and line breaks do not count.
+    /// Parses an invite, ignoring surrounding quotes, whitespace and line breaks.
     ///
     /// # Errors
-    /// If the text is no invite, or a part of it is missing or changed. The error never quotes it.
+    /// Returns an error if the text is not an invite, or is incomplete or altered. The error never includes the text.
     pub fn parse(text: &str) -> Result<Self> {
         access::Invite::parse(text).map(Self::from).map_err(access_error)
     }
@@ -96,7 +97,7 @@ impl Invite {
     /// Returns the secret string.
     ///
     /// # Errors
-    /// If a contact or the label is longer than 255 bytes.
+    /// Returns an error if a contact or the label is longer than 255 bytes.
     pub fn expose(&self) -> Result<Zeroizing<String>> {
         self.to_core().expose().map_err(access_error)
     }
@@ -123,7 +124,8 @@ impl<P: Address> Mesh<P> {
     /// others. It has loopback addresses only if there is no other contact.
     ///
     /// # Errors
-    /// If the member has no keyring with a key. Also if the cluster has an [admin](crate::access), who alone can invite.
+    /// Returns an error if the member has no keyring with a key. Also fails if the cluster has an
+    /// [admin](crate::access), because only the admin can issue invites.
     pub fn invite(&self) -> Result<Invite> {
         if self.access_status().is_some() {
             return Err(Error::invalid("this cluster has an admin, who alone can invite")

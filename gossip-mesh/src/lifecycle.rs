@@ -12,20 +12,21 @@ use crate::mesh::{Mesh, Phase as Progress};
 use crate::transport::Address;
 
 impl<P: Address> Mesh<P> {
-    /// The phase of this member.
+    /// Returns the lifecycle phase of this member.
     pub fn phase(&self) -> Phase {
         self.with(|services, _, _| services.phase())
     }
 
-    /// The things that this member needs before it is ready. Empty in all later phases.
+    /// Returns what this member is still waiting for before it becomes ready. The list is empty in all later phases.
     pub fn awaited(&self) -> Vec<Awaited> {
         self.with(|services, node, _| services.awaited(node))
     }
 
-    /// Waits until the member has met a contact, has the cluster's keys and the committee's state, and votes if it has a
-    /// seat. Until then a key or a leader that it lacks may exist. A member without another contact may be ready alone.
+    /// Waits until the member has reached a contact, has synchronised the cluster's keys and the committee's state, and
+    /// is voting if it has a seat. Until then, local reads may miss an existing key or leader. A member with no contact
+    /// other than itself may become ready alone.
     ///
-    /// It waits for as long as no contact answers. [`Mesh::problems`] and the log say why.
+    /// Waits indefinitely if no contact responds. [`Mesh::problems`] and the log report the reason.
     ///
     /// ```no_run
     /// # async fn example() -> gossip_mesh::Result<()> {
@@ -39,7 +40,8 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// If the member is draining or has stopped. [`ErrorKind::Invalid`] if its invite was refused.
+    /// Returns an error if the member is draining or has stopped. Returns [`ErrorKind::Invalid`] if its invite was
+    /// rejected.
     pub async fn ready(&self) -> Result<()> {
         self.shared.reached(Progress::Running).await;
         if *self.shared.phase.borrow() == Progress::Running {
@@ -54,17 +56,18 @@ impl<P: Address> Mesh<P> {
         self.with(|services, _, _| services.set_drain_time(time));
     }
 
-    /// Stops the member in good order, and returns what it could not hand over. It takes no new work, finishes running
-    /// tasks and requests, hands its tasks, seat, writes and messages over, says goodbye, and makes the last writes.
+    /// Shuts the member down gracefully and returns whatever it could not hand off. The member stops accepting work,
+    /// finishes running tasks and requests, hands off its tasks, committee seat, writes and messages, announces its
+    /// departure, and flushes its final writes.
     ///
-    /// That takes 20 s at most, or 15 s more than a longer [drain time](crate::Builder::drain_time). Add
-    /// `membership.leave_timeout` and the time of the disk. The member goes on leaving if this future is dropped.
+    /// Draining takes at most 20 s, or the [drain time](crate::Builder::drain_time) plus 15 s if that is longer, not
+    /// counting `membership.leave_timeout` and disk I/O. Shutdown continues if this future is dropped.
     pub async fn drain(&self) -> Vec<Owed> {
         self.drain_by(Services::leave).await
     }
 
-    /// As [`Mesh::drain`], for a member that will not return. It gives its seat in the committee up, even if it has a data
-    /// directory. The directory itself stays.
+    /// Like [`Mesh::drain`], but decommissions the member permanently. It gives up its committee seat even if it has a
+    /// data directory. The directory is not deleted.
     pub async fn leave_for_good(&self) -> Vec<Owed> {
         self.drain_by(Services::leave_for_good).await
     }
@@ -85,15 +88,16 @@ impl<P: Address> Mesh<P> {
         lock(&self.shared.owed).clone()
     }
 
-    /// As [`Mesh::drain`]. Only the log tells what was not handed over.
+    /// Like [`Mesh::drain`], but only logs what could not be handed off.
     pub async fn leave(&self) {
         self.drain().await;
     }
 
-    /// Waits until the member has ended and its data directory is free.
+    /// Waits until the member has stopped and released its data directory.
     ///
     /// # Errors
-    /// If it has not left by [`Mesh::leave`], most of all [`Namesake`](crate::ErrorKind::Namesake).
+    /// Returns an error if the member stopped for a reason other than [`Mesh::leave`], most notably a name conflict:
+    /// [`Namesake`](crate::ErrorKind::Namesake).
     pub async fn stopped(&self) -> Result<()> {
         self.shared.reached(Progress::Ended).await;
         lock(&self.shared.fault).clone().map_or(Ok(()), Err)

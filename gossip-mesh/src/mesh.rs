@@ -20,11 +20,12 @@ use crate::messages::{Intake, Past, Topics};
 use crate::queries;
 use crate::transport::{Address, Link};
 
-/// A running member of a cluster. Cheap to clone, and callable from any thread.
+/// A running member of a cluster. It is cheap to clone and can be used from any thread.
 ///
-/// [`Mesh::leave`] ends it in good order. It also stops when the last clone is dropped, which looks like a crash to the
-/// others. Maps, topics and locks count as clones, and so does a clone inside a handler. Subscriptions and workers do not.
-/// After a drop the data directory is free only a moment later, so a restart in the same process should call `leave`.
+/// [`Mesh::leave`] shuts it down gracefully. It also stops when the last clone is dropped, which looks like a crash to
+/// the others. Maps, topics and locks count as clones, and so does a clone inside a handler. Subscriptions and workers
+/// do not. After a drop the data directory is released after a short delay, so a restart in the same process should
+/// call `leave`.
 ///
 /// The member logs through `tracing`, in a span `member` with its `name`.
 #[derive(Clone)]
@@ -149,17 +150,17 @@ impl<P: Address> Shared<P> {
 }
 
 impl<P: Address> Mesh<P> {
-    /// The name of this member.
+    /// Returns the name of this member.
     pub fn name(&self) -> &str {
         &self.shared.name
     }
 
-    /// The id of this member. It follows from the name, or from the key pair if there is one.
+    /// Returns the id of this member. It is derived from the name, or from the key pair if there is one.
     pub fn id(&self) -> NodeId {
         self.shared.id
     }
 
-    /// The address that the member listens on.
+    /// Returns the address that the member listens on.
     pub fn local_addr(&self) -> SocketAddr {
         self.link.local_addr()
     }
@@ -175,7 +176,7 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// If a key is invalid, or name and tags are longer than `membership.max_metadata`.
+    /// Returns an error if a key is invalid, or name and tags are longer than `membership.max_metadata`.
     pub fn set_tags(&self, tags: BTreeMap<String, String>) -> Result<()> {
         let profile = Profile::new(self.name(), tags).map_err(Error::of_profile)?;
         self.with(|services, node, now| {
@@ -187,7 +188,7 @@ impl<P: Address> Mesh<P> {
         })
     }
 
-    /// The contacts, as they were given.
+    /// Returns the contacts (seed nodes), as configured.
     pub fn contacts(&self) -> Vec<String> {
         self.with(|services, _, _| services.contacts().map(String::from).collect())
     }
@@ -198,7 +199,7 @@ impl<P: Address> Mesh<P> {
         self.with(|services, _, now| services.set_contacts(now, contacts));
     }
 
-    /// Waits for a time on the member's clock, on any runtime.
+    /// Sleeps for the given duration on the member's clock. Works on any runtime.
     pub async fn sleep(&self, time: std::time::Duration) {
         self.shared.runtime.sleep(time).await;
     }
@@ -210,8 +211,9 @@ impl<P: Address> Mesh<P> {
         self.shared.disk.files()
     }
 
-    /// The node below the member, for direct messages, acknowledged writes and its other functions. Its writes of keys
-    /// return at once, and reach the journal within a second. [`Mesh::write`] waits for the disk.
+    /// Returns a handle to the underlying node, for direct messages, acknowledged writes and other low-level
+    /// operations. Writes through the handle return immediately and reach the journal within a second. Use
+    /// [`Mesh::write`] to wait for durability.
     pub fn handle(&self) -> &Handle<P> {
         &self.shared.handle
     }

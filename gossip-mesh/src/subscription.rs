@@ -7,7 +7,8 @@ use std::task::{Context, Poll};
 
 use futures_lite::{Stream, StreamExt as _, stream};
 
-/// A [`Stream`] of changes, messages or answers. It ends with its member at the latest. Dropping it unsubscribes.
+/// A [`Stream`] of changes, messages or responses. It ends no later than when the member stops. Dropping it
+/// unsubscribes.
 #[must_use = "a subscription ends when it is dropped"]
 pub struct Subscription<T> {
     /// The mutex is never locked. It makes the subscription `Sync`.
@@ -32,7 +33,7 @@ impl<T: 'static> Subscription<T> {
         Subscription { stream: Mutex::new(Box::pin(self.map(convert))) }
     }
 
-    /// Waits for the next item, without a trait to import. Cancel safe.
+    /// Waits for the next item, without requiring an extension trait. This method is cancel safe.
     pub async fn next(&mut self) -> Option<T> {
         futures_lite::StreamExt::next(self).await
     }

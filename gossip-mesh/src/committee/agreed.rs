@@ -11,8 +11,9 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
 
-/// The keys that the committee agrees on, from [`Mesh::agreed`]. Each call needs a majority. After ten seconds without one
-/// it ends with [`ErrorKind::Timeout`], and a write may still be made later.
+/// The linearizable (agreed) key-value store, returned by [`Mesh::agreed`]. Every call requires a majority of the
+/// committee. After ten seconds without one, the call fails with [`ErrorKind::Timeout`], but a write may still be
+/// applied later.
 #[derive(Clone, Debug)]
 pub struct AgreedKeys<P: Address = SocketAddr>(pub(super) Mesh<P>);
 
@@ -22,12 +23,12 @@ pub struct AgreedKeys<P: Address = SocketAddr>(pub(super) Mesh<P>);
 pub struct Agreed<T = Bytes> {
     /// The value.
     pub value: T,
-    /// A number that rises with each write.
+    /// The version, which increases with each write.
     pub version: u64,
 }
 
 impl<P: Address> Mesh<P> {
-    /// The keys that the committee agrees on.
+    /// Returns the linearizable key-value store that the committee maintains.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -44,12 +45,12 @@ impl<P: Address> Mesh<P> {
 }
 
 impl<P: Address> AgreedKeys<P> {
-    /// The agreed keys with a prefix, whose values are bytes.
+    /// Returns the agreed keys with a prefix, whose values are bytes.
     pub fn keys(&self, prefix: &str) -> AgreedMap<Bytes, P> {
         AgreedMap::new(self.clone(), prefix, Codec::BYTES)
     }
 
-    /// The agreed keys with a prefix, whose values are stored as JSON.
+    /// Returns the agreed keys with a prefix, whose values are stored as JSON.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -65,10 +66,10 @@ impl<P: Address> AgreedKeys<P> {
         AgreedMap::new(self.clone(), prefix, Codec::JSON)
     }
 
-    /// Reads a key, with every write that was answered before this call.
+    /// Reads a key. The result reflects every write acknowledged before this call.
     ///
     /// # Errors
-    /// If there is no committee, or no decision in time.
+    /// Returns an error if there is no committee, or the request times out.
     pub async fn get(&self, key: &str) -> Result<Option<Agreed>> {
         let committee = self.0.committee();
         committee.exists().await?;
@@ -79,23 +80,23 @@ impl<P: Address> AgreedKeys<P> {
     /// Sets a key, and returns its new version.
     ///
     /// # Errors
-    /// As [`AgreedKeys::get`], and if key or value are too long.
+    /// Returns the same errors as [`AgreedKeys::get`]. Also fails if the key or value is too long.
     pub async fn set(&self, key: &str, value: impl Into<Bytes>) -> Result<u64> {
         self.write(key, Some(value.into()), Condition::Always).await
     }
 
-    /// Sets a key only if it has this version. A key that does not exist has version 0.
+    /// Sets a key only if it has the given version (compare-and-swap). A key that does not exist has version 0.
     ///
     /// # Errors
-    /// As [`AgreedKeys::set`], and [`ErrorKind::Conflict`].
+    /// Returns the same errors as [`AgreedKeys::set`], and [`ErrorKind::Conflict`].
     pub async fn set_if(&self, key: &str, version: u64, value: impl Into<Bytes>) -> Result<u64> {
         self.write(key, Some(value.into()), Condition::Version(version)).await
     }
 
-    /// Deletes a key. Returns false if it did not exist.
+    /// Deletes a key. Returns `false` if it did not exist.
     ///
     /// # Errors
-    /// As [`AgreedKeys::get`].
+    /// Returns the same errors as [`AgreedKeys::get`].
     pub async fn delete(&self, key: &str) -> Result<bool> {
         match self.decide(Command::Write { key: key.into(), value: None, condition: Condition::Always }).await? {
             Reply::Done(_) => Ok(true),

@@ -17,7 +17,7 @@ use crate::subscription::Subscription;
 use crate::transport::Address;
 
 /// The agreed keys that begin with a prefix, with values of one type. Its methods take and return keys without the
-/// prefix. The time limits of [`AgreedKeys`] apply.
+/// prefix. The timeouts of [`AgreedKeys`] apply.
 pub struct AgreedMap<T, P: Address = SocketAddr> {
     keys: AgreedKeys<P>,
     view: View<T>,
@@ -34,10 +34,10 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
         Self { keys, view: View { prefix: prefix.into(), codec } }
     }
 
-    /// Reads a key, with every write that was answered before this call.
+    /// Reads a key. The result reflects every write acknowledged before this call.
     ///
     /// # Errors
-    /// As [`AgreedKeys::get`], and if the value has another type.
+    /// Returns the same errors as [`AgreedKeys::get`]. Also fails if the value has a different type.
     pub async fn get(&self, key: &str) -> Result<Option<Agreed<T>>> {
         let found = self.keys.get(&self.view.whole(key)).await?;
         found.map(|found| self.view.decode(key, found)).transpose()
@@ -46,26 +46,26 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
     /// Sets a key, and returns its new version.
     ///
     /// # Errors
-    /// As [`AgreedKeys::set`].
+    /// Returns the same errors as [`AgreedKeys::set`].
     pub async fn set(&self, key: &str, value: impl Borrow<T>) -> Result<u64> {
         let bytes = self.view.encode(key, value.borrow())?;
         self.keys.set(&self.view.whole(key), bytes).await
     }
 
-    /// Sets a key only if it has this version. A key that does not exist has version 0.
+    /// Sets a key only if it has the given version (compare-and-swap). A key that does not exist has version 0.
     ///
     /// # Errors
-    /// As [`AgreedKeys::set_if`].
+    /// Returns the same errors as [`AgreedKeys::set_if`].
     pub async fn set_if(&self, key: &str, version: u64, value: impl Borrow<T>) -> Result<u64> {
         let bytes = self.view.encode(key, value.borrow())?;
         self.keys.set_if(&self.view.whole(key), version, bytes).await
     }
 
-    /// Replaces a value by one that follows from it, and returns the new one. No other write comes between the two: if
-    /// one tries, `change` is called again with its value.
+    /// Atomically updates a value and returns the new value. If a concurrent write intervenes, `change` is called again
+    /// with the value of that write.
     ///
-    /// The whole value is written. So a member with an older struct drops the fields that it does not know, unless it keeps
-    /// them in a map with `#[serde(flatten)]`.
+    /// The whole value is written, so a member with an older struct drops the fields that it does not know, unless it
+    /// keeps them in a map with `#[serde(flatten)]`.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -78,9 +78,10 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
     /// ```
     ///
     /// # Errors
-    /// As [`AgreedMap::get`] and [`AgreedMap::set`]. After a `Timeout` the change may still take effect, once.
-    /// [`ErrorKind::Conflict`] if others were faster for ten seconds: nothing is written then. A member that is nearer to the
-    /// committee can always be faster. Writers that take one [lock](crate::Mesh::lock) around their updates get equal turns.
+    /// Returns the same errors as [`AgreedMap::get`] and [`AgreedMap::set`]. After a `Timeout` the change may still
+    /// take effect, once. Returns [`ErrorKind::Conflict`] if concurrent writers keep winning for ten seconds, in which
+    /// case nothing is written. A member closer to the committee can starve the others. For fairness, have all writers
+    /// hold the same [lock](crate::Mesh::lock) around their updates.
     pub async fn update(&self, key: &str, mut change: impl FnMut(Option<T>) -> T) -> Result<Agreed<T>> {
         let shared = &self.keys.0.shared;
         let deadline = shared.now() + COMMITTEE_TIMEOUT;
@@ -103,27 +104,28 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
         }
     }
 
-    /// Deletes a key. Returns false if it did not exist.
+    /// Deletes a key. Returns `false` if it did not exist.
     ///
     /// # Errors
-    /// As [`AgreedKeys::delete`].
+    /// Returns the same errors as [`AgreedKeys::delete`].
     pub async fn delete(&self, key: &str) -> Result<bool> {
         self.keys.delete(&self.view.whole(key)).await
     }
 
-    /// Reads all keys at one moment, with every write that was answered before this call. The member follows all
-    /// decisions of the committee from then on.
+    /// Reads a consistent snapshot of all keys, reflecting every write acknowledged before this call. From then on, the
+    /// member receives all committee decisions.
     ///
     /// # Errors
-    /// As [`AgreedMap::get`]. [`AgreedMap::entries`] goes on after a value of another type.
+    /// Returns the same errors as [`AgreedMap::get`]. Use [`AgreedMap::entries`] to tolerate values of a different
+    /// type.
     pub async fn list(&self) -> Result<BTreeMap<String, Agreed<T>>> {
         self.entries().await?.into_iter().map(|(key, value)| Ok((key, value?))).collect()
     }
 
-    /// As [`AgreedMap::list`]. Each key has its value, or the reason why it has another type.
+    /// Like [`AgreedMap::list`], but returns a value or a decoding error for each key.
     ///
     /// # Errors
-    /// As [`AgreedKeys::get`].
+    /// Returns the same errors as [`AgreedKeys::get`].
     pub async fn entries(&self) -> Result<BTreeMap<String, Result<Agreed<T>>>> {
         let committee = self.keys.0.committee();
         committee.follow();
@@ -138,11 +140,12 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
         Ok(copies.await?.into_iter().flatten().map(decode).collect())
     }
 
-    /// Lists the keys, and then reports changes. A slow reader skips values, and always arrives at the present ones.
-    /// A value of another type is an [`ErrorKind::Decode`] with [`Error::key`], after which the watch goes on.
+    /// Yields the existing keys, followed by changes. A slow reader skips intermediate values but always receives the
+    /// latest. A value of the wrong type yields an [`ErrorKind::Decode`] with [`Error::key`] set, and the watch
+    /// continues.
     ///
-    /// The watch is silent while there is no committee, or this member is cut off from it. The member follows all
-    /// decisions of the committee from now on.
+    /// The watch yields nothing while there is no committee or this member is partitioned from it. After this call, the
+    /// member receives all committee decisions.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {

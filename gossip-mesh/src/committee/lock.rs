@@ -25,10 +25,10 @@ use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
 
 /// A lock or a role that this member holds. Dropping this value releases the lock, and the next claim in the queue gets
-/// it. Drop it before [`Mesh::leave`]. Otherwise the next claim gets the lock only when this member's lease is over.
+/// it. Drop it before [`Mesh::leave`]. Otherwise the next claim gets the lock only when this member's lease expires.
 ///
 /// The lock is a lease: a holder that cannot reach a majority of the committee loses it. So stop the work when
-/// [`Lock::ending`] returns, or let the storage that you write to reject an outdated [`Lock::token`].
+/// [`Lock::ending`] returns, or let the storage that you write to reject a stale [`Lock::token`].
 ///
 /// **A lock does not protect a [`Map`](crate::keys::Map).** The next holder can get the lock before the previous
 /// holder's write to the map has reached it. Keep such state in [agreed keys](super::AgreedMap), whose `update` needs
@@ -41,7 +41,7 @@ pub struct Lock<P: Address = SocketAddr> {
     mesh: Mesh<P>,
 }
 
-/// The member that holds a role, from [`Mesh::watch_leader`].
+/// The member that holds a role, as reported by [`Mesh::watch_leader`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Leader {
@@ -54,8 +54,8 @@ pub struct Leader {
 }
 
 impl<P: Address> Mesh<P> {
-    /// Acquires a lock. Callers get it in the order of their claims, and wait without a time limit. Dropping the future
-    /// leaves the queue.
+    /// Acquires a distributed lock. Callers acquire it in request order and wait with no timeout. Dropping the future
+    /// removes the caller from the queue.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -72,13 +72,14 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// If this member learns of no committee within ten seconds, or the name is longer than 256 bytes. `Busy` if 256
-    /// requests of this member already wait for the committee's decision.
+    /// Returns an error if this member does not discover a committee within ten seconds, or the name is longer than 256
+    /// bytes. Returns `Busy` if 256 requests from this member are already waiting for the committee's decision.
     pub async fn lock(&self, name: &str) -> Result<Lock<P>> {
         self.acquire(Kind::Lock, name).await
     }
 
-    /// Stands for election to a role, and returns once this member leads. Drop the returned [`Lock`] to resign.
+    /// Campaigns in the leader election for a role, and returns once this member is the leader. Drop the returned
+    /// [`Lock`] to resign.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -96,17 +97,18 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// The same as for [`Mesh::lock`]: no committee, a name that is too long, or too many waiting commands.
+    /// Returns the same errors as [`Mesh::lock`]: there is no committee, the name is too long, or too many commands are
+    /// pending.
     pub async fn elect(&self, role: &str) -> Result<Lock<P>> {
         self.acquire(Kind::Role, role).await
     }
 
-    /// The name of the member that leads a role, as far as this member knows.
+    /// Returns the name of the member that leads a role, as far as this member knows.
     ///
     /// A member never reports itself as the leader after its own lease has ended.
     ///
     /// # Errors
-    /// If no member of the committee sends the state of the locks within ten seconds.
+    /// Returns an error if no member of the committee sends the state of the locks within ten seconds.
     pub async fn leader(&self, role: &str) -> Result<Option<String>> {
         let name = Name { kind: Kind::Role, text: role.into() };
         let find_holder = |registry: &Registry| Some(registry.locks.get(&name)?.claims.front()?.id.member);
@@ -119,9 +121,9 @@ impl<P: Address> Mesh<P> {
         Ok(Some(self.shared.name_of(leader)))
     }
 
-    /// Reports the leader of a role, and then each change. `None` means that nobody leads. A subscriber that reads
-    /// slowly gets the latest leader, and may miss those in between. A member that is cut off from the committee sees
-    /// only one change: the end of its own lease.
+    /// Reports the leader of a role, and then each change. `None` means that there is no leader. A subscriber that
+    /// reads slowly gets the latest leader, and may miss those in between. A member that is partitioned from the
+    /// committee sees only one change: the expiry of its own lease.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -155,19 +157,19 @@ impl<P: Address> Mesh<P> {
 }
 
 impl<P: Address> Lock<P> {
-    /// The fencing token, which is higher for each later holder.
+    /// Returns the fencing token, which is higher for each later holder.
     pub fn token(&self) -> u64 {
         self.token
     }
 
-    /// Whether this member still holds the lock. It turns false when the lease ends.
+    /// Returns whether this member still holds the lock. It turns false when the lease ends.
     pub fn is_held(&self) -> bool {
         self.claim.token().is_some()
     }
 
     /// Waits until the holder has to stop its work: the lease was not renewed, and only
     /// [`TIME_TO_STOP`](super::TIME_TO_STOP) of it is left. The command `gossip lock` stops its child process at the
-    /// same time before the lease ends. Cancel safe.
+    /// same time before the lease ends. This method is cancel safe.
     pub async fn ending(&mut self) {
         loop {
             let time_to_work = self.mesh.with(|services, _, now| services.time_to_work(now));
@@ -178,8 +180,8 @@ impl<P: Address> Lock<P> {
         }
     }
 
-    /// Waits until the lease is over. The wait ends before any other member gets the lock, even if the async runtime
-    /// that runs this member is blocked. Cancel safe.
+    /// Waits until the lease expires. The future completes before any other member acquires the lock, even if the async
+    /// runtime that runs this member is blocked. This method is cancel safe.
     pub async fn lost(&mut self) {
         self.claim.ended().await;
     }

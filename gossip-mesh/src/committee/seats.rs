@@ -18,11 +18,11 @@ const POLL_PAUSE: Duration = Duration::from_millis(10);
 const CENSUS_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl<P: Address> Mesh<P> {
-    /// Founds a committee of these members, unless the cluster has one. It waits until all of them are live and have
-    /// consented. Every member may call this with the same names at each start.
+    /// Bootstraps a committee of these members, unless the cluster already has one. Waits until all of them are live
+    /// and have consented. Every member may call this with the same names on every start.
     ///
-    /// It returns when the seats are taken, and this member votes if it should. That part of the wait has an end, also
-    /// without a majority. [`Mesh::problems`] then tells what is missing.
+    /// Returns once the seats (voter positions) are filled and this member is voting, if it has a seat. This part of
+    /// the wait is bounded even without a majority, in which case [`Mesh::problems`] reports what is missing.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -32,8 +32,8 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// If the names are too few or too many, or this member stops first.
-    /// If this member has refused keys for one of its limits, and learns of no committee within ten seconds.
+    /// Returns an error if there are too few or too many names, or this member stops first. Also fails if this member
+    /// has rejected keys because of a limit and does not discover a committee within ten seconds.
     pub async fn found_committee(&self, names: impl IntoIterator<Item: AsRef<str>>) -> Result<()> {
         let names: Vec<String> = names.into_iter().map(|name| name.as_ref().into()).collect();
         let committee = self.committee();
@@ -70,12 +70,13 @@ impl<P: Address> Mesh<P> {
 }
 
 impl<P: Address> Committee<P> {
-    /// Founds the committee, or changes its members. With `growth` it grows by itself from then on.
+    /// Bootstraps the committee or changes its membership. With `growth`, the committee grows automatically from then
+    /// on.
     ///
     /// # Errors
-    /// If one of the steps takes longer than `timeout`, or the committee tolerates other faults.
-    /// [`ErrorKind::Conflict`] if the committee has a majority, and would have none with these members.
-    /// If this member knows no committee, and has refused keys for one of its limits.
+    /// Returns an error if a step exceeds `timeout`, the committee uses a different fault model, or this member knows
+    /// of no committee and has rejected keys because of a limit. Returns [`ErrorKind::Conflict`] if the change would
+    /// cause the committee to lose its majority.
     pub async fn change(
         &self,
         members: &[NodeId],
@@ -89,11 +90,11 @@ impl<P: Address> Committee<P> {
         self.force_change(members, faults, growth, timeout).await
     }
 
-    /// As [`Self::change`], even if the committee then decides nothing until missing seats return.
-    /// It also founds a committee at a member that has refused keys, and so may have missed one.
+    /// Like [`Self::change`], but proceeds even if the committee will be unavailable until missing voters return. It
+    /// also bootstraps a committee on a member that has rejected keys and may therefore have missed an existing one.
     ///
     /// # Errors
-    /// If one of the steps takes longer than `timeout`, or the committee tolerates other faults.
+    /// Returns an error if a step exceeds `timeout`, or the committee uses a different fault model.
     pub async fn force_change(
         &self,
         members: &[NodeId],
@@ -110,12 +111,13 @@ impl<P: Address> Committee<P> {
         self.shared.runtime.timeout(timeout, self.seated(members)).await.ok_or_else(unseated)?.map_err(to_mesh_error)
     }
 
-    /// Founds a committee of this size, or lets the committee grow or shrink to it. It keeps that size by itself from
-    /// then on. All members may call this at once.
+    /// Bootstraps a committee of the given size, or resizes the existing one. The committee then maintains that size
+    /// automatically. All members may call this concurrently.
     ///
     /// # Errors
-    /// If the size is invalid, no member has the tags, or the committee tolerates other faults. If it takes longer
-    /// than `timeout`: the member goes on with it then. If this member knows no committee, and has refused keys.
+    /// Returns an error if the size is invalid, no member has the tags, the committee uses a different fault model, or
+    /// this member knows of no committee and has rejected keys. Also fails if `timeout` elapses, in which case resizing
+    /// continues in the background.
     pub async fn resize(&self, wish: Growth, faults: Faults, timeout: Duration) -> Result<()> {
         self.check_faults(faults)?;
         let asked = self.shared.services.with(|services, _, now| services.resize_committee(now, wish.clone(), faults));
@@ -145,10 +147,10 @@ impl<P: Address> Committee<P> {
         }
     }
 
-    /// Waits until this member knows its cluster. Before that it cannot tell whether there is a committee.
+    /// Waits until this member has joined its cluster. Before that it cannot tell whether there is a committee.
     ///
     /// # Errors
-    /// If that takes longer than `timeout`, or this member stops.
+    /// Returns an error if that takes longer than `timeout`, or this member stops.
     pub async fn joined(&self, timeout: Duration) -> Result<()> {
         let joined = self.until(|services, _| services.knows_cluster() || services.committee().committee().has_vote());
         self.shared.runtime.timeout(timeout, joined).await.ok_or_else(|| {

@@ -12,10 +12,11 @@ use crate::transport::Address;
 
 impl<P: Address> Committee<P> {
     /// Chooses voters for [`propose_to`](gossip_committee_handle::CommitteeHandle::propose_to): the members with these
-    /// names or ids, and the live members that have all these tags. Without either they are the seats.
+    /// names or ids, and the live members that have all these tags. If neither is given, the committee's members are
+    /// the voters.
     ///
     /// # Errors
-    /// If a name is unknown, no live member has the tags, or there are more than 64 voters.
+    /// Returns an error if a name is unknown, no live member has the tags, or there are more than 64 voters.
     pub fn voters(&self, names: &[impl AsRef<str>], tags: &BTreeMap<String, String>) -> Result<Vec<NodeId>> {
         if names.is_empty() && tags.is_empty() {
             return Ok(self.with(|layer, _, _| layer.seats()));

@@ -22,7 +22,7 @@ pub struct Page {
     pub changes: Vec<(u64, KvEvent)>,
     /// The revision after which the next page begins.
     pub through: u64,
-    /// Whether the next page has changes already.
+    /// Whether more changes are already available.
     pub more: bool,
 }
 

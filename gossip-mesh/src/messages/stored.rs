@@ -43,7 +43,7 @@ impl StoredMessage {
         messages
     }
 
-    /// The unique id.
+    /// Returns the unique id.
     pub fn id(&self) -> MessageId {
         match &self.content {
             Content::Received(message) => message.id,
@@ -51,7 +51,7 @@ impl StoredMessage {
         }
     }
 
-    /// The topic.
+    /// Returns the topic.
     pub fn topic(&self) -> &[u8] {
         match &self.content {
             Content::Received(message) => message.topic(),
@@ -59,7 +59,7 @@ impl StoredMessage {
         }
     }
 
-    /// The payload.
+    /// Returns the payload.
     pub fn payload(&self) -> &[u8] {
         match &self.content {
             Content::Received(message) => message.payload(),
@@ -67,7 +67,7 @@ impl StoredMessage {
         }
     }
 
-    /// The payload as [`Bytes`], which share the memory of this message.
+    /// Returns the payload as [`Bytes`], which share the memory of this message.
     pub fn payload_bytes(&self) -> Bytes {
         match &self.content {
             Content::Received(message) => message.payload_bytes(),

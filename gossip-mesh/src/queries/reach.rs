@@ -20,10 +20,10 @@ impl<P: Address> Drop for Round<'_, P> {
 }
 
 impl<P: Address> Mesh<P> {
-    /// Finds out which members reach each other. It waits until all have reported or the time is over.
+    /// Tests which members can reach each other. Waits until all have reported or the timeout expires.
     ///
     /// # Errors
-    /// If the time is out of range, or another test of this member is in flight.
+    /// Returns an error if the timeout is out of range, or another test of this member is in flight.
     pub async fn reachability(&self, time: Duration) -> Result<Findings> {
         self.sleep(self.with(|services, _, now| services.reach().next_start().since(now))).await;
         let (to, findings) = oneshot::channel();

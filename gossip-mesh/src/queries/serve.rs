@@ -21,23 +21,23 @@ const GRACE: Duration = Duration::from_secs(5);
 /// Maximum number of threads in one blocking handler, with those whose caller no longer waits.
 const MAX_THREADS: usize = 256;
 
-/// A question for a handler, from [`Mesh::request`], [`Mesh::query`] or `gossip query`.
+/// A request passed to a handler. It originates from [`Mesh::request`], [`Mesh::query`] or `gossip query`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Request<T = Bytes> {
-    /// The name of the member that asks.
+    /// The name of the requesting member.
     pub from: String,
     /// The input.
     pub input: T,
-    /// The time for which the other member still waits.
+    /// The time remaining until the requester times out.
     pub time_left: Duration,
-    /// The length in bytes above which an answer is a failure.
+    /// The maximum response size in bytes. A larger response fails the request.
     pub max_output: usize,
 }
 
 impl<P: Address> Mesh<P> {
-    /// Answers the requests and queries of a name from now on, in place of an earlier handler. An error or a panic of the
-    /// handler goes to the member that asked.
+    /// Registers a handler for requests and queries with this name, replacing any previous handler. Handler errors and
+    /// panics are reported to the requesting member.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -48,7 +48,7 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// If the name is invalid.
+    /// Returns an error if the name is invalid.
     pub fn serve<F, T>(&self, name: &str, handler: impl Fn(Request) -> F + Send + Sync + 'static) -> Result<()>
     where
         F: Future<Output = Result<T, BoxError>> + Send + 'static,
@@ -57,8 +57,8 @@ impl<P: Address> Mesh<P> {
         self.set_handler(name, Handler::new(handler))
     }
 
-    /// As [`Mesh::serve`], for a handler that blocks. Each call has a thread of its own, and runs to its end even if its
-    /// time is over.
+    /// Like [`Mesh::serve`], for a handler that blocks. Each call gets a dedicated thread and runs to completion, even
+    /// if the request times out.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -68,7 +68,7 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// As [`Mesh::serve`].
+    /// Returns the same errors as [`Mesh::serve`].
     pub fn serve_blocking<T: Into<Bytes>>(
         &self,
         name: &str,
@@ -84,18 +84,18 @@ impl<P: Address> Mesh<P> {
         Ok(())
     }
 
-    /// Whether a name has a handler.
+    /// Returns whether a name has a handler.
     pub fn is_serving(&self, name: &str) -> bool {
         lock(&self.shared.queries.handlers).contains_key(name)
     }
 
-    /// Removes the handler of a name. Its running calls go on.
+    /// Unregisters the handler for a name. Calls in progress continue.
     pub fn stop_serving(&self, name: &str) {
         let former = lock(&self.shared.queries.handlers).remove(name);
         drop(former);
     }
 
-    /// Sets how many handlers run at once, and how many questions wait for them. Default 64 and 256.
+    /// Sets the maximum numbers of concurrent handlers and queued requests. The defaults are 64 and 256.
     pub fn set_handler_limits(&self, at_once: usize, waiting: usize) {
         self.with(|services, _, _| services.queries().set_limits(Limits { at_once, waiting }));
     }

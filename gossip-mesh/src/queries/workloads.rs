@@ -15,8 +15,9 @@ const MAX_ASKED: usize = 256;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl<P: Address> Mesh<P> {
-    /// Asks up to 256 other members with workers for their busy slots and their rests. A member is missing if it does
-    /// not answer in half a second, or has version 0.1.3 or earlier.
+    /// Queries up to 256 other members that have workers for their busy slots and the skills that they have paused
+    /// after failures. A member is omitted if it does not respond within half a second, or runs version 0.1.3 or
+    /// earlier.
     pub async fn workloads(&self) -> BTreeMap<NodeId, Workload> {
         let me = self.id();
         let workers: Vec<NodeId> = self.with(|services, _, _| {

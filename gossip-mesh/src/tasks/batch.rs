@@ -29,8 +29,8 @@ const FOREIGN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Update {
-    /// `Ok` once the task is on disk and has its copies, or the reason why it is not. This is set for each task within
-    /// 20 s. After [`ErrorKind::Timeout`] the task still runs, and may still become safe.
+    /// `Ok` once the task is on disk and replicated, or the reason why it is not. This is set for each task within
+    /// 20 s. After [`ErrorKind::Timeout`] the task still runs, and may still become durable.
     pub safe: Option<Result<()>>,
     /// The task has ended.
     pub has_ended: bool,
@@ -72,10 +72,10 @@ pub struct Batch<P: Address = SocketAddr> {
 }
 
 impl<P: Address> Queue<P> {
-    /// As [`Self::submit_all`], once duplicates can be recognised and there is memory for the first input.
+    /// Like [`Self::submit_all`], once duplicates can be recognised and there is memory for the first input.
     ///
     /// # Errors
-    /// As [`Submission::check`]. Nothing is submitted then.
+    /// Returns the same errors as [`Submission::check`]. Nothing is submitted then.
     pub async fn enqueue_all(&self, submissions: Vec<Submission>) -> Result<Option<Batch<P>>> {
         let mut all = Vec::with_capacity(submissions.len());
         for submission in submissions {
@@ -104,8 +104,8 @@ impl<P: Address> Queue<P> {
         }
     }
 
-    /// Submits tasks in their order, up to the first one that is refused. They share their messages and their write to the
-    /// disk. `None` means that the member is leaving.
+    /// Submits tasks in order, up to the first one that is rejected. Messages and disk writes are batched. `None` means
+    /// that the member is leaving.
     pub fn submit_all(&self, all: impl IntoIterator<Item = (Task, Extras)>) -> Option<Batch<P>> {
         let mut ids = Vec::new();
         let mut duplicates = Vec::new();
@@ -140,7 +140,7 @@ impl<P: Address> Queue<P> {
         })
     }
 
-    /// Notes that a task was submitted again as `retry`.
+    /// Records that a task was resubmitted as `retry`.
     pub fn set_retried_as(&self, id: TaskId, retry: TaskId) {
         self.with(|tasks, node, now| tasks.set_retried_as(node, now, id, retry));
     }
@@ -151,22 +151,23 @@ impl<P: Address> Queue<P> {
 }
 
 impl<P: Address> Batch<P> {
-    /// The ids of the tasks that were accepted, in their order.
+    /// Returns the ids of the tasks that were accepted, in their order.
     pub fn ids(&self) -> &[TaskId] {
         &self.ids
     }
 
-    /// Tells for each of [`Self::ids`] whether an idempotency key has returned an earlier task.
+    /// Returns for each of [`Self::ids`] whether an idempotency key matched an earlier task.
     pub fn duplicates(&self) -> &[bool] {
         &self.duplicates
     }
 
-    /// Returns why the first task after the accepted ones was refused, if one was.
+    /// Returns why the first task after the accepted ones was rejected, if one was.
     pub fn refusal(&self) -> Option<SubmitError> {
         self.refusal
     }
 
-    /// Waits for updates, and returns all since the last call. `None` means that the member has stopped. Cancel safe.
+    /// Waits for updates, and returns all since the last call. `None` means that the member has stopped. This method is
+    /// cancel safe.
     pub async fn next(&mut self) -> Option<BTreeMap<TaskId, Update>> {
         loop {
             let is_closed = lock(&self.queue.0.tasks).is_closed;
@@ -218,7 +219,7 @@ impl<P: Address> Batch<P> {
         });
     }
 
-    /// Waits until each task is on disk and has its copies, for 20 s at most. Returns the outcomes in the order of
+    /// Waits until each task is on disk and replicated, for 20 s at most. Returns the outcomes in the order of
     /// [`Self::ids`].
     pub async fn safe(mut self) -> Vec<Result<TaskId>> {
         let mut outcomes = BTreeMap::new();

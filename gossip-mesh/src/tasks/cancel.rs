@@ -10,10 +10,10 @@ use crate::lock;
 use crate::transport::Address;
 
 impl<P: Address> Queue<P> {
-    /// As [`Submitted::cancel_and_wait`], for any task.
+    /// Like [`Submitted::cancel_and_wait`], for any task.
     ///
     /// # Errors
-    /// As there.
+    /// Returns the same errors as that method.
     pub async fn cancel(&self, id: TaskId) -> Result<()> {
         let (to, outcome) = oneshot::channel();
         {
@@ -38,11 +38,12 @@ impl<P: Address> Queue<P> {
 }
 
 impl<P: Address> Submitted<P> {
-    /// Cancels the task, and waits until its owner has ended it and this member's disk has that. It may have ended in
-    /// another way before: [`Submitted::result`] tells.
+    /// Cancels the task, and waits until its owner has ended it and this member has persisted the outcome. The task may
+    /// already have finished with a different outcome: check [`Submitted::result`].
     ///
     /// # Errors
-    /// [`ErrorKind::Disk`] if the disk refuses, and [`ErrorKind::Timeout`] if the owner does not answer in 20 s.
+    /// Returns [`ErrorKind::Disk`] if the disk rejects the write, and [`ErrorKind::Timeout`] if the owner does not
+    /// respond within 20 s.
     pub async fn cancel_and_wait(&self) -> Result<()> {
         self.mesh.task_queue().cancel(self.locate().await?).await
     }

@@ -29,14 +29,14 @@ const MEMORY_WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often it checks for free memory meanwhile.
 const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// An order for a worker of [`Queue::work`].
+/// A command for a worker of [`Queue::work`].
 #[derive(Debug)]
 pub enum Order {
     /// Run this task, and then call [`Queue::end_all`].
     Run {
         /// Id of the task.
         id: TaskId,
-        /// Number of this start, from 1.
+        /// The attempt number, starting at 1.
         start: u32,
         /// The task.
         task: Task,
@@ -154,8 +154,8 @@ impl Clients {
     }
 }
 
-/// The low-level interface to the task queue, from [`Mesh::task_queue`](crate::Mesh::task_queue). It is for workers
-/// outside this process and for monitors. Cheap to clone.
+/// The low-level interface to the task queue, returned by [`Mesh::task_queue`](crate::Mesh::task_queue). It is for
+/// workers outside this process and for monitors. It is cheap to clone.
 #[derive(Clone)]
 pub struct Queue<P: Address = SocketAddr>(pub(super) Arc<Shared<P>>);
 
@@ -191,7 +191,7 @@ impl<P: Address> Queue<P> {
     /// which ends when the member leaves. Without `slots` the worker takes a single task, as with [`Tasks::reserve`].
     ///
     /// # Errors
-    /// If the key with the member's skills cannot be written.
+    /// Returns an error if the key with the member's skills cannot be written.
     pub fn work(&self, skills: &[Skill], slots: Option<u16>) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
         self.register_worker(|tasks, node, now| match slots {
             Some(slots) => tasks.work(node, now, skills, slots),
@@ -199,10 +199,10 @@ impl<P: Address> Queue<P> {
         })
     }
 
-    /// As [`Self::work`], for a worker that advertises its skills but takes no task.
+    /// Like [`Self::work`], for a worker that advertises its skills but takes no task.
     ///
     /// # Errors
-    /// As [`Self::work`].
+    /// Returns the same errors as [`Self::work`].
     pub fn stand_by(&self, skills: &[Skill]) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
         self.register_worker(|tasks, node, now| tasks.stand_by(node, now, skills))
     }
@@ -221,7 +221,8 @@ impl<P: Address> Queue<P> {
         Ok((seat, orders))
     }
 
-    /// Notes that a worker is about to stop as planned. The runs that [`Self::stop_work`] then takes from it use no try.
+    /// Records that a worker is about to stop gracefully. Runs that [`Self::stop_work`] then interrupts do not count as
+    /// attempts.
     pub fn announce_stop(&self, seat: u64) {
         let mut clients = lock(&self.0.tasks);
         if clients.seats.contains_key(&seat) {
@@ -242,13 +243,13 @@ impl<P: Address> Queue<P> {
         }
     }
 
-    /// Reports each change of a task from now on. Only the member that has submitted a task hears of its changes.
+    /// Reports each change of a task from now on. Only the member that has submitted a task is notified of its changes.
     pub fn watch(&self, id: TaskId) -> Watch<P> {
         let changes = lock(&self.0.tasks).watched.entry(id).or_default().subscribe();
         Watch { queue: self.clone(), id, changes }
     }
 
-    /// Fetches a task's record from its owner. Returns false if no other member has to be asked, as when this one is
+    /// Fetches a task's record from its owner. Returns `false` if no other member has to be asked, as when this one is
     /// the owner. If no response comes within six seconds, the local record stays as it is.
     pub async fn fetch(&self, id: TaskId) -> bool {
         let mut changes = self.watch(id);
@@ -265,7 +266,7 @@ impl<P: Address> Queue<P> {
     }
 }
 
-/// The changes of one task, from [`Queue::watch`].
+/// The changes of one task, returned by [`Queue::watch`].
 pub struct Watch<P: Address = SocketAddr> {
     queue: Queue<P>,
     id: TaskId,
@@ -273,7 +274,7 @@ pub struct Watch<P: Address = SocketAddr> {
 }
 
 impl<P: Address> Watch<P> {
-    /// Waits for the next change. Cancel safe.
+    /// Waits for the next change. This method is cancel safe.
     pub async fn changed(&mut self) {
         // This cannot fail: the sender is dropped only with the last watcher.
         _ = self.changes.changed().await;

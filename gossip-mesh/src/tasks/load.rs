@@ -98,10 +98,11 @@ fn container(max: &str, stat: &str, elapsed: Duration) -> Option<(f64, f64)> {
 }
 
 impl<P: Address> Queue<P> {
-    /// As [`Queue::work`], for a worker that takes no tasks above a processor load, in percent. It begins again below 30.
+    /// Like [`Queue::work`], for a worker that stops accepting tasks above a CPU load, in percent. It resumes below 30.
     ///
     /// # Errors
-    /// If the limit is not 1 to 100, the system does not tell its load, or the key with the skills cannot be written.
+    /// Returns an error if the limit is not 1 to 100, the system does not report its load, or the key with the skills
+    /// cannot be written.
     pub async fn work_below(
         &self,
         skills: &[Skill],

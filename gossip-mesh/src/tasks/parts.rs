@@ -8,19 +8,19 @@ use gossip_tasks::{Record, TaskId, Tasks};
 use super::{STATE_POLL_INTERVAL, Submitted, Watch};
 use crate::transport::Address;
 
-/// Bytes of a result.
+/// A chunk of a streamed result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Part {
-    /// The number of the attempt. The parts of a further one begin at offset 0 again.
+    /// The attempt number. Each new attempt starts again at offset 0.
     pub attempt: u32,
-    /// The place in the result.
+    /// The byte offset within the result.
     pub offset: usize,
-    /// The bytes. They need not be cut as the worker has cut them.
+    /// The data. Chunk boundaries may differ from those that the worker wrote.
     pub data: Bytes,
 }
 
-/// The place up to which the parts of a task were read.
+/// The read position in a task's streamed result.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Cursor {
     attempt: u32,
@@ -28,7 +28,7 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// Returns the bytes that have come since the last call.
+    /// Returns the bytes received since the last call.
     pub fn read(&mut self, tasks: &Tasks, id: TaskId) -> Option<Part> {
         let (attempt, bytes) = tasks.parts(id)?;
         let offset = if attempt == self.attempt { self.offset } else { 0 };
@@ -38,7 +38,7 @@ impl Cursor {
     }
 }
 
-/// The parts of one task, from [`Submitted::parts`].
+/// The parts of one task, returned by [`Submitted::parts`].
 pub struct Parts<P: Address = SocketAddr> {
     task: Submitted<P>,
     changes: Watch<P>,
@@ -46,15 +46,15 @@ pub struct Parts<P: Address = SocketAddr> {
 }
 
 impl<P: Address> Submitted<P> {
-    /// The parts that the worker streams, as a preview of [`Submitted::result`]. The last ones may be missing. Only the
-    /// member that has submitted the task gets them.
+    /// Returns the parts that the worker streams, as a preview of [`Submitted::result`]. The last ones may be missing.
+    /// Only the member that has submitted the task gets them.
     pub fn parts(&self) -> Parts<P> {
         Parts { task: self.clone(), changes: self.mesh.task_queue().watch(self.id), cursor: Cursor::default() }
     }
 }
 
 impl<P: Address> Parts<P> {
-    /// Waits for the next part. `None` once no more can come. Cancel safe.
+    /// Waits for the next part. Returns `None` once no more can come. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Part> {
         let Submitted { mesh, id, .. } = &self.task;
         loop {

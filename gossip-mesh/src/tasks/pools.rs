@@ -11,7 +11,8 @@ use crate::lock;
 use crate::transport::Address;
 
 impl<P: Address> Queue<P> {
-    /// Opens a pool. Returns its id, and its orders with the number of their worker. `None` if the member leaves.
+    /// Opens a pool. Returns its id, and its orders with the number of their worker. Returns `None` if the member
+    /// leaves.
     pub fn open_pool(&self, outlives_member: bool) -> Option<(u64, mpsc::UnboundedReceiver<(u32, Order)>)> {
         let mut clients = lock(&self.0.tasks);
         if clients.is_closed {
@@ -45,10 +46,11 @@ impl<P: Address> Queue<P> {
         }
     }
 
-    /// Prepares a pool for a worker with a limit on the CPU load. The first call takes a measurement, and starts further ones.
+    /// Prepares a pool for a worker with a limit on the CPU load. The first call takes a measurement, and starts
+    /// periodic sampling.
     ///
     /// # Errors
-    /// If the limit is not 1 to 100, or the system does not tell its load.
+    /// Returns an error if the limit is not 1 to 100, or the system does not report its load.
     pub async fn meter_pool(&self, pool: u64, limit: u8) -> crate::Result<()> {
         let mut meter = Meter::new(limit)?;
         if lock(&self.0.tasks).pools.get(&pool).is_none_or(|channel| channel.is_metered) {

@@ -18,11 +18,11 @@ pub struct Run {
     pub attempt: Option<u32>,
 }
 
-/// The reason why a call about a [`Run`] is refused.
+/// The reason why a call about a [`Run`] is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RunError {
-    /// The task does not run at this member, or its current attempt has another number.
+    /// The task does not run at this member, or its current attempt has a different number.
     NotRunning,
     /// The result is longer than this number of bytes, so the run has failed.
     TooLong(usize),
@@ -51,10 +51,10 @@ impl Run {
 }
 
 impl<P: Address> Queue<P> {
-    /// Accepts a reserved task. From now on the run counts as one of the task's tries.
+    /// Accepts a reserved task. From now on the run counts as one of the task's attempts.
     ///
     /// # Errors
-    /// If the run is over.
+    /// Returns an error if the run has ended.
     pub fn accept(&self, run: Run) -> Result<(), RunError> {
         self.with(|tasks, _, _| run.check(tasks).map(|()| tasks.accept(run.id)))
     }
@@ -62,7 +62,7 @@ impl<P: Address> Queue<P> {
     /// Reports the progress of a run, in up to 200 bytes.
     ///
     /// # Errors
-    /// If the run is over.
+    /// Returns an error if the run has ended.
     pub fn progress(&self, run: Run, text: &str) -> Result<(), RunError> {
         self.with(|tasks, node, now| run.check(tasks).map(|()| tasks.progress(node, now, run.id, text)))
     }
@@ -70,15 +70,15 @@ impl<P: Address> Queue<P> {
     /// Chooses whether and when the task is retried if this run fails.
     ///
     /// # Errors
-    /// If the run is over.
+    /// Returns an error if the run has ended.
     pub fn set_retry(&self, run: Run, retry: Retry) -> Result<(), RunError> {
         self.with(|tasks, _, _| run.check(tasks).map(|()| tasks.set_retry(run.id, retry)))
     }
 
-    /// Checks that the member can advertise a further worker with these skills.
+    /// Checks that the member can advertise another worker with these skills.
     ///
     /// # Errors
-    /// If its workers would have too many skills together.
+    /// Returns an error if its workers would have too many skills together.
     pub fn check_skills(&self, skills: &[Skill]) -> crate::Result<()> {
         if self.with(|tasks, _, _| tasks.has_room_for(skills)) {
             return Ok(());
@@ -89,15 +89,15 @@ impl<P: Address> Queue<P> {
     /// Adds a part to the result of a run. Returns the length of all its parts.
     ///
     /// # Errors
-    /// If the run is over, or its result gets too long.
+    /// Returns an error if the run has ended, or its result gets too long.
     pub fn add_part(&self, run: Run, part: &[u8]) -> Result<usize, RunError> {
         self.add_part_at(run, None, part)
     }
 
-    /// As [`Self::add_part`]. With an `offset`, the part is added only if the earlier ones have that length.
+    /// Like [`Self::add_part`]. With an `offset`, the part is added only if the earlier ones have that length.
     ///
     /// # Errors
-    /// As [`Self::add_part`].
+    /// Returns the same errors as [`Self::add_part`].
     pub fn add_part_at(&self, run: Run, offset: Option<usize>, part: &[u8]) -> Result<usize, RunError> {
         self.with(|tasks, node, now| {
             run.check(tasks)?;
@@ -109,18 +109,18 @@ impl<P: Address> Queue<P> {
         })
     }
 
-    /// Ends runs, each with its output or the reason of its failure. They share their messages and their write to the
-    /// disk. Returns for each whether its task is done: an output that is too long is a failure.
+    /// Completes runs, each with its output or failure reason, batching messages and disk writes. Returns whether each
+    /// task succeeded. An oversized output counts as a failure.
     pub async fn end_all(&self, ends: &[(Run, Result<&[u8], &str>)]) -> Vec<Result<bool, RunError>> {
         let longest = ends.iter().filter_map(|(_, result)| result.ok()).map(<[u8]>::len).max();
         self.room_for_result(longest.unwrap_or_default()).await;
         self.with(|tasks, node, now| ends.iter().map(|(run, result)| run.end(tasks, node, now, *result)).collect())
     }
 
-    /// Changes the number of slots of a worker. With none, it gets no further task.
+    /// Changes the number of slots of a worker. With zero slots, it receives no more tasks.
     ///
     /// # Errors
-    /// If the key with the member's skills cannot be written.
+    /// Returns an error if the key with the member's skills cannot be written.
     pub fn set_slots(&self, seat: u64, slots: u16) -> Result<(), KvError> {
         self.with(|tasks, node, now| tasks.set_slots(node, now, seat, slots))
     }

@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 /// Maximum length of an idempotency key, in bytes.
 const MAX_KEY_LEN: usize = 128;
 
-/// A task and its options, for [`Mesh::enqueue`](crate::Mesh::enqueue). That call reports an invalid option.
+/// A task and its options, for [`Mesh::enqueue`](crate::Mesh::enqueue). Options are validated by that call.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Submission {
@@ -25,10 +25,10 @@ pub struct Submission {
 }
 
 impl Submission {
-    /// The longest delay. A longer one is most likely a date, or has the wrong unit.
+    /// The maximum delay. A larger value is most likely a timestamp or in the wrong unit.
     pub const MAX_DELAY: Duration = Duration::from_secs(366 * 24 * 3600);
 
-    /// Begins a task for a worker that has `skill`.
+    /// Creates a task for a worker that has `skill`.
     pub fn new(skill: &str, input: impl AsRef<[u8]>) -> Self {
         Self::of(parse_skill(skill).map(|skill| Task::new(skill, input.as_ref())), Extras::default())
     }
@@ -43,18 +43,19 @@ impl Submission {
         Self { task, extras, needs: Needs::default(), retries: None, is_once: false, may_be_repeated: true }
     }
 
-    /// Sets the priority. Tasks of a higher one start first. Default 0.
+    /// Sets the priority. Higher-priority tasks start first. Defaults to 0.
     pub fn priority(self, priority: u8) -> Self {
         self.change(|task| task.priority = priority)
     }
 
-    /// Sets how often the task may start again after a failure. Default 2.
+    /// Sets the maximum number of retries after a failure. Defaults to 2.
     pub fn retries(mut self, retries: u8) -> Self {
         self.retries = Some(retries);
         self.change(|task| task.retries = retries)
     }
 
-    /// Lets the task start at most once, even in a partition. It needs a committee, and has no retries.
+    /// Guarantees that the task starts at most once, even during a partition. Requires a committee and disables
+    /// retries.
     pub fn once(mut self) -> Self {
         self.is_once = true;
         self.change(|task| {
@@ -63,18 +64,18 @@ impl Submission {
         })
     }
 
-    /// Sets the time after which a run has failed.
+    /// Sets the timeout for each attempt.
     pub fn timeout(self, limit: Duration) -> Self {
         self.change(|task| task.timeout = Some(limit))
     }
 
-    /// Ends the task as expired if it has to wait longer than this. The time counts from the end of its delay.
+    /// Expires the task if it waits longer than `limit`, measured from the end of its delay.
     pub fn expires(self, limit: Duration) -> Self {
         self.change(|task| task.expires = Some(limit))
     }
 
-    /// Lets the task start no sooner than after this time, of a year at most. The delay survives restarts, and the loss
-    /// of this member.
+    /// Delays the start of the task by at least `delay`, which is limited to one year. The delay survives restarts and
+    /// the loss of this member.
     pub fn delay(mut self, delay: Duration) -> Self {
         if delay > Self::MAX_DELAY {
             return self
@@ -84,11 +85,12 @@ impl Submission {
         self
     }
 
-    /// Makes the submission safe to repeat, by a key of 1 to 128 bytes. While this member remembers a task with that key,
-    /// it returns that task: see [`Submitted::is_duplicate`](super::Submitted::is_duplicate). With [`Self::once`] the key
-    /// holds in the whole cluster, among tasks with the same skill and needs.
+    /// Makes the submission safe to retry, using a key of 1 to 128 bytes. While this member remembers a task with that
+    /// key, it returns that task: see [`Submitted::is_duplicate`](super::Submitted::is_duplicate). With [`Self::once`]
+    /// the key applies cluster-wide, among tasks with the same skill and needs.
     ///
-    /// In a member's first six seconds, the submission waits until its earlier tasks are back from their replicas.
+    /// In a member's first six seconds, the submission waits until its earlier tasks have been recovered from their
+    /// replicas.
     pub fn idempotency_key(mut self, key: impl AsRef<[u8]>) -> Self {
         if !(1..=MAX_KEY_LEN).contains(&key.as_ref().len()) {
             return self.fail(Error::invalid(format!("`idempotency_key` must have 1 to {MAX_KEY_LEN} bytes")));
@@ -97,7 +99,7 @@ impl Submission {
         self
     }
 
-    /// Says that the idempotency key was just generated, so that a member that has just started need not wait.
+    /// Indicates that the idempotency key was just generated, so that a member that has just started need not wait.
     pub fn first_attempt(mut self) -> Self {
         self.may_be_repeated = false;
         self
@@ -110,12 +112,13 @@ impl Submission {
         self
     }
 
-    /// Compares some free workers, and gives the task to the best one. Otherwise the first one gets it.
+    /// Compares several available workers and assigns the task to the best one. By default, the first available worker
+    /// gets it.
     pub fn choose_best(self) -> Self {
         self.change(|task| task.choose_best = true)
     }
 
-    /// Adds one of up to 15 further skills: see [`Self::share`].
+    /// Adds one of up to 15 additional skills: see [`Self::share`].
     pub fn skill(mut self, skill: &str) -> Self {
         match parse_skill(skill) {
             Ok(skill) => self.needs.skills.push(skill),
@@ -124,7 +127,7 @@ impl Submission {
         self
     }
 
-    /// Requires a worker with more than this percentage of the skills, or with all of them. Default 70.
+    /// Requires a worker with more than this percentage of the skills, or with all of them. Defaults to 70.
     pub fn share(mut self, percent: u8) -> Self {
         self.needs.share = percent;
         self
@@ -136,22 +139,23 @@ impl Submission {
         self
     }
 
-    /// Sends tasks with the same key, of 1 to 256 bytes, to the same worker while it lives.
+    /// Sends tasks with the same key, of 1 to 256 bytes, to the same worker for as long as that worker is alive.
     pub fn routing_key(mut self, key: impl Into<String>) -> Self {
         self.needs.key = Some(key.into());
         self
     }
 
-    /// Requires this much trust in the worker, from 0 to 1. An unknown worker has 0.5.
+    /// Sets the minimum trust score required of the worker, from 0 to 1. An unknown worker scores 0.5.
     pub fn min_trust(mut self, trust: f64) -> Self {
         self.needs.min_trust = trust;
         self
     }
 
-    /// Checks the options, and submits nothing.
+    /// Validates the options without submitting the task.
     ///
     /// # Errors
-    /// [`Invalid`](crate::ErrorKind::Invalid) if an option is out of range, or two exclude each other.
+    /// Returns [`Invalid`](crate::ErrorKind::Invalid) if an option is out of range, or two options are mutually
+    /// exclusive.
     pub fn check(&self) -> Result<()> {
         self.task.as_ref().map_err(Error::clone)?;
         if self.is_once && self.retries.is_some_and(|retries| retries > 0) {

@@ -11,17 +11,17 @@ const MAX_SKILLS: usize = 128;
 /// The name of the row for all further skills. No skill has brackets.
 const OTHER: &str = "(other)";
 
-/// The tasks of one skill. An ended task counts while the member remembers it.
+/// Task counts for one skill. Finished tasks are counted for as long as the member retains them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SkillSummary {
-    /// The skill. `(other)` stands for all skills behind the first 128, in the order of their names.
+    /// The skill. `(other)` groups all skills after the first 128, sorted by name.
     pub skill: String,
-    /// Tasks that wait, and may start now.
+    /// Queued tasks that are ready to start.
     pub due: usize,
-    /// Tasks that wait for the end of their delay, or of the pause before a retry.
+    /// Tasks waiting for a delay or retry backoff to elapse.
     pub delayed: usize,
-    /// Tasks that run at any worker.
+    /// Tasks running on any worker.
     pub running: usize,
     /// Tasks that have failed or expired, or were lost.
     pub failed: usize,

@@ -13,10 +13,11 @@ use crate::mesh::Mesh;
 use crate::transport::Address;
 
 impl<P: Address> Mesh<P> {
-    /// As [`Mesh::submit_task`], for a worker that meets further needs: skills, tags, a key, or a least trust.
+    /// Like [`Mesh::submit_task`], with additional worker requirements: skills, tags, a routing key or a minimum trust
+    /// score.
     ///
     /// # Errors
-    /// As [`Mesh::submit_task`], and if the needs break a limit.
+    /// Returns the same errors as [`Mesh::submit_task`]. Also fails if the requirements exceed a limit.
     #[deprecated(note = "use `enqueue`, which takes all options")]
     pub async fn submit_with(&self, task: Task, needs: &Needs) -> Result<Submitted<P>> {
         let mut extras = Extras::default();
@@ -24,12 +25,13 @@ impl<P: Address> Mesh<P> {
         self.enqueue(Submission::from_parts(task, extras)).await
     }
 
-    /// This member's trust in another one, and its sources.
+    /// Returns this member's trust score for another member, and the sources of that score.
     pub fn trust(&self, member: NodeId) -> Score {
         self.task_queue().with(|tasks, _, now| tasks.trust_mut().score(now, member))
     }
 
-    /// The live members in the order in which they own a key. Members that see the same members agree on it.
+    /// Returns the live members in order of ownership preference for a key. Members with the same membership view agree
+    /// on the order.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -44,10 +46,10 @@ impl<P: Address> Mesh<P> {
         members
     }
 
-    /// The live workers that may get a task. With a key, the first one gets it.
+    /// Returns the live workers that are eligible for a task. With a routing key, the task goes to the first one.
     ///
     /// # Errors
-    /// If the skill is invalid.
+    /// Returns an error if the skill is invalid.
     pub fn workers_for(&self, skill: &str, needs: &Needs) -> Result<Vec<Member<P>>> {
         let skill = parse_skill(skill)?;
         Ok(self.task_queue().with(|tasks, node, now| {
@@ -58,7 +60,7 @@ impl<P: Address> Mesh<P> {
 }
 
 impl<P: Address> Queue<P> {
-    /// As [`Submitted::rate`], for any task.
+    /// Like [`Submitted::rate`], for any task.
     ///
     /// # Errors
     /// See [`RateError`].
@@ -69,11 +71,11 @@ impl<P: Address> Queue<P> {
 }
 
 impl<P: Address> Submitted<P> {
-    /// Judges the result, and returns the id of its worker. Other members learn of it within seconds, and avoid a worker
-    /// whose results are bad. The same verdict again changes nothing.
+    /// Rates the result, and returns the id of its worker. Other members learn of it within seconds, and avoid a worker
+    /// whose results are bad. Repeating the same verdict has no effect.
     ///
     /// # Errors
-    /// If the task is not done, or is forgotten.
+    /// Returns an error if the task is not done, or its record is no longer retained.
     pub async fn rate(&self, verdict: Verdict) -> Result<NodeId> {
         let id = self.locate().await?;
         self.mesh.task_queue().rate(id, verdict).await.map_err(|error| match error {

@@ -10,7 +10,7 @@ use super::Queue;
 use super::summary::{SkillSummary, summarise};
 use crate::transport::Address;
 
-/// The tasks and the node at one moment, from [`Queue::inspect`].
+/// A consistent view of the tasks and the node, provided by [`Queue::inspect`].
 pub struct View<'a, P: Address = SocketAddr> {
     tasks: &'a mut Tasks,
     /// The node.
@@ -25,12 +25,12 @@ impl<P: Address> Queue<P> {
         self.with(|tasks, node, now| look(&mut View { tasks, node, now }))
     }
 
-    /// Reads the text of a task's id. `None` if it is no id of a known member's task.
+    /// Parses a task id. Returns `None` if the text does not identify a task of a known member.
     pub fn find(&self, text: &str) -> Option<TaskId> {
         self.with(|tasks, node, _| tasks.find(node, text))
     }
 
-    /// As [`Queue::find`], but asks the other members if this one has never met the task's submitter.
+    /// Like [`Queue::find`], but asks the other members if this one has never met the task's submitter.
     pub async fn locate(&self, text: &str) -> Option<TaskId> {
         if let Some(id) = self.find(text) {
             return Some(id);
@@ -42,32 +42,33 @@ impl<P: Address> Queue<P> {
 
 /// The methods that take `&mut self` only fill caches.
 impl<P: Address> View<'_, P> {
-    /// The tasks.
+    /// Returns the tasks.
     pub fn tasks(&self) -> &Tasks {
         self.tasks
     }
 
-    /// The members that keep the tasks of an origin. The first one owns them.
+    /// Returns the members that replicate the tasks of an origin. The first one owns them.
     pub fn keepers(&mut self, origin: NodeId) -> Arc<[Identity]> {
         self.tasks.keepers(origin)
     }
 
-    /// Whether a task that this member lacks may exist all the same, because the member is still joining or asking.
+    /// Returns whether a task that is missing locally may still exist, because the member is still joining or querying
+    /// its peers.
     pub fn is_in_doubt(&self, id: TaskId) -> bool {
         self.tasks.is_joining() || self.tasks.is_fetching(id)
     }
 
-    /// As [`Mesh::tasks_by_skill`](crate::Mesh::tasks_by_skill), for all skills or only one.
+    /// Like [`Mesh::tasks_by_skill`](crate::Mesh::tasks_by_skill), for all skills or only one.
     pub fn by_skill(&mut self, only: Option<&Skill>) -> Vec<SkillSummary> {
         summarise(self.tasks, self.node.identity().id, self.now, only)
     }
 
-    /// The reason why a task waits.
+    /// Returns the reason why a task is waiting.
     pub fn why(&mut self, id: TaskId) -> Option<Why> {
         self.tasks.why(id)
     }
 
-    /// This member's trust in another one.
+    /// Returns this member's trust score for another member.
     pub fn score(&mut self, member: NodeId) -> Score {
         self.tasks.trust_mut().score(self.now, member)
     }

@@ -30,7 +30,7 @@ type PartSink = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
 pub struct Job<T = Bytes> {
     /// The id of the task. It is the same in each attempt.
     pub id: TaskId,
-    /// The number of this attempt, from 1.
+    /// The attempt number, starting at 1.
     pub attempt: u32,
     /// The input.
     pub input: T,
@@ -41,8 +41,8 @@ pub struct Job<T = Bytes> {
 }
 
 impl<T> Job<T> {
-    /// Whether the run is over: it was cancelled or is out of time, or its member has stopped. A blocking handler should
-    /// ask now and then, and return.
+    /// Returns whether the run was cancelled or has timed out, or its member has stopped. A blocking handler should
+    /// check this periodically and return early.
     pub fn is_stopped(&self) -> bool {
         self.lifetime.is_over()
     }
@@ -83,7 +83,7 @@ impl Job {
     /// followed by the handler's output.
     ///
     /// # Errors
-    /// If the run is over. A result that gets too long ends it as failed.
+    /// Returns an error if the run has ended. Exceeding the result size limit fails the run.
     pub fn part(&self, part: impl AsRef<[u8]>) -> Result<()> {
         let run_ended_error =
             || Error::invalid(format!("this run of {} is over: it was stopped, or its result is too long", self.id));
@@ -103,13 +103,13 @@ impl<P: Address> Worker<P> {
     /// Call this only once.
     ///
     /// # Errors
-    /// If the limit is not 1 to 100, or the system does not tell its load: only Linux does.
+    /// Returns an error if the limit is not 1 to 100, or the system does not report its load: only Linux does.
     pub fn max_load(&self, limit: u8) -> Result<()> {
         Meter::new(limit).map(|meter| self.queue.follow_load(self.seat, meter, limit))
     }
 
-    /// Removes the worker, and drops the futures of its running tasks. Those start elsewhere without using a try. A task
-    /// without retries ends as lost.
+    /// Removes the worker, and drops the futures of its running tasks. They restart elsewhere without consuming an
+    /// attempt. A task without retries ends as lost.
     pub fn stop(self) {
         self.queue.announce_stop(self.seat);
         self.queue.stop_work(self.seat);
@@ -117,9 +117,9 @@ impl<P: Address> Worker<P> {
 }
 
 impl<P: Address> Mesh<P> {
-    /// Runs the tasks of a skill from now on, up to `slots` at a time. An error or a panic of the handler fails the attempt.
-    /// Its future is dropped when the task is cancelled or out of time, and when the
-    /// [drain time](crate::Builder::drain_time) is over.
+    /// Starts a worker that runs the tasks of a skill, up to `slots` at a time. An error or a panic in the handler
+    /// fails the attempt. Its future is dropped when the task is cancelled or times out, and when the [drain
+    /// time](crate::Builder::drain_time) elapses.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -130,7 +130,7 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// If the skill is invalid, or there is no slot.
+    /// Returns an error if the skill is invalid, or `slots` is zero.
     pub fn work<F, T>(
         &self,
         skill: &str,
@@ -144,8 +144,8 @@ impl<P: Address> Mesh<P> {
         self.start_worker(skill, slots, Handler::new(handler))
     }
 
-    /// As [`Mesh::work`], for a handler that blocks. Each call has a thread of its own, which cannot be stopped: see
-    /// [`Job::is_stopped`]. A thread that outlasts its run keeps its slot, and tasks go to other workers.
+    /// Like [`Mesh::work`], for a handler that blocks. Each call runs on a dedicated thread, which cannot be stopped:
+    /// see [`Job::is_stopped`]. A thread that outlasts its run keeps its slot, and tasks go to other workers.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -162,7 +162,7 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// As [`Mesh::work`].
+    /// Returns the same errors as [`Mesh::work`].
     pub fn work_blocking<T: Into<Bytes>>(
         &self,
         skill: &str,

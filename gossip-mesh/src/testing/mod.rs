@@ -1,7 +1,7 @@
 //! Runs members and the application's own async code in one thread, on a simulated network and in virtual time.
 //!
-//! Time is that of a paused tokio runtime: it jumps to the next timer whenever all tasks wait. So the timers of the
-//! application and the leases of locks are virtual, too.
+//! Time is that of a paused tokio runtime: it jumps to the next timer whenever all tasks are idle. Application timers
+//! and lock leases are therefore virtual, too.
 //!
 //! ```
 //! use gossip_mesh::testing::Network;
@@ -19,8 +19,8 @@
 //! ```
 //!
 //! # One seed, one run
-//! The seed decides everything that members and network do. The application must add no randomness of its own.
-//! `tokio::select!` picks among its ready branches at random, unless it begins with `biased;`:
+//! The seed fully determines the behaviour of the members and the network. The application must add no randomness of
+//! its own. `tokio::select!` picks among its ready branches at random, unless it begins with `biased;`:
 //!
 //! ```
 //! # gossip_mesh::testing::Network::check(1, async |net| {
@@ -36,12 +36,12 @@
 //! # Ok(()) });
 //! ```
 //!
-//! The order of a `HashMap`, other threads and the system's clock differ from run to run, too.
+//! The iteration order of a `HashMap`, other threads and the system's clock differ from run to run, too.
 //!
 //! # Limits
 //! - A blocking handler runs on the test's thread and takes no time. It panics if it has to wait for a call to a member.
-//! - A crash and a pause do not reach tasks that the application has spawned itself. A panic in such a task fails the test
-//!   only if the test awaits the task.
+//! - Simulated crashes and pauses do not affect tasks that the application has spawned itself. A panic in such a task
+//!   fails the test only if the test awaits the task.
 //! - Three members need about a second for a virtual minute in a debug build. `opt-level = 1` under
 //!   `[profile.dev.package."*"]` makes that faster.
 
@@ -67,7 +67,7 @@ const LIMIT: Duration = Duration::from_secs(3600);
 /// The smallest step of tokio's clock.
 const TICK: Duration = Duration::from_millis(1);
 
-/// A simulated network. Cheap to clone.
+/// A simulated network. It is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Network {
     links: Links,
@@ -76,10 +76,11 @@ pub struct Network {
 }
 
 impl Network {
-    /// Runs a test in a new runtime with virtual time. `seed` decides the random choices of members and network.
+    /// Runs a test in a new runtime with virtual time. `seed` determines the random choices of members and the network.
     ///
     /// # Panics
-    /// If the test fails, a handler of a request or a task panics, or the test has not ended after an hour of virtual time.
+    /// Panics if the test fails, a handler of a request or a task panics, or the test has not ended after an hour of
+    /// virtual time.
     pub fn check(seed: u64, test: impl AsyncFnOnce(Self) -> Result<(), BoxError>) {
         Self::run(seed, async |net| {
             let mut panics = net.panic.subscribe();
@@ -92,11 +93,11 @@ impl Network {
         });
     }
 
-    /// As [`Network::check`], but a panic of a handler only fails its request or its attempt, as it does in production.
-    /// That hides a failed assertion in a worker, because the task is tried again.
+    /// Like [`Network::check`], but a panic in a handler only fails its request or its attempt, as it does in
+    /// production. That hides a failed assertion in a worker, because the task is retried.
     ///
     /// # Panics
-    /// If the test fails, or has not ended after an hour of virtual time.
+    /// Panics if the test fails, or has not ended after an hour of virtual time.
     pub fn run(seed: u64, test: impl AsyncFnOnce(Self) -> Result<(), BoxError>) {
         Self::run_boxed(seed, Box::pin(async move { test(Self::new(seed)).await }));
     }
@@ -116,8 +117,8 @@ impl Network {
         Self { links: Links::new(seed), panic: watch::Sender::new(None) }
     }
 
-    /// Begins the settings of a member. Its contacts are the members that were started before. A name that is started
-    /// again gets its former address.
+    /// Creates a builder for a member. Its contacts are the members that were started before. A member restarted under
+    /// the same name keeps its address.
     pub fn member(&self, name: &str) -> Builder<Simulated> {
         let others = self.links.names().into_iter().filter(|other| other != name);
         Builder::new(name, Simulated::new(self.clone(), name)).join(others)
@@ -126,7 +127,7 @@ impl Network {
     /// Starts members with the default settings, and waits until they know each other and are ready.
     ///
     /// # Errors
-    /// If a name is invalid or in use.
+    /// Returns an error if a name is invalid or in use.
     pub async fn start<const N: usize>(&self, names: [&str; N]) -> Result<[Mesh; N]> {
         let mut members = Vec::new();
         for name in names {
@@ -139,70 +140,71 @@ impl Network {
         Ok(std::array::from_fn(|at| members[at].clone()))
     }
 
-    /// Cuts these members off from all others. They still reach each other.
+    /// Partitions these members from all others. They can still reach each other.
     ///
     /// # Panics
-    /// If no member has one of the names.
+    /// Panics if a name does not belong to any member.
     pub fn partition(&self, names: &[&str]) {
         self.links.partition(names);
     }
 
-    /// Drops all packets from one member to another. The way back stays open.
+    /// Drops all packets from one member to another. The reverse direction is unaffected.
     ///
     /// # Panics
-    /// If no member has one of the names.
+    /// Panics if a name does not belong to any member.
     pub fn cut(&self, from: &str, to: &str) {
         self.links.cut(from, to);
     }
 
-    /// Ends all partitions and cuts.
+    /// Heals all partitions, including one-way cuts.
     pub fn heal(&self) {
         self.links.heal();
     }
 
-    /// Sets the time that a packet takes. Default 1 ms.
+    /// Sets the one-way packet latency. Defaults to 1 ms.
     pub fn set_latency(&self, time: Duration) {
         self.links.set_latency(time);
     }
 
-    /// Delays each packet by a further random time up to this one, so that datagrams overtake each other. Default 0.
+    /// Adds a random delay of up to `time` to each packet, which can reorder datagrams. Defaults to 0.
     pub fn set_jitter(&self, time: Duration) {
         self.links.set_jitter(time);
     }
 
-    /// Sets the share of datagrams that are lost, from 0 to 1. Default 0.
+    /// Sets the datagram loss rate, from 0 to 1. Defaults to 0.
     pub fn set_loss(&self, share: f64) {
         self.links.set_loss(share);
     }
 
-    /// Halts a member and its handlers for a time from now, as a frozen process is halted. Its packets wait, and its clock
-    /// goes on. This call returns at once.
+    /// Suspends a member and its handlers for the given duration, simulating a frozen process. Its packets are queued
+    /// and its clock keeps running. Returns immediately.
     ///
     /// # Panics
-    /// If the member is not of this network.
+    /// Panics if the member does not belong to this network.
     pub fn pause(&self, member: &Mesh, time: Duration) {
         self.links.pause(member.name(), time);
     }
 
-    /// Stops a member without a word to the others. Its data directory gets the last writes, and is free afterwards.
+    /// Stops a member without notifying its peers. Pending writes are flushed to its data directory, which is then
+    /// released.
     pub async fn crash(&self, member: &Mesh) {
         self.links.stop(member.name());
         _ = member.stopped().await;
     }
 
-    /// Lets virtual time pass.
+    /// Sleeps for the given duration of virtual time.
     pub async fn sleep(&self, time: Duration) {
         sleep(time).await;
     }
 
-    /// Lets virtual time pass until a condition holds. It is checked every 10 ms.
+    /// Advances virtual time until a condition holds. It is checked every 10 ms.
     pub async fn until(&self, mut condition: impl FnMut() -> bool) {
         while !condition() {
             sleep(10 * TICK).await;
         }
     }
 
-    /// The virtual time since the network was created.
+    /// Returns the virtual time since the network was created.
     pub fn elapsed(&self) -> Duration {
         self.links.elapsed()
     }

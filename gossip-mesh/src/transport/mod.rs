@@ -1,4 +1,4 @@
-//! The ways in which members reach each other. Applications need this module only for a transport of their own.
+//! Network transports. You only need this module to implement a custom transport.
 //!
 //! A [`Transport`] opens its sockets, gets the node from [`Start::open`], and runs it with a [`Driver`].
 
@@ -35,25 +35,25 @@ pub trait Transport: Send {
     /// The address of a member.
     type Address: Address;
 
-    /// The runtime of the member's tasks.
+    /// Returns the runtime of the member's tasks.
     ///
     /// # Errors
-    /// If there is none.
+    /// Returns an error if no runtime is available.
     fn runtime(&self) -> Result<Arc<dyn Runtime>>;
 
     /// Opens the sockets, and starts the member on them.
     fn start(self, start: Start) -> impl Future<Output = Result<Mesh<Self::Address>>> + Send;
 }
 
-/// A running transport. Dropping it stops the node at once. It must drop the node's driver when the node has left.
+/// A running transport. Dropping it stops the node immediately. It must drop the node's driver when the node has left.
 pub trait Link<P>: Send + Sync + 'static {
-    /// The address that it listens on.
+    /// Returns the address that it listens on.
     fn local_addr(&self) -> SocketAddr;
 
     /// Returns the addresses of a contact, without those of this member.
     fn resolve(&self, contact: &str) -> Work<Result<Vec<P>>>;
 
-    /// Makes the node leave, and ends when the sockets are closed. It may be called several times.
+    /// Makes the node leave, and completes when the sockets are closed. It may be called several times.
     fn leave(&self) -> Work;
 }
 
@@ -65,11 +65,11 @@ pub(crate) type ChooseAddress = fn(&str, std::net::IpAddr) -> std::net::IpAddr;
 pub struct Plan {
     /// The address to listen on.
     pub bind: String,
-    /// The address at which others reach the member, if it is another one.
+    /// The advertised address, if it differs from the bind address.
     pub advertise: Option<String>,
     /// Members to join through.
     pub contacts: Vec<String>,
-    /// The node's configuration, which is valid.
+    /// The validated node configuration.
     pub config: Config,
     /// The data directory.
     pub data_dir: Option<PathBuf>,

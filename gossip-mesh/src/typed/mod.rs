@@ -1,10 +1,12 @@
-//! Topics, requests and tasks whose values are serde types. They travel as JSON, so agents and Python can take part.
+//! Topics, requests and tasks whose values are serde types. They are encoded as JSON, so agents and Python can
+//! interoperate.
 //!
-//! Both ends create the same handle, best by a function that they share. For keys there are [`Mesh::map`](crate::Mesh::map)
+//! Both ends create the same handle, ideally through a shared function. For keys, use [`Mesh::map`](crate::Mesh::map)
 //! and `AgreedKeys::map`.
 //!
-//! A `String` travels with its quotes, so the command line writes `'"text"'`. An empty payload is read as `null`, which fits
-//! `()` and `Option`. JSON has no NaN and no infinity: they are refused, except inside an `Option`, where they become `None`.
+//! A `String` is encoded with its quotes, so on the command line you write `'"text"'`. An empty payload is read as
+//! `null`, which matches `()` and `Option`. JSON has no NaN and no infinity: they are rejected, except inside an
+//! `Option`, where they become `None`.
 
 mod service;
 #[cfg(feature = "tasks")]

@@ -13,7 +13,7 @@ use crate::mesh::Mesh;
 use crate::queries::{Query, Request};
 use crate::transport::Address;
 
-/// The requests of one name, with input `I` and output `O`, from [`Mesh::typed_service`].
+/// The requests of one name, with input `I` and output `O`, returned by [`Mesh::typed_service`].
 #[derive(Debug)]
 pub struct Service<I, O, P: Address = SocketAddr> {
     mesh: Mesh<P>,
@@ -24,7 +24,7 @@ pub struct Service<I, O, P: Address = SocketAddr> {
 }
 
 impl<P: Address> Mesh<P> {
-    /// As [`Mesh::serve`] and [`Mesh::request`], with types.
+    /// Like [`Mesh::serve`] and [`Mesh::request`], with typed input and output.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -46,16 +46,16 @@ impl<P: Address> Mesh<P> {
 }
 
 impl<I: Value, O: Value, P: Address> Service<I, O, P> {
-    /// Sets the time for which [`Service::request`] waits. Default five seconds.
+    /// Sets the timeout for [`Service::request`]. Defaults to five seconds.
     #[must_use]
     pub fn timeout(self, time: Duration) -> Self {
         Self { timeout: Some(time), ..self }
     }
 
-    /// As [`Mesh::serve`]. A request of another type fails without a call of the handler.
+    /// Like [`Mesh::serve`]. A request of a different type fails without calling the handler.
     ///
     /// # Errors
-    /// If the name is invalid.
+    /// Returns an error if the name is invalid.
     pub fn serve<F>(&self, handler: impl Fn(Request<I>) -> F + Send + Sync + 'static) -> Result<()>
     where
         F: Future<Output = Result<O, BoxError>> + Send + 'static,
@@ -66,10 +66,10 @@ impl<I: Value, O: Value, P: Address> Service<I, O, P> {
         })
     }
 
-    /// As [`Mesh::serve_blocking`].
+    /// Like [`Mesh::serve_blocking`].
     ///
     /// # Errors
-    /// If the name is invalid.
+    /// Returns an error if the name is invalid.
     pub fn serve_blocking(
         &self,
         handler: impl Fn(Request<I>) -> Result<O, BoxError> + Send + Sync + 'static,
@@ -77,10 +77,11 @@ impl<I: Value, O: Value, P: Address> Service<I, O, P> {
         self.mesh.serve_blocking(&self.name, move |request| encode_response(&handler(decode_request(request)?)?))
     }
 
-    /// As [`Mesh::request`].
+    /// Like [`Mesh::request`].
     ///
     /// # Errors
-    /// The same, and [`Decode`](crate::ErrorKind::Decode) for a response of another type.
+    /// Returns the same errors as that method, and [`Decode`](crate::ErrorKind::Decode) for a response of a different
+    /// type.
     pub async fn request(&self, member: &str, input: impl Borrow<I>) -> Result<O> {
         let input = self.input.encode(input.borrow(), || "the request".into())?;
         let query = self.timeout.into_iter().fold(Query::new(&self.name, input), Query::timeout);

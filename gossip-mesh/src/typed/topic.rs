@@ -11,7 +11,7 @@ use crate::messages::{self, Message, MessageId, SendOptions};
 use crate::subscription::Subscription;
 use crate::transport::Address;
 
-/// A topic whose messages have the type `T`, from [`Mesh::typed_topic`].
+/// A topic whose messages have the type `T`, returned by [`Mesh::typed_topic`].
 #[derive(Debug)]
 pub struct Topic<T, P: Address = SocketAddr> {
     topic: messages::Topic<P>,
@@ -19,7 +19,7 @@ pub struct Topic<T, P: Address = SocketAddr> {
 }
 
 impl<P: Address> Mesh<P> {
-    /// As [`Mesh::topic`], for messages of one type.
+    /// Like [`Mesh::topic`], for messages of one type.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -40,25 +40,25 @@ impl<P: Address> Mesh<P> {
 }
 
 impl<T: Value, P: Address> Topic<T, P> {
-    /// As [`messages::Topic::publish`].
+    /// Like [`messages::Topic::publish`].
     ///
     /// # Errors
-    /// The same, and if JSON cannot hold the value.
+    /// Returns the same errors as that method. Also fails if JSON cannot represent the value.
     pub async fn publish(&self, value: impl Borrow<T>) -> Result<MessageId> {
         self.publish_with(SendOptions::new(), value).await
     }
 
-    /// As [`messages::Topic::publish_with`].
+    /// Like [`messages::Topic::publish_with`].
     ///
     /// # Errors
-    /// As [`Topic::publish`].
+    /// Returns the same errors as [`Topic::publish`].
     pub async fn publish_with(&self, options: SendOptions<'_>, value: impl Borrow<T>) -> Result<MessageId> {
         let payload = self.codec.encode(value.borrow(), || "the message".into())?;
         self.topic.publish_with(options, payload).await
     }
 
-    /// As [`messages::Topic::subscribe`]. A message of another type is a [`Decode`](crate::ErrorKind::Decode) error,
-    /// after which the subscription goes on.
+    /// Like [`messages::Topic::subscribe`]. A message of a different type is a [`Decode`](crate::ErrorKind::Decode)
+    /// error, after which the subscription continues.
     pub fn subscribe(&self) -> Subscription<Result<Message<T>>> {
         let codec = self.codec;
         self.topic.subscribe().convert(move |message| {

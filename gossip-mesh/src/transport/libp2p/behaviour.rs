@@ -21,9 +21,11 @@ use super::link::{Dial, Requests};
 /// The node, until its member has ended.
 type Node = Toggle<gossip_adapter_libp2p::Behaviour>;
 
-/// The member's part in a swarm, from [`start_in_swarm`](super::start_in_swarm). It has no events: the member has them.
+/// The member's network behaviour, returned by [`start_in_swarm`](super::start_in_swarm). It emits no swarm events;
+/// subscribe through the member instead.
 ///
-/// Dropping it stops the member at once. When the member has ended, it does nothing, and the swarm goes on.
+/// Dropping the behaviour stops the member immediately. Once the member has stopped, the behaviour is inert and the
+/// swarm keeps running.
 pub struct Behaviour {
     node: Node,
     requests: Requests,

@@ -6,13 +6,13 @@ pub(super) use gossip_udp::contact::{is_own, numeric};
 
 use crate::error::{Error, Result};
 
-/// The port of an address that is written without one.
+/// The port used when an address does not specify one.
 pub const DEFAULT_PORT: u16 = gossip_udp::contact::DEFAULT_PORT;
 
 /// Parses `IP` or `IP:PORT`.
 ///
 /// # Errors
-/// If the text is neither. The message begins with the text.
+/// Returns an error if the text is not in either format. The error message starts with the text.
 pub fn parse_address(text: &str, default_port: u16) -> Result<SocketAddr> {
     numeric(text, default_port).ok_or_else(|| {
         Error::invalid(format!("{text}: not an address"))

@@ -1,4 +1,4 @@
-//! Contacts as users write them. They are checked at once, and resolved whenever they are needed.
+//! Contacts as users write them. They are checked immediately, and resolved whenever they are needed.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -23,7 +23,7 @@ impl Contact {
     /// Parses a contact without resolving it.
     ///
     /// # Errors
-    /// If the text has another form. The message begins with the text.
+    /// Returns an error if the text is not in either format. The error message starts with the text.
     pub fn parse(text: &str) -> Result<Self> {
         let parsed = contact::Contact::parse(text).map(Self).map_err(invalid);
         let hint = "write each HOST or HOST:PORT as an item of its own, such as [\"a\", \"b:7946\"]";
@@ -35,7 +35,8 @@ impl Contact {
         matches!(self.0.host, Host::Address(_))
     }
 
-    /// Whether the contact is a loopback address or `localhost`, and so leads no other machine to this one.
+    /// Returns whether the contact is a loopback address or `localhost`, and so cannot be used by other machines to
+    /// reach this one.
     pub fn is_loopback(&self) -> bool {
         self.bind_like().ip().is_loopback()
     }
@@ -66,7 +67,7 @@ impl Contact {
     /// Resolves the contact to all its addresses that a socket bound to `bind` can send to.
     ///
     /// # Errors
-    /// If there is no such address.
+    /// Returns an error if there is no such address.
     pub async fn resolve(&self, runtime: &dyn Runtime, bind: SocketAddr) -> Result<Vec<SocketAddr>> {
         let contact = self.0.clone();
         let resolve = move || contact.resolve(bind);
