@@ -11,8 +11,8 @@ use gossip_core::{Event, Instant, Layer, Node, Peer};
 
 use crate::handle::Handle;
 
-/// A protocol above the node, from [`Handle::attach`]. Cheap to clone. It runs as long as the node, even if all clones are
-/// dropped.
+/// A protocol layered on the node, returned by [`Handle::attach`]. It is cheap to clone. It runs as long as the node,
+/// even if all clones are dropped.
 pub struct Attached<P: Peer, L> {
     handle: Handle<P>,
     slot: Arc<Slot<L>>,
@@ -35,13 +35,14 @@ impl<P: Peer, L: Layer<P>> Attached<P, L> {
         Self { handle, slot }
     }
 
-    /// Locks node and protocol, and calls `f` with both and the current time. The rules of [`Handle::with`] apply.
+    /// Locks the node and the protocol, and calls `f` with both and the current time. The rules of [`Handle::with`]
+    /// apply.
     pub fn with<R>(&self, f: impl FnOnce(&mut L, &mut Node<P>, Instant) -> R) -> R {
         self.handle.run(|state, now| f(&mut self.slot.lock(), state.node.node_mut(), now))
     }
 
-    /// Waits until the protocol [has news](Layer::has_news). Returns false once the node is closed. One task may wait at a
-    /// time. Cancel safe.
+    /// Waits until the protocol [has updates](Layer::has_news). Returns `false` once the node is closed. Only one task
+    /// may wait at a time. This method is cancel safe.
     pub async fn news(&self) -> bool {
         poll_fn(|cx| {
             self.slot.reader.register(cx.waker());

@@ -6,7 +6,7 @@ use gossip_core::{Event, NodeId, Peer};
 use crate::events::Events;
 use crate::handle::Handle;
 
-/// A write that waits for acknowledgements, from [`Handle::awaited`]. Dropping it ends the wait.
+/// A write that is waiting for acknowledgements, returned by [`Handle::awaited`]. Dropping it cancels the wait.
 #[derive(Debug)]
 pub struct Awaited<P: Peer> {
     handle: Handle<P>,
@@ -19,8 +19,8 @@ impl<P: Peer> Awaited<P> {
         Self { handle, version, events }
     }
 
-    /// Waits without a time limit until enough members have acknowledged the write. Returns false if the node was
-    /// closed first, or the write is not awaited. Cancel safe.
+    /// Waits with no timeout until enough members have acknowledged the write. Returns `false` if the node was closed
+    /// first, or the write is not awaited. This method is cancel safe.
     pub async fn enough(&mut self) -> bool {
         loop {
             if let Some(enough) = self.read_acks(|acks| acks.is_enough()).filter(|enough| *enough) {
@@ -34,7 +34,8 @@ impl<P: Peer> Awaited<P> {
         }
     }
 
-    /// Returns the members that have the write, and those that were alive at the request and lack it, ascending.
+    /// Returns two sorted lists: the members that have the write, and those that were alive when acknowledgements were
+    /// requested but are still missing it.
     pub fn have_and_missing(&self) -> (Vec<NodeId>, Vec<NodeId>) {
         self.read_acks(|acks| (acks.have().collect(), acks.missing().collect())).unwrap_or_default()
     }

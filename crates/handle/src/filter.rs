@@ -7,7 +7,7 @@ use gossip_core::event_queue::Kind;
 
 /// The kinds of events that a reader wants. Other events are not queued for it, and their loss is not reported to it.
 ///
-/// The default wants all kinds. Clones share their state, so a clone can change a running subscription.
+/// The default accepts all kinds. Clones share their state, so a clone can change a running subscription.
 #[derive(Clone, Debug, Default)]
 pub struct EventFilter {
     /// One bit for each kind.
@@ -15,17 +15,17 @@ pub struct EventFilter {
 }
 
 impl EventFilter {
-    /// Returns a filter that wants only these kinds.
+    /// Returns a filter that accepts only these kinds.
     pub fn only(kinds: &[Kind]) -> Self {
         Self { unwanted: Arc::new(AtomicU32::new(!bits(kinds))) }
     }
 
-    /// Returns a filter that wants all other kinds.
+    /// Returns a filter that accepts all other kinds.
     pub fn without(kinds: &[Kind]) -> Self {
         Self { unwanted: Arc::new(AtomicU32::new(bits(kinds))) }
     }
 
-    /// Turns a kind on or off for the events from now on.
+    /// Enables or disables a kind for future events.
     pub fn set(&self, kind: Kind, is_wanted: bool) {
         if is_wanted {
             self.unwanted.fetch_and(!bits(&[kind]), Relaxed);
@@ -34,7 +34,7 @@ impl EventFilter {
         }
     }
 
-    /// Whether the reader wants this kind.
+    /// Returns whether the reader wants this kind.
     #[inline]
     pub fn wants(&self, kind: Kind) -> bool {
         self.unwanted.load(Relaxed) & bits(&[kind]) == 0

@@ -33,7 +33,7 @@ impl Preamble {
     /// Decodes the other end's preamble.
     ///
     /// # Errors
-    /// If the bytes belong to another protocol or version, or contain no port.
+    /// Returns an error if the bytes belong to another protocol or version, or contain no port.
     pub fn decode(bytes: [u8; PREAMBLE_LEN]) -> Result<Self, FrameError> {
         let [m0, m1, m2, m3, high, low] = bytes;
         if [m0, m1, m2, m3] != MAGIC {
@@ -85,10 +85,10 @@ impl fmt::Display for FrameError {
 
 impl std::error::Error for FrameError {}
 
-/// Decodes the byte stream of one connection, whatever the size of its pieces.
+/// Decodes the byte stream of one connection, regardless of how it is split into chunks.
 ///
-/// Memory use follows the received data. The length of a frame is checked before memory is allocated for it. A partial
-/// frame takes at most twice the bytes received of it, plus 4 KiB.
+/// Memory use is proportional to the received data. The length of a frame is checked before memory is allocated for it.
+/// A partial frame takes at most twice the bytes received of it, plus 4 KiB.
 #[derive(Debug)]
 pub struct Decoder {
     max_frame: usize,
@@ -108,16 +108,16 @@ enum State {
 }
 
 impl Decoder {
-    /// A decoder for a new connection with frames of at most `max_frame` bytes.
+    /// Returns a decoder for a new connection with frames of at most `max_frame` bytes.
     pub fn new(max_frame: usize) -> Self {
         Self { max_frame, state: State::Preamble, partial: Vec::new() }
     }
 
-    /// Takes bytes from the front of `input` until an item is complete or no byte is left. Call it again as long as it
-    /// returns an item, since the rest may contain another one.
+    /// Consumes bytes from the front of `input` until an item is complete or no byte is left. Call it again as long as
+    /// it returns an item, since the rest may contain another one.
     ///
     /// # Errors
-    /// If the stream cannot be decoded further. All later calls return the same error.
+    /// Returns an error if the stream cannot be decoded further. All later calls return the same error.
     pub fn take(&mut self, input: &mut &[u8]) -> Result<Option<Item>, FrameError> {
         loop {
             let wanted = self.wanted();
@@ -149,7 +149,7 @@ impl Decoder {
         whole - self.partial.len()
     }
 
-    /// Whether a frame or the preamble is incomplete.
+    /// Returns whether a frame or the preamble is incomplete.
     pub fn is_inside(&self) -> bool {
         !self.partial.is_empty() || matches!(self.state, State::Frame(_))
     }

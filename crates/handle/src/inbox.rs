@@ -12,19 +12,19 @@ use gossip_core::direct::{Direct, PORTS};
 use gossip_core::event_queue::Kind;
 use gossip_core::{Node, Peer};
 
-/// The direct messages of one port, from [`crate::Handle::inbox`]. Also a [`futures_core::Stream`].
+/// The direct messages of one port, returned by [`crate::Handle::inbox`]. It also implements [`futures_core::Stream`].
 ///
-/// Accepted messages are never dropped. Senders learn that the inbox is full, also after it was dropped. With a memory
-/// budget, it may be full before it has reached its capacity.
+/// Accepted messages are never dropped. Senders are notified when the inbox is full, and get the same response after it
+/// is dropped. With a memory budget, it may be full before it has reached its capacity.
 #[derive(Debug)]
 pub struct Inbox {
     queue: Arc<Queue>,
 }
 
 impl Inbox {
-    /// Waits for the next message. None once the node is closed and all messages were read.
+    /// Waits for the next message. Returns `None` once the node is closed and all messages were read.
     ///
-    /// Cancel safe: dropping an unfinished call loses no message.
+    /// This method is cancel safe: dropping an unfinished call loses no message.
     pub async fn recv(&mut self) -> Option<Direct> {
         poll_fn(|cx| self.queue.poll_next(cx, false)).await
     }
@@ -34,7 +34,7 @@ impl Inbox {
         self.queue.lock().pop()
     }
 
-    /// Polls for the next message, which goes on taking room in the inbox until [`Self::set_held`] frees it.
+    /// Polls for the next message, which counts against the inbox's capacity until [`Self::set_held`] frees it.
     pub fn poll_hold(&mut self, cx: &Context<'_>) -> Poll<Option<Direct>> {
         self.queue.poll_next(cx, true)
     }

@@ -68,19 +68,19 @@ impl Metrics {
         self.counters(TransportStats::COUNTERS, stats);
     }
 
-    /// Adds a metric with one sample, which may fall.
+    /// Adds a gauge: a single sample whose value can go up or down.
     pub fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
         self.family(name, "gauge", help);
         self.sample(name, &[], value);
     }
 
-    /// Adds a metric with one sample, which only grows. By convention its name ends in `_total`.
+    /// Adds a counter: a single sample whose value only increases. By convention its name ends in `_total`.
     pub fn counter(&mut self, name: &str, help: &str, value: impl Display) {
         self.family(name, "counter", help);
         self.sample(name, &[], value);
     }
 
-    /// Begins a metric of a type such as `counter` or `gauge`. Its samples have to follow.
+    /// Starts a metric family of a type such as `counter` or `gauge`. Add its samples next.
     pub fn family(&mut self, name: &str, kind: &str, help: &str) {
         let help = help.replace('\\', r"\\").replace('\n', r"\n");
         // Writing to a string cannot fail.

@@ -11,8 +11,8 @@ use gossip_core::{CommandError, Node, Peer};
 
 type Outcome = Result<(), SendFailure>;
 
-/// A direct message in transit, from [`crate::Handle::send_to`]. This future completes when the message was delivered,
-/// or with the reason why it was not. Dropping it does not cancel the message.
+/// A direct message in transit, returned by [`crate::Handle::send_to`]. This future completes when the message was
+/// delivered, or with the reason why it was not. Dropping it does not cancel the message.
 #[derive(Debug)]
 #[must_use = "whether it was delivered is known only in the end"]
 pub struct Sending {
@@ -38,11 +38,11 @@ impl Future for Sending {
 pub enum SendFailure {
     /// The node refused to send it.
     Command(CommandError),
-    /// The node gave up.
+    /// The node gave up on delivering the message.
     Undelivered(Undelivered),
     /// The node left or was closed before the outcome was known.
     Closed,
-    /// The outcome was lost because too many events occurred at once.
+    /// The outcome was lost because too many events occurred in a burst.
     Missed,
 }
 

@@ -31,7 +31,7 @@ impl Starts {
         Self { drawn_seed, date, history: Arc::default() }
     }
 
-    /// Whether a generation is the one that was read from the system's clock.
+    /// Returns whether a generation is the one that was read from the system's clock.
     pub fn is_date(&self, generation: u64) -> bool {
         self.date == Some(generation)
     }

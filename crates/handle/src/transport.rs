@@ -11,7 +11,7 @@ macro_rules! counters {
         $(#[doc = $help:literal] $name:ident: $metric:literal,)*
         $($family:literal, $about:literal { $($(#[$doc:meta])* $field:ident: $reason:literal,)* })*
     ) => {
-        /// Counters of an adapter since its node was started. All except `connections` only grow.
+        /// Counters of an adapter since its node was started. All except `connections` are monotonic.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         #[non_exhaustive]
         pub struct TransportStats {
@@ -22,7 +22,7 @@ macro_rules! counters {
         }
 
         impl TransportStats {
-            /// All counters that only grow, with their names as metrics.
+            /// All monotonic counters, with their metric names.
             pub const COUNTERS: &[CounterInfo<Self>] = &[
                 $(CounterInfo {
                     field: stringify!($name),
