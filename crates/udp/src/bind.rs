@@ -17,20 +17,21 @@ use crate::routing::default_source;
 use crate::runtime::Runtime;
 use crate::socket::{Socket, adopt_listener, listen};
 
-/// Opens a socket at `addr` (port 0: any free port) and starts a node on it. The node waits until it joins another one
-/// or is joined. With a stream lane, the same port is opened for TCP. Adapters call this from their own `bind`.
+/// Binds a socket to `addr` (port 0: any free port) and starts a node on it. The node is idle until it joins another
+/// node or another node joins it. With a stream lane, the same port is opened for TCP. Adapters call this from their
+/// own `bind`.
 ///
 /// # Errors
-/// See [`BindError`]. Nothing is started then.
+/// See [`BindError`]. Nothing is started on failure.
 pub fn bind<R: Runtime>(runtime: &R, addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {
     start(Bound::open(runtime, addr, &options)?, options)
 }
 
-/// As [`bind`], on sockets that the application has bound. If the stream lane is on and `listener` is `None`, a listener
-/// is opened at the address of `socket`.
+/// Like [`bind`], on sockets that the application has bound. If the stream lane is on and `listener` is `None`, a
+/// listener is opened at the address of `socket`.
 ///
 /// # Errors
-/// See [`BindError`]. The sockets are closed then.
+/// See [`BindError`]. The sockets are closed on failure.
 pub fn from_sockets<R: Runtime>(
     runtime: &R,
     socket: UdpSocket,
@@ -59,7 +60,7 @@ fn start(bound: Bound, options: Options) -> Result<UdpNode, BindError> {
 
 type Launch = Box<dyn FnOnce(Driver<SocketAddr>, Handle<SocketAddr>) -> UdpNode + Send>;
 
-/// Open sockets that wait for their node, for an application that creates the node itself. Nothing is read or sent yet.
+/// Bound sockets that have no node yet, for an application that creates the node itself. Nothing is read or sent yet.
 pub struct Bound {
     advertised: SocketAddr,
     clock: Clock,
@@ -112,18 +113,18 @@ impl Bound {
         Ok(Self { advertised, clock: gossip_handle::clock(), launch })
     }
 
-    /// The address with which to create the node.
+    /// Returns the address with which to create the node.
     pub fn advertised(&self) -> SocketAddr {
         self.advertised
     }
 
-    /// The time with which to create the node.
+    /// Returns the time with which to create the node.
     pub fn now(&self) -> Moment {
         self.clock.now()
     }
 
-    /// Runs a node that has the configuration of the options. `prepare` is called before the first packet, for example to
-    /// [attach](Handle::attach) a layer.
+    /// Runs a node that was created with the same configuration as the options. `prepare` is called before the first
+    /// packet, for example to [attach](Handle::attach) a layer.
     pub fn start<T>(self, node: Node<SocketAddr>, prepare: impl FnOnce(&Handle<SocketAddr>) -> T) -> (UdpNode, T) {
         let (driver, handle) = drive(node, self.clock);
         let prepared = prepare(&handle);

@@ -9,20 +9,20 @@ use gossip_core::{ConfigError, SnapshotError};
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum BindError {
-    /// The configuration cannot work.
+    /// The configuration is invalid.
     Config(ConfigError),
-    /// The snapshot was refused.
+    /// The snapshot was rejected.
     Snapshot(SnapshotError),
-    /// A batch of the journal was refused.
+    /// A journal batch was rejected.
     Journal {
         /// Its index in `Options::journal`.
         batch: usize,
-        /// The reason.
+        /// The underlying error.
         source: SnapshotError,
     },
     /// The key pair is for another id, or its certificate is for another member or cluster.
     KeyPair,
-    /// The invite or the saved access is damaged.
+    /// The invite or the saved access state is corrupt.
     #[cfg(feature = "access")]
     Access(gossip_core::access::AccessError),
     /// The name is invalid, or too long for `membership.max_metadata`.
@@ -40,23 +40,23 @@ pub enum BindError {
         /// The address to advertise.
         advertise: SocketAddr,
     },
-    /// The operating system refused the socket.
+    /// The operating system could not open the socket.
     Socket {
         /// The address to bind.
         bind: SocketAddr,
-        /// The system's error.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The operating system refused the listener of the stream lane, at the address of the socket.
+    /// The operating system could not open the stream lane's TCP listener on the socket's address.
     Listener {
         /// The address to bind.
         bind: SocketAddr,
-        /// The system's error.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Nothing can run the node: the tokio adapter was called outside a tokio runtime, or no thread could be created.
+    /// No runtime is available: the tokio adapter was called outside a tokio runtime, or no thread could be created.
     NoRuntime {
-        /// The missing part.
+        /// The underlying error.
         source: io::Error,
     },
 }
