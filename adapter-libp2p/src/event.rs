@@ -16,15 +16,15 @@ pub(crate) type Action = ToSwarm<Event, Command>;
 pub enum Event {
     /// An event of the node. Direct messages only arrive through [`crate::Handle::inbox`].
     Node(gossip_core::Event<Libp2pPeer>),
-    /// A contact passed to [`crate::Behaviour::join`] without a PeerId could not be dialled or joined.
-    /// Only the first failure is reported. The node goes on trying.
+    /// A contact passed to [`crate::Behaviour::join`] without a PeerId could not be dialled or joined. Only the first
+    /// failure is reported. The node keeps retrying.
     JoinFailed {
         /// The address passed to [`crate::Behaviour::join`].
         contact: Multiaddr,
         /// The error of the swarm or the node.
         reason: String,
     },
-    /// A peer to which the node wanted to send does not speak the protocol.
+    /// A peer that the node tried to send to does not support the protocol.
     Unsupported {
         /// The peer.
         peer: PeerId,

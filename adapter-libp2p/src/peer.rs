@@ -18,8 +18,8 @@ pub struct Libp2pPeer {
 }
 
 impl Libp2pPeer {
-    /// Returns the id of the member at this address: the first 16 bytes of the SHA-256 of the PeerId. Nobody can find a
-    /// second key with the same id, so a proof of the PeerId also proves the identity of the member.
+    /// Returns the id of the member at this address: the first 16 bytes of the SHA-256 of the PeerId. It is infeasible
+    /// to find a second key with the same id, so a proof of the PeerId also proves the identity of the member.
     pub fn node_id(&self) -> NodeId {
         let digest = Sha256::digest(self.as_bytes());
         NodeId::from_bytes(digest.first_chunk().copied().expect("a SHA-256 has 32 bytes"))
