@@ -1,4 +1,4 @@
-//! A network in memory, for tests in tokio's paused time. Its nodes are ordinary [`UdpNode`]s, and open no socket.
+//! An in-memory network, for tests in tokio's paused time. Its nodes are ordinary [`UdpNode`]s, and open no socket.
 //!
 //! ```
 //! use std::time::Duration;
@@ -50,7 +50,7 @@ const NODE_START: gossip_core::Instant = gossip_core::Instant::from_micros(1 << 
 /// The Unix time at the start, in milliseconds.
 const UNIX_START: u64 = 1_800_000_000_000;
 
-/// A network in memory. Cheap to clone.
+/// An in-memory network. It is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Network {
     links: Arc<Mutex<Links>>,
@@ -58,16 +58,17 @@ pub struct Network {
 }
 
 impl Network {
-    /// Creates a network in the caller's runtime. `seed` decides all random choices of nodes and network.
+    /// Creates a network in the caller's runtime. `seed` determines all random choices of nodes and the network.
     pub fn new(seed: u64) -> Self {
         Self { links: Arc::new(Mutex::new(Links::new(seed))), origin: Instant::now() }
     }
 
-    /// Starts a node, as [`bind`](crate::bind) does. Its host name is its name, or else its id. A contact is such a name or
-    /// an address. A name that is started again gets its former address. The seed and the options for sockets are ignored.
+    /// Starts a node, as [`bind`](crate::bind) does. Its host name is its name, or else its id. A contact is such a
+    /// name or an address. A node restarted under the same name keeps its address. The seed and the socket options are
+    /// ignored.
     ///
     /// # Errors
-    /// If the options are invalid, or a node of that name is running.
+    /// Returns an error if the options are invalid, or a node of that name is running.
     pub async fn bind(&self, options: Options) -> Result<UdpNode, BindError> {
         // The generation follows the clock, so each start needs a later time.
         sleep(TICK).await;
@@ -87,51 +88,51 @@ impl Network {
         gossip_udp::in_memory::start(&crate::runtime()?, addr, options, move || network.clock(), drive)
     }
 
-    /// Cuts these members off from all others. They still reach each other.
+    /// Partitions these members from all others. They can still reach each other.
     ///
     /// # Panics
-    /// If no member has one of the names.
+    /// Panics if a name does not belong to any member.
     pub fn partition(&self, names: &[&str]) {
         lock(&self.links).partition(names);
     }
 
-    /// Drops all packets from one member to another. The way back stays open.
+    /// Drops all packets from one member to another. The reverse direction is unaffected.
     ///
     /// # Panics
-    /// If no member has one of the names.
+    /// Panics if a name does not belong to any member.
     pub fn cut(&self, from: &str, to: &str) {
         lock(&self.links).cut(from, to);
     }
 
-    /// Ends all partitions and cuts.
+    /// Heals all partitions, including one-way cuts.
     pub fn heal(&self) {
         lock(&self.links).heal();
     }
 
-    /// Sets the time that a packet takes. Default 1 ms.
+    /// Sets the one-way packet latency. Defaults to 1 ms.
     pub fn set_latency(&self, time: Duration) {
         lock(&self.links).latency = time;
     }
 
-    /// Delays each packet by a further random time up to this one, so that datagrams overtake each other. Default 0.
+    /// Adds a random delay of up to `time` to each packet, which can reorder datagrams. Defaults to 0.
     pub fn set_jitter(&self, time: Duration) {
         lock(&self.links).jitter = time;
     }
 
-    /// Sets the share of datagrams that are lost, from 0 to 1. Default 0.
+    /// Sets the datagram loss rate, from 0 to 1. Defaults to 0.
     pub fn set_loss(&self, share: f64) {
         lock(&self.links).loss = share;
     }
 
-    /// Freezes a member for a time from now, at most an hour. Its packets wait, and its clock goes on.
+    /// Suspends a member for the given duration, up to an hour. Its packets are queued and its clock keeps running.
     ///
     /// # Panics
-    /// If no member has the name.
+    /// Panics if no member has the name.
     pub fn pause(&self, name: &str, time: Duration) {
         lock(&self.links).host(name).pause.begin(time.min(LIMIT));
     }
 
-    /// The virtual time since the network was created.
+    /// Returns the virtual time since the network was created.
     pub fn elapsed(&self) -> Duration {
         self.origin.elapsed()
     }
@@ -153,7 +154,7 @@ impl Network {
         Ok(Socket { network: self.clone(), place, inbox, on_the_way: VecDeque::new(), buffer: Vec::new(), seed, stop })
     }
 
-    /// The time of the nodes, and the Unix time in milliseconds.
+    /// Returns the time of the nodes, and the Unix time in milliseconds.
     pub fn clock(&self) -> (gossip_core::Instant, u64) {
         let elapsed = self.elapsed();
         (NODE_START + elapsed, UNIX_START + elapsed.as_millis() as u64)

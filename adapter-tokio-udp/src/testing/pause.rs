@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::lock;
 
-/// Holds the tasks of one member back.
+/// Suspends the tasks of one member.
 #[derive(Clone, Debug, Default)]
 pub struct Pause(Arc<Mutex<Option<Paused>>>);
 
@@ -44,7 +44,7 @@ impl Pause {
         paused.into_iter().flat_map(|paused| paused.held).for_each(Waker::wake);
     }
 
-    /// Makes a task stand still during each pause.
+    /// Wraps a task so that it is suspended during each pause.
     pub fn apply_to(&self, mut work: Work) -> Work {
         let pause = self.clone();
         Box::pin(poll_fn(move |cx| if pause.holds(cx) { Poll::Pending } else { work.as_mut().poll(cx) }))

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use super::links::{Packet, address};
 use super::{LIMIT, NODE_START, Network, TICK, lock};
 
-/// The place of one node in the network.
+/// One node's endpoint in the network.
 #[derive(Debug)]
 pub struct Socket {
     pub(super) network: Network,
@@ -29,7 +29,7 @@ pub struct Socket {
 }
 
 impl Socket {
-    /// The address of the node.
+    /// Returns the address of the node.
     pub fn addr(&self) -> SocketAddr {
         address(self.place)
     }
