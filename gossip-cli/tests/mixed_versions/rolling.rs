@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::process::{Child, Command, Stdio};
 
-use gossip_conformance::child::child_command;
 use rustix::process::Signal;
 use serde_json::Value;
 
+use super::host::Host;
 use crate::support::{Agent, Site};
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
@@ -17,41 +16,7 @@ const HOLD: &str = r#"trap '' TERM; while [ -e "$0" ]; do echo "$GOSSIP_LOCK_TOK
 /// Appends its task to the file `$0`. Each run has another result.
 const WORK: &str = r#"echo "$GOSSIP_TASK" >> "$0"; echo "$(($(wc -c))) $$""#;
 
-/// An agent, and clients of its version that run beside it.
-struct Host {
-    agent: Agent,
-    binary: String,
-    socket: String,
-    clients: Vec<Child>,
-}
-
 impl Host {
-    fn start(site: &Site, binary: &str, name: &str, more: &[&str]) -> Self {
-        let data = site.arg(&format!("{name}.data"));
-        let mut command = child_command(binary);
-        command.args(site.agent_args(name, &[&["--data-dir", &data], more].concat())).env_remove("GOSSIP_LOG");
-        let (agent, socket) = (Agent::launch(site, name, command), site.arg(&format!("{name}.sock")));
-        Self { agent, binary: binary.into(), socket, clients: Vec::new() }
-    }
-
-    fn command(&self, args: &[&str]) -> Command {
-        let mut command = child_command(&self.binary);
-        command.args(["--socket", &self.socket]).args(args).stdin(Stdio::null());
-        command
-    }
-
-    #[track_caller]
-    fn run(&self, args: &[&str]) -> String {
-        let ended = self.command(args).output().unwrap();
-        let (name, errors) = (&self.agent.name, String::from_utf8_lossy(&ended.stderr));
-        assert!(ended.status.success(), "{name}: {:.100}: {errors}", args.join(" "));
-        String::from_utf8(ended.stdout).unwrap().trim().into()
-    }
-
-    fn spawn(&mut self, args: &[&str]) {
-        self.clients.push(self.command(args).stdout(Stdio::null()).spawn().unwrap());
-    }
-
     /// Takes a lock with the agent's name, and queues for the lock that all want.
     fn claim(&mut self, site: &Site) {
         let name = self.agent.name.clone();
@@ -63,16 +28,6 @@ impl Host {
             let is_queued = shared["waiting"].as_array().into_iter().flatten().any(|claim| claim["member"] == name);
             (own["holder"] == name && (is_queued || shared["holder"] == name)).then_some(())
         });
-    }
-}
-
-impl Drop for Host {
-    fn drop(&mut self) {
-        for client in &mut self.clients {
-            // The client may have ended with its agent.
-            let _ = client.kill();
-            let _ = client.wait();
-        }
     }
 }
 
