@@ -60,6 +60,35 @@ fn a_cut_off_member_shows_within_three_intervals_and_so_does_its_return() {
     assert!(cluster.nodes.values().all(|node| node.monitor().is_converged()));
 }
 
+/// Lets node 1 write just after nodes 1 to `SIDE` are partitioned from the rest.
+fn check_write_in_partition<const SIDE: u64>(size: u64) {
+    let mut cluster = Cluster::joined(size, &Config::lan());
+    write(&mut cluster);
+    cluster.run(8);
+    cluster.cut = |a, b| (a <= SIDE) != (b <= SIDE);
+    write(&mut cluster);
+    cluster.run(60);
+    for at in 1..=size {
+        let holding = if at <= SIDE { SIDE } else { size };
+        let monitor = cluster.nodes[&at].monitor();
+        assert_eq!(monitor.holding(), (holding as usize, size as usize), "at {at}, with {SIDE} on the writer's side");
+    }
+}
+
+#[test]
+fn an_isolated_member_counts_only_itself_as_having_its_write() {
+    check_write_in_partition::<1>(4);
+    check_write_in_partition::<1>(12);
+}
+
+#[test]
+fn members_behind_a_partition_are_not_credited_with_later_writes() {
+    check_write_in_partition::<2>(5);
+    check_write_in_partition::<3>(12);
+    check_write_in_partition::<12>(24);
+    check_write_in_partition::<20>(24);
+}
+
 #[test]
 fn a_member_whose_map_is_stuck_shows_although_it_is_alive() {
     let mut cluster = Cluster::joined(7, &Config::lan());

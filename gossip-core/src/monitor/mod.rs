@@ -18,7 +18,7 @@ use self::reports::{Budget, Reports};
 use crate::event::Event;
 use crate::identity::NodeId;
 use crate::kv::KvState;
-use crate::membership::Status;
+use crate::membership::{Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source};
 use crate::time::Instant;
@@ -27,7 +27,7 @@ use crate::wire::{Writer, tag};
 
 /// Number of probe intervals for which probes carry this node's progress after a change.
 const AWAKE: u32 = 3;
-/// Number of checks before a member was found silent from which on it may lack writes.
+/// Number of checks that may pass between a member's failure and the first sign of it.
 const BLIND: usize = 3;
 /// Maximum number of times at which others were ahead that are remembered.
 const MAX_AHEAD: usize = 16;
@@ -39,6 +39,11 @@ pub(crate) struct MonitorState {
     seen: (u64, u64),
     /// Number of writes seen at the last checks, the oldest first.
     former: [u64; BLIND],
+    /// Number of writes that a member is assumed to have when it is found silent. It advances only after [`BLIND`] checks
+    /// without a sign of failure, because detecting every member behind a partition can take much longer than that.
+    replicated: u64,
+    /// Number of consecutive checks without a sign of failure.
+    healthy_checks: usize,
     checked: Instant,
     /// Until when probes carry this node's progress.
     awake_until: Instant,
@@ -65,6 +70,9 @@ struct Silent {
     seen: u64,
     /// When this node found the first write that the member may lack.
     lacks: Option<Instant>,
+    /// The member is reported once, when this node has seen more writes than this. Doubts about earlier writes stay local:
+    /// this node may be the isolated one, and would spread false reports when the partition heals.
+    report_above: Option<u64>,
 }
 
 impl MonitorState {
@@ -72,6 +80,8 @@ impl MonitorState {
         Self {
             seen: (0, 0),
             former: [0; BLIND],
+            replicated: 0,
+            healthy_checks: 0,
             checked: now,
             awake_until: now,
             ahead: VecDeque::new(),
@@ -167,7 +177,7 @@ impl MonitorState {
 
     /// Checks who lacks writes: once in each probe interval, after reports, and when this node begins to lack some. It
     /// runs when the node is awake anyway.
-    pub(crate) fn check_if_due<P: Peer>(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>) {
+    pub(crate) fn check_if_due<P: Peer>(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>, membership: &Membership<P>) {
         let interval = cx.config.membership.probe_interval;
         let is_behind = !self.has_diverged && self.own_lag(cx.now, interval).is_some();
         let is_due = is_behind || cx.now >= self.checked + interval;
@@ -176,11 +186,19 @@ impl MonitorState {
         }
         self.has_news = false;
         if is_due {
-            self.checked = cx.now;
+            let silent_before = self.silent.len();
             self.count(cx, kv);
             self.check_silent(cx);
             self.former.rotate_left(1);
             self.former[BLIND - 1] = self.seen.1;
+
+            let is_healthy = self.silent.len() <= silent_before && membership.seems_connected(cx, self.checked);
+            self.healthy_checks = if is_healthy { self.healthy_checks.saturating_add(1) } else { 0 };
+            if self.healthy_checks >= BLIND {
+                self.replicated = self.former[0];
+            }
+            self.checked = cx.now;
+
             let lag = self.own_lag(cx.now, interval);
             self.reports.report(cx, lag);
         }
@@ -204,9 +222,13 @@ impl MonitorState {
             self.revision = cx.table.revision();
         }
         for (id, silent) in self.silent.iter_mut().filter(|(_, silent)| silent.not_before <= cx.now) {
-            if silent.lacks.is_none() && silent.seen < self.seen.1 {
-                silent.lacks = self.reports.lacks_since(*id).or(Some(cx.now));
-                let lag = Lag { writes: self.seen.1 - silent.seen, bytes: 0, time: Duration::ZERO };
+            if silent.lacks.is_none() {
+                // The member's observers may have noticed its silence long before this node did.
+                silent.seen = silent.seen.min(self.seen.1.saturating_sub(self.reports.missing_writes(*id)));
+                silent.lacks = (silent.seen < self.seen.1).then(|| self.reports.lacks_since(*id).unwrap_or(cx.now));
+            }
+            if let Some(seen) = silent.report_above.take_if(|seen| *seen < self.seen.1) {
+                let lag = Lag { writes: self.seen.1 - seen, bytes: 0, time: Duration::ZERO };
                 self.reports.update(cx, *id, Some(lag), false);
             }
         }
@@ -232,7 +254,12 @@ impl MonitorState {
 
         let mut note = |id, status| {
             if is_silent(status) {
-                self.silent.entry(id).or_insert(Silent { seen: self.former[0], lacks: None, not_before: cx.now });
+                self.silent.entry(id).or_insert(Silent {
+                    not_before: cx.now,
+                    seen: self.replicated,
+                    lacks: None,
+                    report_above: Some(self.former[0]),
+                });
             }
         };
         match cx.table.changed_since(self.revision) {

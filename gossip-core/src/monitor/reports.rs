@@ -97,6 +97,11 @@ impl Reports {
         }
     }
 
+    /// Number of writes that a member is missing, according to its last report.
+    pub(super) fn missing_writes(&self, member: NodeId) -> u64 {
+        self.of.get(&member).map_or(0, |report| report.lag.writes)
+    }
+
     /// When a member began to lack writes, by its last report.
     pub(super) fn lacks_since(&self, member: NodeId) -> Option<Instant> {
         self.of.get(&member).filter(|report| report.lag.writes > 0).map(|report| report.heard)

@@ -146,6 +146,13 @@ impl<P: Peer> Membership<P> {
         }
     }
 
+    /// Whether this node has heard from a member since the given time, and is not retrying a probe of a live member.
+    #[cfg(feature = "kv")]
+    pub(crate) fn seems_connected(&self, cx: &Cx<'_, P>, since: Instant) -> bool {
+        let mut retried = self.checks.iter().filter(|check| check.pings_sent > 1);
+        self.last_heard_at >= since && !retried.any(|check| cx.table.row(check.index).status.is_live())
+    }
+
     /// Whether this node has heard nobody for so long that it may be cut off itself.
     pub(in crate::membership) fn is_deaf(&self, cx: &Cx<'_, P>) -> bool {
         cx.now.since(self.last_heard_at) > timing::hearing_interval(cx) * 2
