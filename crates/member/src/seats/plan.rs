@@ -179,7 +179,7 @@ impl<'a, P: Peer> Plan<'a, P> {
         if !is_steady || list.iter().any(|id| self.standing(*id) != Standing::Sound) {
             return;
         }
-        let with_age = |id: &NodeId| Some((Placement::of(&self.members.get(*id)?).first_generation?, *id));
+        let with_age = |id: &NodeId| Some((self.disk_created(*id)?, *id));
         let Some((newest, seat)) = list.iter().filter_map(with_age).max() else { return };
 
         let mut candidates = Candidate::all(&self.members, self.tags());
@@ -192,6 +192,15 @@ impl<'a, P: Peer> Plan<'a, P> {
         if moved.len() == list.len() {
             *list = moved;
         }
+    }
+
+    /// The generation that created a seat's data directory, if it is known.
+    ///
+    /// A directory from version 0.1.4 or earlier advertises its last start before the upgrade instead. A log that predates
+    /// the advertised generation reveals this, and such a directory may be older than any other.
+    fn disk_created(&self, seat: NodeId) -> Option<u64> {
+        let advertised = Placement::of(&self.members.get(seat)?).first_generation?;
+        (advertised <= self.committee.seat_generation(seat)?).then_some(advertised)
     }
 
     fn standing(&self, id: NodeId) -> Standing {
