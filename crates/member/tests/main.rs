@@ -10,3 +10,4 @@ mod health;
 mod inbox;
 mod queries;
 mod reachability;
+mod seats;

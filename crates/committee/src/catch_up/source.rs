@@ -36,6 +36,8 @@ pub(crate) struct Source {
     heard_at: Instant,
     /// The members that are ahead of this one, each with the height that it needs next.
     ahead: BTreeMap<NodeId, u64>,
+    /// When a missed decision or a part of the state last arrived.
+    progress_at: Instant,
     wait: Option<Wait>,
     /// Whether a request is due without a wait.
     is_urgent: bool,
@@ -59,6 +61,10 @@ struct Wait {
 impl Source {
     pub(crate) fn is(&self, member: NodeId) -> bool {
         self.member == Some(member)
+    }
+
+    pub(crate) fn progress_at(&self) -> Instant {
+        self.progress_at
     }
 
     /// Makes a request due.
@@ -91,8 +97,18 @@ impl Source {
 }
 
 impl<M: Machine> Committee<M> {
+    /// The highest height that this member knows to be decided. It exceeds that of [`Self::moment`] while the member is
+    /// catching up. It relies on unverified reports of other members.
+    pub fn known_height(&self) -> u64 {
+        let reported = self.source.ahead.values().map(|next| next.saturating_sub(1));
+        reported.chain(self.learner.incoming_height()).fold(self.moment().height, u64::max)
+    }
+
     /// Begins the wait anew, because a decision or a part of this length has come.
     pub(crate) fn note_progress(&mut self, now: Instant, len: usize) {
+        if self.is_missing_something() {
+            self.source.progress_at = now;
+        }
         let is_trusted = self.faults() == Faults::Crashes || self.has_vote() || self.requests.waiting_since().is_none();
         let source = &mut self.source;
         source.changes = 0;
