@@ -16,9 +16,9 @@ impl Tasks {
             && kept.ended_at == built.ended_at
             // A task that has expired leaves this index at once. Only its owner ends it.
             && kept.expiries.is_subset(&built.expiries)
-            && (&kept.bodies, kept.body_bytes) == (&built.bodies, built.body_bytes)
- && kept.keys.values().all(|id| self.get_or_receipt(*id).is_some())
- && kept.saved_inputs.iter().all(|id| kept.get(*id).is_some())
+            && kept.bodies == built.bodies
+            && kept.keys.values().all(|id| self.get_or_receipt(*id).is_some())
+            && kept.saved_inputs.iter().all(|id| kept.get(*id).is_some())
     }
 }
 
