@@ -1,7 +1,7 @@
 //! The order in which a process gets its tasks.
 
 use gossip_sim::world::Application;
-use gossip_tasks::{PoolState, PoolWorker, Task};
+use gossip_tasks::{Outcome, PoolState, PoolWorker, Task};
 
 use crate::cluster::{Cluster, S};
 
@@ -47,20 +47,76 @@ fn priority_holds_across_owners_and_skills() {
     }
 }
 
-#[test]
-fn a_process_runs_the_tasks_of_a_crash_one_at_a_time_and_others_beside_them() {
-    let mut cluster = Cluster::new(1, 3, 0);
-    let pool = connect(&mut cluster, 0, 8);
-    (0..6).for_each(|job| _ = cluster.submit_task(job % 3, 10 * S, task(job / 3, 0)));
-    cluster.run(5 * S);
+fn crash_process(cluster: &mut Cluster, pool: u64) {
     cluster.with(0, |tasks, node, now| tasks.close_pool(node, now, pool)).unwrap();
+    // The alarms of the aborted runs must expire, or they would end the next attempts.
     cluster.run(10 * S);
+}
 
-    connect(&mut cluster, 1, 8);
+/// Crashes a process that runs a task for each of these retry limits, and connects another one at member 1.
+fn after_crash(owners: &[usize], retries: &[u8]) -> Cluster {
+    let mut cluster = Cluster::new(1, 3, 0);
+    let pool = connect(&mut cluster, 0, 32);
+    for (&owner, &retries) in owners.iter().cycle().zip(retries) {
+        cluster.submit_task(owner, 10 * S, Task { retries, ..task(0, 0) });
+    }
+    cluster.run(5 * S);
+    crash_process(&mut cluster, pool);
+    connect(&mut cluster, 1, 32);
     cluster.run(3 * S);
+    cluster
+}
+
+#[test]
+fn tasks_with_attempts_to_spare_are_retried_in_parallel_after_a_crash() {
+    assert_eq!(after_crash(&[0, 1, 2], &[2; 24]).running_at(1).len(), 24);
+}
+
+#[test]
+fn a_last_attempt_waits_for_the_parallel_retries() {
+    for owner in [1, 2] {
+        let mut cluster = after_crash(&[owner], &[1, 2, 1, 2, 5]);
+        assert_eq!(cluster.running_at(1), [1, 3, 4]);
+        assert!(cluster.finish(35 * S));
+        assert!(cluster.jobs.iter().all(|job| matches!(job.ended, Some((_, Outcome::Done)))));
+    }
+}
+
+#[test]
+fn last_attempts_run_one_at_a_time_without_blocking_new_tasks() {
+    let mut cluster = after_crash(&[2], &[1; 24]);
     let fresh = cluster.submit_task(2, S, task(0, 0));
     cluster.run(3 * S);
     assert_eq!(cluster.jobs[fresh].results, 1);
-    assert!(cluster.finish(60 * S));
     assert_eq!(cluster.most_at_once[&1], 2);
+}
+
+#[test]
+fn a_task_that_always_crashes_never_uses_up_the_last_attempt_of_another() {
+    for seed in 0..8 {
+        let mut cluster = Cluster::new(seed, 3, 0);
+        let mut pool = connect(&mut cluster, 0, 8);
+        for _ in 0..6 {
+            let [owner, skill, retries] = [3, 2, 5].map(|bound| cluster.world.below(bound));
+            cluster.submit_task(owner, 8 * S, Task { retries: 1 + retries as u8, ..task(skill, 0) });
+        }
+        let culprit = cluster.world.below(6);
+        cluster.run(2 * S);
+
+        let mut crashes = 0;
+        let deadline = cluster.world.now() + 600 * S;
+        while !cluster.finish(S) {
+            assert!(cluster.world.now() < deadline, "seed {seed}");
+            if cluster.jobs[culprit].starts.len() > crashes {
+                crashes += 1;
+                crash_process(&mut cluster, pool);
+                pool = connect(&mut cluster, 0, 8);
+            }
+        }
+        for (index, job) in cluster.jobs.iter().enumerate() {
+            let expected = if index == culprit { Outcome::Lost } else { Outcome::Done };
+            assert_eq!(job.ended.unwrap().1, expected, "seed {seed}: {job:?}");
+            assert!(index == culprit || job.starts.len() <= 4, "seed {seed}: {job:?}");
+        }
+    }
 }
