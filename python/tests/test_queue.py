@@ -3,7 +3,7 @@
 import tempfile
 from pathlib import Path
 
-from gossip_mesh import Error, TaskFailed
+from gossip_mesh import NotFound, TaskFailed
 
 from .support import Case, eventually, soon
 
@@ -56,9 +56,23 @@ class QueueTest(Case):
             )
 
         await eventually(is_dropped)
-        for result in (mesh.task(task.id).result(), mesh.run("fill", "x", idempotency_key=key)):
-            with self.assertRaisesRegex(Error, "its result is gone"):
-                await soon(result)
+        found = mesh.task(task.id)
+        again = await mesh.submit("fill", "x", idempotency_key=key)
+        self.assertEqual(again.id, task.id)
+        for call in (
+            found.status(),
+            found.result(),
+            found.cancel(),
+            again.result(),
+            mesh.run("fill", "x", idempotency_key=key),
+            anext(mesh.stream("fill", "x", idempotency_key=key)),
+        ):
+            with self.subTest(call=repr(call)), self.assertRaisesRegex(NotFound, "its result is gone"):
+                await soon(call)
+
+        with self.assertRaises(TaskFailed) as failure:
+            await again.result()
+        self.assertEqual(failure.exception.state, "lost")
 
     async def test_a_member_that_closes_for_good_leaves_the_locks_to_the_other(self) -> None:
         folder = self.new_folder()

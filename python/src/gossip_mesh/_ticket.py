@@ -6,6 +6,7 @@ import re
 import time
 from collections.abc import Callable
 
+from ._evicted import for_caller
 from ._values import Json, from_field, to_field
 from .errors import Error, TaskFailed
 
@@ -90,7 +91,7 @@ class Ticket:
 
     def settle(self, outcome: bytes | Error) -> None:
         if self.outcome is None:
-            self.outcome = outcome
+            self.outcome = for_caller(outcome) if isinstance(outcome, Error) else outcome
             self._data = b""
             self.changed.set()
             while self.on_end:

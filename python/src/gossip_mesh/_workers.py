@@ -62,8 +62,7 @@ class Workers(Session):
         return register
 
     def offer(self, *sources: ModuleType | Callable[..., Any]) -> None:
-        """Starts workers for functions declared with `gossip_mesh.worker`. Pass a module to offer all of its workers.
-        """
+        """Starts workers for functions declared with `gossip_mesh.worker`. Pass a module to offer all its workers."""
         self._offer({function: it for source in sources for function, it in declared_in(source)})
 
     def _offer(self, declared: dict[Callable[..., Any], Declaration]) -> None:
