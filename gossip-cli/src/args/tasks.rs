@@ -24,7 +24,8 @@ Guarantees:
     two members keeps fewer replicas, without a warning.
   - It runs at least once. It is restarted only if it fails, if its worker fails, restarts or stops responding, or \
     during a partition. GOSSIP_TASK is the same for every attempt, so a worker can detect duplicates.
-  - One result is kept. With --retries 0 it starts at most once, and ends as `lost` if that attempt is interrupted.
+  - One result is kept. With --retries 0 it starts at most once, and ends as `lost` if that attempt is interrupted. \
+    The exception is a partition during which members are added, replaced or removed.
   - With --once, the committee enforces at-most-once execution even after `force-leave`, and an idempotency key \
     applies cluster-wide among tasks with the same skill and worker requirements.
 
@@ -150,7 +151,8 @@ pub(crate) struct SubmitArgs {
     /// Tasks of a higher priority start first
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) priority: u8,
-    /// Maximum number of retries after a failure
+    /// Maximum number of retries after a failure. Even with 0, some partitions can start a task twice; only --once
+    /// holds in every partition
     #[arg(long, value_name = "N", default_value_t = 2)]
     pub(crate) retries: u8,
     /// Start the task at most once, even during a partition. The committee authorizes the start; see `gossip committee`
