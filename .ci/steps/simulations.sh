@@ -13,13 +13,14 @@ tests_long() {
         --skip={size::a_member_among,mixed_versions::,upgrade::write,month::,turnover_stays_flat::a_job}
 }
 
-# 1 000 members need at most 1 GiB, and the same seed gives the same bytes.
+# 1 000 members need at most 1 GiB (and 30 s, in timed runs), and the same seed gives the same bytes.
 thresholds_scale() {
-    local scenario
+    local scenario first
     build_binary
-    (ulimit -v $((1024 * 1024)) && time "$gossip" sim run scale-1000)
+    (ulimit -v $((1024 * 1024)) && time timeout $((${GOSSIP_TIMED:-0} ? 30 : 3600)) "$gossip" sim run scale-1000)
     for scenario in join-256 crash-256-loss10 broadcast-256-loss10 partition-64 kv-64-loss10-corrupt1; do
-        cmp <("$gossip" sim run "$scenario" --seeds 3 --json) <("$gossip" sim run "$scenario" --seeds 3 --json)
+        first=$("$gossip" sim run "$scenario" --seeds 3 --json)
+        "$gossip" sim run "$scenario" --seeds 3 --json | cmp - <(printf '%s\n' "$first")
         printf '%s, seed 3: the same bytes twice\n' "$scenario"
     done
 }
