@@ -25,7 +25,7 @@ Guarantees:
   - It runs at least once. It is restarted only if it fails, if its worker fails, restarts or stops responding, or \
     during a partition. GOSSIP_TASK is the same for every attempt, so a worker can detect duplicates.
   - One result is kept. With --retries 0 it starts at most once, and ends as `lost` if that attempt is interrupted. \
-    The exception is a partition during which members are added, replaced or removed.
+    The exception is a partition during which members join, return or are removed.
   - With --once, the committee enforces at-most-once execution even after `force-leave`, and an idempotency key \
     applies cluster-wide among tasks with the same skill and worker requirements.
 

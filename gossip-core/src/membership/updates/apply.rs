@@ -189,7 +189,9 @@ impl<P: Peer> Membership<P> {
     fn changed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, record: &Record<P>, change: Option<MemberChange>) {
         let status = cx.table.row(index).status;
         self.address_book.follow(cx, index);
-        self.update_write_off(cx.now, record.member.id, status);
+        if status != Status::Down {
+            self.minority.written_off.remove(record.member.id);
+        }
         if !status.is_live() {
             let tombstone = Tombstone { member: record.member, incarnation: record.incarnation, at: cx.now };
             self.tombstones.push_back((cx.now + cx.config.membership.forget_after, tombstone));

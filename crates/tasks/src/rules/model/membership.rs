@@ -17,11 +17,13 @@ const MEMBERS: usize = 7;
 struct Rules {
     /// An owner that has not witnessed the partition needs the approval of the holders on its side.
     approval: bool,
-    /// A majority must also exist without the members that have returned from a write-off.
+    /// A majority must also exist without the members that have returned from a write-off. This rule is safe, but
+    /// the product omits it: restarting such a member could then not restore a majority after another one has crashed.
     probation: bool,
 }
 
-const RULES: Rules = Rules { approval: true, probation: true };
+/// The rules of the product.
+const RULES: Rules = Rules { approval: true, probation: false };
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Change {
@@ -107,7 +109,7 @@ impl State {
             // Members that are still offline may add to the newcomers later.
             let mut complete = state.clone();
             members(self.sides[side]).for_each(|member| complete.boot(side, member));
-            let has_half = members(informed_holders).any(|it| complete.compare_to_half(side, it, RULES).is_ge());
+            let has_half = members(informed_holders).any(|it| complete.compare_to_half(side, it, rules).is_ge());
             next.push((if has_half && !self.has_started[side] { Change::DecisiveJoin } else { Change::Join }, state));
         }
         for member in members(self.sides[side]) {
@@ -155,8 +157,8 @@ fn starts_twice(rules: Rules, changes: &[Change]) -> bool {
 }
 
 #[test]
-fn joins_restarts_and_write_offs_start_no_task_twice() {
-    assert!(!starts_twice(RULES, &[Change::Join, Change::Restart, Change::Wipe, Change::WriteOff]));
+fn joins_and_restarts_start_no_task_twice() {
+    assert!(!starts_twice(RULES, &[Change::Join, Change::Restart, Change::Wipe]));
 }
 
 #[test]
@@ -168,10 +170,10 @@ fn a_new_member_cannot_rely_on_its_own_count() {
 }
 
 #[test]
-fn write_offs_need_both_probation_and_approval() {
-    for rules in [Rules { probation: false, ..RULES }, Rules { approval: false, ..RULES }] {
-        assert!(starts_twice(rules, &[Change::Restart, Change::WriteOff]));
-    }
+fn a_written_off_member_that_returns_may_start_a_task_again() {
+    let changes = [Change::Restart, Change::WriteOff];
+    assert!(starts_twice(RULES, &changes));
+    assert!(!starts_twice(Rules { probation: true, ..RULES }, &changes));
 }
 
 /// These histories are indistinguishable from the replacement of crashed machines, after which tasks must run.

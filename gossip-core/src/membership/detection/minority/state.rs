@@ -1,6 +1,6 @@
 //! The times that decide whether a verdict is tentative, and whether it is fresh.
 
-use super::write_off::{IdSet, Probation};
+use super::write_off::IdSet;
 use crate::time::Instant;
 
 #[derive(Debug, Default)]
@@ -13,7 +13,6 @@ pub(in crate::membership) struct Minority {
     pub(super) first_number: Option<u32>,
     pub(super) majority_since: Option<Instant>,
     pub(in crate::membership) written_off: IdSet,
-    pub(super) probation: Probation,
     /// The members that this node has first met while it had no majority.
     pub(in crate::membership) newcomers: IdSet,
 }

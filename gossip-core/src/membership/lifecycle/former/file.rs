@@ -33,16 +33,11 @@ impl<P: Peer> Membership<P> {
         sort_by_key(&mut ids, |id| (self.minority.written_off.contains(*id), *id));
 
         list(out, ids.into_iter().take(MAX_SAVED), |out, id| {
-            let is_written_off = self.is_saved_as_written_off(cx, id);
+            let is_written_off = self.minority.written_off.contains(id);
             if let Some(former) = self.former.get(id) {
                 former.put(out, is_written_off);
             } else if let Some(index) = cx.table.find(id) {
-                let mut member = FormerMember::of_row(cx, index);
-                if is_written_off && member.missing_since == 0 {
-                    // With the flag set, a time of 0 would be read as long expired.
-                    member.missing_since = unix_minutes(cx, cx.now);
-                }
-                member.put(out, is_written_off);
+                FormerMember::of_row(cx, index).put(out, is_written_off);
             }
         });
     }
