@@ -3,11 +3,13 @@
 //!
 //! The counter is a global allocator from a crate of its own, which only this test links.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use gossip_benches::known::{Known, Sent};
 use gossip_benches::pair::Pair;
 use gossip_benches::samples;
+use gossip_core::kv::Scope;
 use gossip_core::wire::membership::{Probe, Section as Membership};
 use gossip_core::wire::{ClusterKey, Section, Writer, broadcast, direct, kv, tag};
 
@@ -222,4 +224,24 @@ fn once<'b, W>(
         }
         write(w).map(|()| true)
     }
+}
+
+/// The one copy lets a rejected write leave the key unchanged.
+#[test]
+fn updating_and_broadcasting_a_large_set_copies_it_once() {
+    let mut known = Known::new(SIZE);
+    let mut add = |elements: Range<u32>| {
+        let written = known.node.kv_mut(known.now).update(Scope::Shared, b"set", |content, pen| {
+            elements.for_each(|element| content.set().add(pen, element.to_be_bytes()[..].into()));
+        });
+        written.unwrap();
+        known.pass(Duration::from_millis(100));
+        known.answer();
+    };
+    add(0..1500);
+    let update = allocation_counter::measure(|| add(7..8)).count_total;
+
+    let content = known.node.kv().content(Scope::Shared, b"set");
+    let copy = allocation_counter::measure(|| drop(std::hint::black_box(content.clone()))).count_total;
+    assert!(update < 2 * copy, "an update makes {update} allocations, and a copy {copy}");
 }

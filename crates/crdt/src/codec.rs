@@ -34,6 +34,9 @@ pub enum DecodeError {
 /// Maximum nesting depth of maps.
 pub const MAX_DEPTH: u8 = 8;
 
+/// Length of the encoding of `u64::MAX`.
+const MAX_NUMBER_LEN: usize = 10;
+
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -140,7 +143,17 @@ fn invalid(error: varint::Invalid) -> DecodeError {
 
 impl Codec for u64 {
     fn encode(&self, to: &mut dyn FnMut(&[u8])) {
-        varint::encode(*self).for_each(|byte| to(&[byte]));
+        let mut buffer = [0; MAX_NUMBER_LEN];
+        let bytes = &mut buffer[..self.size()];
+        for (slot, byte) in bytes.iter_mut().zip(varint::encode(*self)) {
+            *slot = byte;
+        }
+        to(bytes);
+    }
+
+    #[inline]
+    fn size(&self) -> usize {
+        (self | 1).ilog2() as usize / 7 + 1
     }
 
     fn decode(from: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -212,7 +225,7 @@ mod tests {
 
     #[test]
     fn numbers_are_read_as_they_were_written() {
-        for number in [0, 1, 127, 128, 300, u64::MAX >> 1, u64::MAX] {
+        for number in (0..64).flat_map(|bit| [1 << bit, u64::MAX >> bit]).chain([0, 300]) {
             assert_eq!(u64::from_bytes(&number.to_bytes()), Ok(number));
             assert_eq!(number.size(), number.to_bytes().len());
             let signed = number as i64;

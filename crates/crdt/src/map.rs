@@ -75,8 +75,9 @@ impl<W: Writer, K: Clone + Codec + Debug + Ord, V: Value<W>> Value<W> for OrMap<
     }
 
     fn delta(&self, known: &Context<W>) -> Self {
-        let deltas = self.values.iter().map(|(key, value)| (key.clone(), value.delta(known)));
-        Self { values: deltas.filter(|(_, value)| !value.is_empty()).collect(), writer: PhantomData }
+        let deltas = self.values.iter().map(|(key, value)| (key, value.delta(known)));
+        let changed = deltas.filter(|(_, value)| !value.is_empty());
+        Self { values: changed.map(|(key, value)| (key.clone(), value)).collect(), writer: PhantomData }
     }
 
     fn dots<'a>(&'a self, show: &mut dyn FnMut(&'a W, u64)) {

@@ -42,7 +42,7 @@ pub(super) fn last_version(holding: Holding<'_>) -> Option<Version> {
 
 /// The type and value of a key. If members wrote different types at the same time, `also` has the others.
 pub(super) fn content(holding: Holding<'_>) -> api::Typed {
-    let Some(entry) = holding.entry() else { return kinds(&holding.content()) };
+    let Some(entry) = holding.entry() else { return holding.with_content(kinds) };
     let mut register = api::Typed::register(entry.value);
     if !holding.is_plain() {
         register.also = holding.content().kinds().filter(|it| !matches!(it, Typed::Register(_))).map(typed).collect();
@@ -52,13 +52,10 @@ pub(super) fn content(holding: Holding<'_>) -> api::Typed {
 
 /// The values that were set at the same time, with their versions.
 pub(super) fn siblings(holding: Holding<'_>) -> Vec<(Version, Blob)> {
-    let content = holding.content();
-    let registers = content.kinds().filter_map(|typed| match typed {
-        Typed::Register(register) => Some(register),
-        _ => None,
-    });
-    let values = registers.flat_map(|register| register.values());
-    values.map(|(dot, _, value)| (Version::from(dot), value.clone())).collect()
+    holding.with_content(|content| {
+        let values = content.siblings().into_iter().flat_map(|register| register.values());
+        values.map(|(dot, _, value)| (Version::from(dot), value.clone())).collect()
+    })
 }
 
 fn kinds(content: &Content) -> api::Typed {

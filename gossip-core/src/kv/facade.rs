@@ -44,7 +44,7 @@ impl<'a> Entry<'a> {
 }
 
 fn shown(key: &Key, held: &Held) -> Content {
-    let content = held.open().content().clone();
+    let content = held.view().content().clone();
     if matches!(key.scope(), Scope::Own(_)) { own::content(content) } else { content }
 }
 
@@ -87,6 +87,15 @@ impl<'a> Holding<'a> {
         shown(self.key, self.held)
     }
 
+    /// Calls `read` with the key's [content](Self::content). This avoids copying a large set or map.
+    pub fn with_content<R>(&self, read: impl FnOnce(&Content) -> R) -> R {
+        match self.held {
+            // Only registers carry signatures, which `content` has to remove.
+            Held::Rich(item) if item.content().siblings().is_none() => read(item.content()),
+            _ => read(&self.content()),
+        }
+    }
+
     /// Returns the last writes of the key, none of which replaces another. Usually there is one.
     pub fn versions(&self) -> Vec<Version> {
         self.held.heads().iter().map(Version::from).collect()
@@ -94,7 +103,7 @@ impl<'a> Holding<'a> {
 
     /// Returns the remaining lifetime, if the key expires.
     pub fn expires_in(&self) -> Option<Duration> {
-        self.held.open().expires.map(|at| at.since(self.now))
+        self.held.view().expires.map(|at| at.since(self.now))
     }
 
     /// Whether this own key has the lifetime [`THIS_RUN`](super::WriteOptions::THIS_RUN).
@@ -184,7 +193,7 @@ impl<'a> Kv<'a> {
 
     /// Returns the values of a key that concurrent writes have set, ascending by version. Usually there is one.
     pub fn siblings(&self, scope: Scope, key: &[u8]) -> Vec<(Version, Vec<u8>)> {
-        let item = self.store.open_unless_hidden(&Key::new(scope, key));
+        let item = self.store.view_unless_hidden(&Key::new(scope, key));
         let register = item.as_ref().and_then(|item| item.content().siblings());
         let values = register.into_iter().flat_map(Register::values);
         let own = matches!(scope, Scope::Own(_));
@@ -218,7 +227,7 @@ impl<'a> Kv<'a> {
 
     /// Returns the concurrent last writes of a key, usually one. A remembered deletion counts as a write.
     pub fn versions(&self, scope: Scope, key: &[u8]) -> Vec<Version> {
-        let item = self.store.open_unless_hidden(&Key::new(scope, key)).unwrap_or_default();
+        let item = self.store.view_unless_hidden(&Key::new(scope, key)).unwrap_or_default();
         item.heads().iter().map(Version::from).collect()
     }
 

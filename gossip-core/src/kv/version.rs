@@ -92,6 +92,10 @@ impl Codec for Identity {
         self.generation.encode(to);
     }
 
+    fn size(&self) -> usize {
+        self.id.as_bytes().len() + self.generation.size()
+    }
+
     fn decode(from: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let id = from.bytes(16)?.try_into().map_err(|_| DecodeError::Truncated)?;
         Ok(Self { id: NodeId::from_bytes(id), generation: u64::decode(from)? })

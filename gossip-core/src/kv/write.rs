@@ -14,8 +14,6 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-#[cfg(feature = "broadcast")]
-use gossip_crdt::Codec as _;
 use gossip_crdt::{Dot, Stamp, Value as _};
 
 use super::data::content::{Blob, Content, MIN_ZERO_COPY_LEN};
@@ -29,7 +27,7 @@ use super::forget::room::Claim;
 #[cfg(feature = "values")]
 use super::forget::witnesses::may_be_running;
 #[cfg(feature = "broadcast")]
-use super::sending::pending::MIN_LARGE_ITEM_SIZE;
+use super::sending::pending::PreviousState;
 use super::version::generation_of;
 use super::{KvError, KvState, Merge, Pen, Scope, Version, own};
 use crate::identity::Identity;
@@ -99,7 +97,7 @@ struct PreparedWrite {
     was_visible: bool,
     /// The item before the write, kept only if it is large. The broadcast can then carry just what the write changed.
     #[cfg(feature = "broadcast")]
-    previous_large_item: Option<Item>,
+    previous_large_item: Option<PreviousState>,
 }
 
 impl<'a, P: Peer> KvMut<'a, P> {
@@ -504,7 +502,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
         let was_visible = item.is_visible() && !was_hidden;
         #[cfg(feature = "broadcast")]
-        let previous_large_item = (item.size() >= MIN_LARGE_ITEM_SIZE).then(|| item.clone());
+        let previous_large_item = PreviousState::new(&item, self.cx.now);
 
         // Choose the timestamp, the writer and the counter of the write.
         let local_identity = self.identity_for_write(key, &item);

@@ -2,6 +2,7 @@
 //!
 //! The store keeps an item as a [`Held`], which is compact in the common case of one plain value.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::ops::Deref;
@@ -39,13 +40,13 @@ pub(crate) const fn ledger_bytes(_: &Item) -> usize {
     0
 }
 
-/// Returns the size of the content, as far as `max_value` limits it. A reset records each total that it removes. Up to
-/// 0.1.4 it also kept that total. Both have room of their own, so that a full counter can be deleted or replaced.
+/// Returns the size to compare with `max_value`. If the content is larger, its bookkeeping is subtracted, so that a full
+/// counter can still be deleted or replaced: a reset records each total that it removes, and up to 0.1.4 also kept it.
 #[cfg_attr(not(feature = "values"), expect(unused_variables, reason = "there are no counters"))]
 pub(crate) fn counted_size(item: &Item, max_value: usize) -> usize {
     let size = item.content().size();
     #[cfg(feature = "values")]
-    if let Some(head) = item.heads().first() {
+    if let Some(head) = item.heads().first().filter(|_| size > max_value) {
         let census = item.content().census(&head.writer, &|_| false);
         return size.saturating_sub(census.ledger_bytes + census.start_bytes + 2 * census.removed_bytes.min(max_value));
     }
@@ -149,6 +150,14 @@ impl Held {
                 item
             }
             Self::Rich(item) => Item::clone(item),
+        }
+    }
+
+    /// Returns the item in its full form for reading, without copying a set or map.
+    pub(crate) fn view(&self) -> Cow<'_, Item> {
+        match self {
+            Self::Rich(item) => Cow::Borrowed(item),
+            _ => Cow::Owned(self.open()),
         }
     }
 

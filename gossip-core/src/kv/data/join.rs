@@ -385,8 +385,9 @@ fn is_too_large(item: &Item, config: &Config) -> bool {
         Some(register) => register.values().any(|(_, _, value)| value.len() > MAX_ITEM_SIZE_FACTOR * max_value),
         None => {
             let max_size = item.dots().len().max(MAX_ITEM_SIZE_FACTOR) * (max_value + MAX_OVERHEAD_PER_WRITE);
-            let ledger_bytes = ledger_bytes(item).min(max_ledger_bytes(config).saturating_mul(MAX_ITEM_SIZE_FACTOR));
-            item.content().size() - ledger_bytes > max_size
+            let max_ledger_bytes = max_ledger_bytes(config).saturating_mul(MAX_ITEM_SIZE_FACTOR);
+            let size = item.content().size();
+            size > max_size && size - ledger_bytes(item).min(max_ledger_bytes) > max_size
         }
     }
 }

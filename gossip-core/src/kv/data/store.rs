@@ -1,6 +1,7 @@
 //! Storage of the key-value store: keys with content, in an index that can be compared with another member's, and the
 //! remains of deleted and expired keys.
 
+use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -118,11 +119,7 @@ impl Store {
     }
 
     fn bytes_held(&self, key: &Key, held: &Held) -> usize {
-        match held {
-            _ if self.content_bytes.is_none() => 0,
-            Held::Rich(item) => memory_of(key, item),
-            _ => memory_of(key, &held.open()),
-        }
+        self.content_bytes.map_or(0, |_| memory_of(key, &held.view()))
     }
 
     pub(crate) fn remains(&self) -> &Remains {
@@ -156,17 +153,22 @@ impl Store {
         self.index.slot(key.as_ref()).is_some() || self.remains.get(key).is_some()
     }
 
-    /// Returns all that is known of a key, or its remains.
-    pub(crate) fn open(&self, key: &Key) -> Option<Item> {
+    /// Returns a key's item, which may be a tombstone or expired.
+    pub(crate) fn view(&self, key: &Key) -> Option<Cow<'_, Item>> {
         match self.get(key) {
-            Some(held) => Some(held.open()),
-            None => self.remains.get(key).map(Remnant::open),
+            Some(held) => Some(held.view()),
+            None => self.remains.get(key).map(Remnant::open).map(Cow::Owned),
         }
     }
 
-    /// Returns the same, but nothing of a hidden key.
-    pub(crate) fn open_unless_hidden(&self, key: &Key) -> Option<Item> {
-        if self.is_hidden(key) { None } else { self.open(key) }
+    /// Like [`Self::view`], but returns `None` for an expired key.
+    pub(crate) fn view_unless_hidden(&self, key: &Key) -> Option<Cow<'_, Item>> {
+        if self.is_hidden(key) { None } else { self.view(key) }
+    }
+
+    /// Like [`Self::view`], but returns a copy that can be changed.
+    pub(crate) fn open(&self, key: &Key) -> Option<Item> {
+        self.view(key).map(Cow::into_owned)
     }
 
     /// Returns the writes that a key or its remains show.
@@ -197,7 +199,7 @@ impl Store {
     }
 
     /// Returns the key that shows this write, and what is known of it.
-    pub(crate) fn find(&self, version: &Version) -> Option<(&Key, Item)> {
+    pub(crate) fn find(&self, version: &Version) -> Option<(&Key, Cow<'_, Item>)> {
         self.show(self.shown.get(&version.dot())?)
     }
 
@@ -211,10 +213,10 @@ impl Store {
         self.shown.writers()
     }
 
-    fn show(&self, place: EntryPlace) -> Option<(&Key, Item)> {
+    fn show(&self, place: EntryPlace) -> Option<(&Key, Cow<'_, Item>)> {
         match place {
-            EntryPlace::Live(slot) => Some((self.index.key(slot)?, self.at(slot)?.open())),
-            EntryPlace::Deleted(number) => self.remains.at(number).map(|remnant| (&remnant.key, remnant.open())),
+            EntryPlace::Live(slot) => Some((self.index.key(slot)?, self.at(slot)?.view())),
+            EntryPlace::Deleted(number) => self.remains.at(number).map(|it| (&it.key, Cow::Owned(it.open()))),
         }
     }
 
@@ -225,7 +227,7 @@ impl Store {
         writer: Identity,
         first: u64,
         last: u64,
-    ) -> impl Iterator<Item = (u64, &Key, Item)> + use<'_> {
+    ) -> impl Iterator<Item = (u64, &Key, Cow<'_, Item>)> + use<'_> {
         let places = self.shown.range(writer, first, last);
         let shown = places.filter_map(|(counter, place)| self.show(place).map(|(key, item)| (counter, key, item)));
         shown.filter(move |(counter, _, item)| !item.shows_any(writer, first, *counter))

@@ -3,6 +3,7 @@
 //! A renewal of a typed key keeps its earlier writes, so their expiry at one member proves nothing. That member only hides
 //! the key. Each write of a plain value replaces the last one, so an expired plain value is gone.
 
+use alloc::borrow::Cow;
 use core::time::Duration;
 
 use crate::kv::data::item::Item;
@@ -39,7 +40,9 @@ impl<P: Peer> KvState<P> {
 
     /// Takes the earlier expiry of another member's state with the same heads.
     pub(in crate::kv) fn adopt_expiry(&mut self, cx: &Cx<'_, P>, key: &Key, other: &Item) {
-        let Some(mut item) = self.store.open_unless_hidden(key).filter(Item::is_visible) else { return };
+        let Some(mut item) = self.store.view_unless_hidden(key).map(Cow::into_owned).filter(Item::is_visible) else {
+            return;
+        };
         if item.heads() == other.heads() && other.is_visible() {
             item.expires = earliest([item.expires, other.expires]).map(|at| at.max(cx.now));
             self.store.put(key, item, None);

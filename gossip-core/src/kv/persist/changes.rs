@@ -141,7 +141,7 @@ impl<P: Peer> KvState<P> {
         let mut annex = Vec::new();
         let count = keys.len() as u32 + Annex::of_changes(self).put(&mut annex);
         out.extend_from_slice(&count.to_be_bytes());
-        keys.iter().for_each(|key| put_item(out, now, key, &self.store.open(key).unwrap_or_default()));
+        keys.iter().for_each(|key| put_item(out, now, key, &self.store.view(key).unwrap_or_default()));
         out.extend_from_slice(&annex);
         self.end_record();
     }

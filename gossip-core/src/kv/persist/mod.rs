@@ -248,10 +248,13 @@ pub(super) fn put_item(out: &mut Vec<u8>, now: Instant, key: &Key, item: &Item) 
     put_blob(out, key.name());
     let left = expires_in(item.expires, now).unwrap_or(u64::MAX);
     out.extend_from_slice(&left.to_be_bytes());
-    let len = item.size();
-    out.reserve(size_of::<u32>() + len);
-    out.extend_from_slice(&(len as u32).to_be_bytes());
+
+    // The length is filled in afterwards, because measuring an item costs as much as encoding it.
+    let length_field = out.len()..out.len() + size_of::<u32>();
+    out.resize(length_field.end, 0);
     item.encode(&mut |bytes| out.extend_from_slice(bytes));
+    let len = (out.len() - length_field.end) as u32;
+    out[length_field].copy_from_slice(&len.to_be_bytes());
 }
 
 fn put_identity(out: &mut Vec<u8>, identity: Identity) {

@@ -322,7 +322,7 @@ impl<P: Peer> KvState<P> {
                 None if packet.len() == empty && passed_over < MAX_RANGES => {
                     passed_over += 1;
                     let entry = self.store.written(writer, first, last).next();
-                    let entry = entry.map(|(counter, key, item)| (counter, key.clone(), item));
+                    let entry = entry.map(|(counter, key, item)| (counter, key.clone(), item.into_owned()));
                     if let Some((counter, key, item)) = &entry {
                         if self.announce_parts(cx, key, item, &Dot::new(writer, *counter), packet).is_ok() {
                             empty = packet.len();

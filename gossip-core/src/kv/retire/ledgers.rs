@@ -95,7 +95,7 @@ impl<P: Peer> KvState<P> {
             let written = self.store.written(writer, 1, u64::MAX).take(MAX_WRITES);
             let new =
                 written.filter(|(_, key, item)| !self.retiring.watched.contains_key(*key) && item.as_plain().is_none());
-            found.extend(new.map(|(_, key, item)| (key.clone(), item)));
+            found.extend(new.map(|(_, key, item)| (key.clone(), item.into_owned())));
             if found.len() >= MAX_WRITES || index >= MAX_SEARCHED {
                 self.retiring.searched = Some(writer);
                 break;

@@ -5,8 +5,8 @@
 
 use alloc::vec::Vec;
 
-use gossip_collections::{BTreeMap, BTreeSet};
-use gossip_crdt::{Change, Codec as _, Dot};
+use gossip_collections::{BTreeMap, BTreeSet, SmallVec};
+use gossip_crdt::{Change, Codec as _, Context, Dot, Value as _};
 
 use crate::identity::Identity;
 use crate::kv::Blob;
@@ -16,7 +16,7 @@ use crate::kv::data::lifetime::is_hidden;
 use crate::time::Instant;
 
 /// Size in bytes from which an item counts as large, so that its changes are tracked.
-pub(in crate::kv) const MIN_LARGE_ITEM_SIZE: usize = 256;
+const MIN_LARGE_ITEM_SIZE: usize = 256;
 /// Maximum number of keys whose changes are tracked. Further keys are broadcast whole.
 const MAX_TRACKED_KEYS: usize = 64;
 
@@ -40,6 +40,34 @@ struct PendingChange {
     removed: BTreeSet<Dot<Identity>>,
 }
 
+/// What [`PendingChanges`] needs to know about a large item from before a write.
+pub(in crate::kv) struct PreviousState {
+    heads: SmallVec<[Dot<Identity>; 2]>,
+    dots: SmallVec<[Dot<Identity>; 2]>,
+    has_ttl: bool,
+    is_expired: bool,
+}
+
+impl PreviousState {
+    /// Returns `None` if the item is too small to be tracked.
+    pub(in crate::kv) fn new(item: &Item, now: Instant) -> Option<Self> {
+        is_at_least(item, MIN_LARGE_ITEM_SIZE).then(|| Self {
+            heads: SmallVec::from_slice(item.heads()),
+            dots: item.dots(),
+            has_ttl: item.expires.is_some(),
+            is_expired: is_hidden(item, now),
+        })
+    }
+}
+
+/// Whether the item's encoding has at least `len` bytes. Every dot is encoded with a node id, so counting the dots
+/// settles this for a large set or map.
+fn is_at_least(item: &Item, len: usize) -> bool {
+    let mut id_bytes = 0;
+    item.content().dots(&mut |writer, _| id_bytes += writer.id.as_bytes().len());
+    id_bytes >= len || item.size() >= len
+}
+
 impl PendingChanges {
     /// Adds `write`, which turned `before` into `after`, to the key's pending change. `sent_through` is the counter of
     /// the writer's last broadcast write.
@@ -47,11 +75,10 @@ impl PendingChanges {
     /// If the write cannot be sent as a change, the tracking of the key ends, and the whole key will be sent.
     pub(in crate::kv) fn record_write(
         &mut self,
-        now: Instant,
         key: &Key,
         write: Dot<Identity>,
         sent_through: u64,
-        before: &Item,
+        before: &PreviousState,
         after: &Item,
     ) {
         let mut change = match self.by_key.remove(key) {
@@ -66,20 +93,19 @@ impl PendingChanges {
         };
 
         let last_tracked_write = Dot::new(write.writer, change.last_counter);
-        change.base.extend(before.heads().iter().copied().filter(|head| *head != last_tracked_write));
+        change.base.extend(before.heads.iter().copied().filter(|head| *head != last_tracked_write));
 
         // An unsent write of this node cannot be a base, because no other member has it.
         let is_unsent = |dot: &Dot<Identity>| dot.writer == write.writer && dot.counter >= change.first_counter;
         // Receivers may have dropped a hidden key. They must see a deletion as such, so that it has no say in the expiry.
-        let needs_whole_key =
-            is_hidden(before, now) || after.is_deletion() || !after.is_visible() && before.expires.is_some();
+        let needs_whole_key = before.is_expired || after.is_deletion() || !after.is_visible() && before.has_ttl;
         if needs_whole_key || self.by_key.len() == MAX_TRACKED_KEYS || change.base.iter().any(is_unsent) {
             return;
         }
 
         change.last_counter = write.counter;
-        let remaining: BTreeSet<_> = after.dots().into_iter().collect();
-        change.removed.extend(before.dots().into_iter().filter(|dot| !remaining.contains(dot)));
+        let remaining: Context<_> = after.dots().into_iter().collect();
+        change.removed.extend(before.dots.iter().copied().filter(|dot| !remaining.contains(dot)));
         self.by_key.insert(key.clone(), change);
     }
 
@@ -88,7 +114,7 @@ impl PendingChanges {
         let PendingChange { writer, first_counter, last_counter, base, removed } = self.by_key.get(key)?;
         let last_write = Dot::new(*writer, *last_counter);
         let bytes = Change::<Identity, Blob>::new(item, last_write, *first_counter, base, removed)?.to_bytes();
-        (bytes.len() < item.size()).then_some(bytes)
+        is_at_least(item, bytes.len() + 1).then_some(bytes)
     }
 
     /// Removes the changes whose writes all have a counter up to `sent_through`.

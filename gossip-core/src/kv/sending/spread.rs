@@ -20,7 +20,7 @@ use core::time::Duration;
 
 use gossip_crdt::{Codec as _, Dot};
 
-use super::pending::PendingChanges;
+use super::pending::{PendingChanges, PreviousState};
 use crate::broadcast::{Broadcast, MessageId, SendOptions};
 use crate::config::{BroadcastMode, Config};
 use crate::identity::Identity;
@@ -307,7 +307,7 @@ impl<P: Peer> KvState<P> {
         cx: &Cx<'_, P>,
         key: &Key,
         previous_counter: u64,
-        before: &Item,
+        before: &PreviousState,
         after: &Item,
     ) {
         if !Self::uses_broadcast(cx) {
@@ -317,7 +317,7 @@ impl<P: Peer> KvState<P> {
 
         let progress = &mut self.broadcast_progress;
         progress.reset_if_new_writer(new_write.writer, previous_counter);
-        progress.pending_changes.record_write(cx.now, key, *new_write, progress.sent_through, before, after);
+        progress.pending_changes.record_write(key, *new_write, progress.sent_through, before, after);
     }
 
     /// Applies the writes in another member's broadcast message. Schedules anti-entropy with that member if the message

@@ -23,14 +23,16 @@ pub(crate) async fn change(state: &State, request: ChangeKey) -> Result<Written,
     let written = state.write(&text, &terms, |node, now| {
         let found = node.kv().key(scope, key);
         let options = terms.check(&text, found)?;
-        let content = found.map(|found| found.content()).unwrap_or_default();
-        if let Some(misfit) = misfit(&content, &change) {
+        if let Some(misfit) = found.and_then(|found| found.with_content(|content| misfit(content, &change))) {
             return Err(of_another_type(&text, &misfit));
         }
+        let removes_nothing = change.only_removes()
+            && found.is_none_or(|found| found.with_content(|content| has_nothing_for(content, &change)));
+
         let mut kv = node.kv_mut(now);
         // Check the key first. If it may not be written, that is the error to report, whatever the key holds.
         kv.check(scope, key, 0).map_err(|error| of_key(&text, error))?;
-        if change.only_removes() && has_nothing_for(&content, &change) {
+        if removes_nothing {
             return Err(nothing_there(&text, &change));
         }
         let stamp = kv.stamp();
