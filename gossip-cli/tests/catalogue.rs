@@ -151,7 +151,8 @@ fn what_one_imports_and_three_edit_at_the_same_time_is_the_same_on_eight() {
         (0..EDITORS.len()).all(own) && keys[keys.len() - CONTESTED..].iter().all(contested)
     });
     let (edits, deletions) = own_keys(&keys, 0);
-    let (edits, deletions) = (edits.len(), deletions.len());
+    let edits = edits.len();
+    let deletions = deletions.len();
     println!(
         "3 x ({edits} edits, {CONTESTED} of the same keys, {deletions} deletions): done after {edited:.2?}, the same on eight after \
          {equal:.2?}, {} bytes sent by all",

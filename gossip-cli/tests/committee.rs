@@ -222,7 +222,8 @@ fn locks_protect_files_while_agents_fail() {
     let calm = AtomicBool::new(false);
     let (done, turns) = mpsc::channel();
     let turn = |client: usize| {
-        let (socket, file) = (site.arg(&format!("{}.sock", names[client % names.len()])), &files[client / 5 % LOCKS]);
+        let socket = site.arg(&format!("{}.sock", names[client % names.len()]));
+        let file = &files[client / 5 % LOCKS];
         let lock = ["lock", file, "--timeout", "60s", "--", "sh", "-c", WRITE, file];
         let ended = gossip(&[&["--socket", &socket], &lock[..]].concat());
         if ended.code == 0 {

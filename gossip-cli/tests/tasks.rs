@@ -174,7 +174,8 @@ fn a_task_starts_once_if_the_committee_permits_it() {
 #[test]
 fn every_task_is_done_although_agents_are_killed() {
     let site = Site::with_failure_detection();
-    let (tasks, count) = (number("GOSSIP_TASKS", sized(20, 40)), number("GOSSIP_AGENTS", 4));
+    let tasks = number("GOSSIP_TASKS", sized(20, 40));
+    let count = number("GOSSIP_AGENTS", 4);
     let pause = Duration::from_millis(number("GOSSIP_KILL_MS", 300));
     let names: Vec<String> = (0..count).map(|number| format!("n{number}")).collect();
     let mut agents = start(&site, &names.iter().map(String::as_str).collect::<Vec<_>>());

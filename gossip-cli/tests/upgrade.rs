@@ -305,7 +305,8 @@ fn a_released_folder_keeps_the_receipts_of_tasks_whose_results_were_dropped() {
             let receipts = tasks.as_array().unwrap().iter().filter(|task| task["result_gone"] == true);
             receipts.cloned().collect::<Value>()
         };
-        let (now, before) = (receipts(&a.ask(&["tasks", "--all"])), receipts(&before));
+        let now = receipts(&a.ask(&["tasks", "--all"]));
+        let before = receipts(&before);
         assert!(before[0].is_object() && has_all(&now, &before), "{now}, before: {before}");
     }
 }

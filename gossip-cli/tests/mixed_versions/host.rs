@@ -19,7 +19,8 @@ impl Host {
         let data = site.arg(&format!("{name}.data"));
         let mut command = child_command(binary);
         command.args(site.agent_args(name, &[&["--data-dir", &data], more].concat())).env_remove("GOSSIP_LOG");
-        let (agent, socket) = (Agent::launch(site, name, command), site.arg(&format!("{name}.sock")));
+        let agent = Agent::launch(site, name, command);
+        let socket = site.arg(&format!("{name}.sock"));
         Self { agent, binary: binary.into(), socket, clients: Vec::new() }
     }
 
@@ -32,7 +33,8 @@ impl Host {
     #[track_caller]
     pub(super) fn run(&self, args: &[&str]) -> String {
         let ended = self.command(args).output().unwrap();
-        let (name, errors) = (&self.agent.name, String::from_utf8_lossy(&ended.stderr));
+        let name = &self.agent.name;
+        let errors = String::from_utf8_lossy(&ended.stderr);
         assert!(ended.status.success(), "{name}: {:.100}: {errors}", args.join(" "));
         String::from_utf8(ended.stdout).unwrap().trim().into()
     }

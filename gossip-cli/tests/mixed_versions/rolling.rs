@@ -101,7 +101,9 @@ impl Promised {
 #[ignore = "needs a binary of the released version: run .ci/mixed"]
 fn a_cluster_is_upgraded_one_agent_at_a_time_and_loses_nothing() {
     let released = std::env::var("GOSSIP_RELEASED").expect("GOSSIP_RELEASED is the binary of the released version");
-    let (site, mut hosts, mut promised) = (Site::with_failure_detection(), Vec::<Host>::new(), Promised::default());
+    let site = Site::with_failure_detection();
+    let mut hosts = Vec::<Host>::new();
+    let mut promised = Promised::default();
     let starts = site.file("starts", "");
     let work = |skill| ["work", "--can", skill, "--slots", "4", "--", "sh", "-c", WORK, &starts];
     for name in NAMES {

@@ -43,7 +43,8 @@ impl Drop for Worker {
 #[test]
 fn every_result_comes_once_and_no_process_is_left_whatever_happens_to_workers() {
     let (tasks, mut random) = (number("GOSSIP_TASKS", 12), fastrand::Rng::with_seed(number("GOSSIP_SEED", 1)));
-    let (site, names) = (Site::with_failure_detection(), ["b", "c", "d"]);
+    let site = Site::with_failure_detection();
+    let names = ["b", "c", "d"];
     let owner = site.start("a", &[]);
     let start = |name| site.start(name, &["--join", owner.addr()]);
     let mut agents = names.map(|name| Some(start(name)));
