@@ -19,13 +19,13 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::wire::broadcast::{Body, Message as WireMessage, ShortId};
 
-/// Time after which this node stops waiting for a missing message, if it does not repair.
+/// How long to wait for a missing message when `broadcast.repair` is disabled.
 const MISSING_MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The unit in which the age of a message is sent.
 pub(super) const AGE_UNIT: Duration = Duration::from_millis(100);
 
-/// Whether a received message cancels an earlier one. The statistics need this for messages that arrive without
-/// content: only an ordinary one has lost its content on the way.
+/// Distinguishes cancellations, which never have content, from messages that were withdrawn in transit. Only the latter
+/// count towards `broadcast_withdrawn`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum MessageKind {
     /// A message that was published with content, or that only fills a skipped sequence number.
@@ -48,8 +48,7 @@ impl<P: Peer> Broadcast<P> {
     /// Stores a new message and forwards it. `age` is in tenths of a second. `arrival` is `None` for a message that
     /// this node publishes.
     ///
-    /// Returns its place in the history. Returns `None` for a duplicate, or if the origin is new and the table of
-    /// origins is full.
+    /// Returns its history index, or `None` if it is a duplicate or if its origin is new and the origin table is full.
     #[inline(never)]
     pub(super) fn accept_message(
         &mut self,
@@ -93,8 +92,8 @@ impl<P: Peer> Broadcast<P> {
                 self.bulk.collect(cx, short_id, pushed_by, self.tree.branches(&self.links));
             }
             if is_settled {
-                // The message is old, so most neighbours have it, unless a partition has just healed. So it is
-                // not pushed: the neighbours get its id, and request it if they lack it.
+                // Most neighbours already have a message this old, unless a partition has just healed. Send only its
+                // id, and let them request it if necessary.
                 self.offer(cx, place, holders);
                 // No neighbour has pushed the message since it was published. Links that were silent for that long may
                 // be dead.
@@ -116,10 +115,9 @@ impl<P: Peer> Broadcast<P> {
         Some(place)
     }
 
-    /// Adds a message to the history. If this node thereby stops waiting for earlier messages of the same origin, it
-    /// reports them to the application as lost.
+    /// Adds a message to the history, and reports a gap if earlier messages from the same origin have timed out.
     ///
-    /// Returns the message's place and short id, or `None` if it is not stored.
+    /// Returns the message's history index and short id, or `None` if it was not stored.
     #[inline]
     fn store_message(
         &mut self,
@@ -140,7 +138,7 @@ impl<P: Peer> Broadcast<P> {
             origin: origin_short_name,
             age,
             late: elapsed >= settled_after && self.was_member_at(cx.now.saturating_sub(elapsed)),
-            // Only the origin can tell sooner that a message is gone. Others may just be cut off from it, too.
+            // Only the origin can confirm a loss sooner, since other members may be partitioned from it too.
             give_up_after: if cx.config.broadcast.repair { keeping.history } else { MISSING_MESSAGE_TIMEOUT },
         };
         let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &keeping, &incoming, message)?;
@@ -196,7 +194,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Stores and forwards a message from the network, and delivers it to the application if it has content. The caller
-    /// has filtered out duplicates. So if the message cannot be stored, the table of origins is full.
+    /// has already filtered out duplicates, so storing can fail only if the origin table is full.
     pub(super) fn receive<O>(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -228,21 +226,20 @@ impl<P: Peer> Broadcast<P> {
 
     /// Delivers a message to the application, if it has content and this node subscribes to its topic.
     ///
-    /// A sender can demand that later messages are delivered after this one. Those stop waiting now, even if this one is
-    /// not delivered.
+    /// Also releases any ordered messages that depend on this one, even if it is not delivered itself.
     pub(super) fn deliver_if_wanted(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, kind: MessageKind) {
         match self.log.history.get(place).cloned() {
             Some(message) if !message.is_in_parts() => return self.deliver(cx, place, message),
             // A large payload is delivered once its parts have been fetched. Later messages do not wait for that.
             Some(message) if self.topics.wants(&message) => self.manifests.push(message),
             Some(_) => (),
-            // The sender left out the content, because it believed that this node does not want the topic.
+            // The sender omitted the content, believing that this node does not subscribe to the topic.
             None if self.log.history.left_out(place).is_some() => (),
             // The message expired, or was replaced or cancelled, before it arrived.
             None => cx.stats.broadcast_withdrawn += u64::from(kind == MessageKind::Ordinary),
         }
         if self.manifests.len() >= cx.budget.rows / 2 {
-            // One frame may bring more manifests than a budget lets wait for its end.
+            // Process the manifests now, because one frame can contain more than the memory budget allows to queue.
             self.follow_manifests(cx);
         }
         if let Some(short) = self.log.history.short(place) {

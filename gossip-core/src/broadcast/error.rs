@@ -1,11 +1,11 @@
-//! Reasons why a broadcast command is refused.
+//! Errors returned by broadcast commands.
 
 use core::fmt;
 use core::time::Duration;
 
 use crate::wire::broadcast::{MAX_AFTER, MAX_MESSAGE_KEY, MAX_TOPIC};
 
-/// Reason why a broadcast command was refused.
+/// An error returned by a method of [`BroadcastsMut`](super::BroadcastsMut).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum BroadcastError {
@@ -24,17 +24,18 @@ pub enum BroadcastError {
     TooManyBefore,
     /// The message to cancel was sent by another member, or by an earlier generation of this node.
     NotOwn,
-    /// The message is no longer kept. A message to cancel may also have expired, or been replaced or cancelled before.
+    /// The message is no longer in the history. Cancelling also returns this error if the message has expired, or has
+    /// already been replaced or cancelled.
     Gone,
     /// The node already subscribes to `broadcast.max_topics` topics. See [`super::BroadcastsMut::subscribe_all`].
     TooManyTopics {
         /// Maximum number of topics.
         max: usize,
     },
-    /// Too much is queued, or too many messages are held for others. Nothing was sent; the call may be repeated.
+    /// Backpressure: too many messages are queued or retained for other members. Nothing was sent, so you can retry.
     Busy {
-        /// Suggested wait: about as long as the queued messages have waited so far, or ten seconds if large payloads
-        /// of this node fill its store. They make room once no member has asked for them for that long.
+        /// Suggested delay before retrying. This is roughly the current queueing delay, or ten seconds if the payload
+        /// store is full of this node's own large payloads, which can be evicted after ten seconds without a request.
         retry_after: Duration,
     },
     /// `broadcast.enabled` is off.

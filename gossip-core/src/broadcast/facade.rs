@@ -1,4 +1,4 @@
-//! The interface of broadcast to the application.
+//! The public broadcast API.
 
 use bytes::Bytes;
 
@@ -48,21 +48,27 @@ impl<'a> Broadcasts<'a> {
         Self { history, receipts, samples, topics, flow, bulk_bytes, mtu: config.transport.datagram_mtu }
     }
 
-    /// Returns how far a message has spread, while `broadcast.history` keeps it. Mostly useful for own messages.
+    /// Returns the delivery status of a message, or `None` once it has left the history (`broadcast.history`). This is
+    /// mainly useful for messages that this node published.
     pub fn delivery(&self, id: MessageId) -> Option<Delivery> {
         let (pushed, acknowledged) = self.history.delivery(self.history.find(id)?)?;
         Some(Delivery { pushed, acknowledged, coverage: self.receipts.coverage(id) })
     }
 
-    /// Returns how many members have the messages of all senders, by a few questions in the last five minutes: each was about
-    /// a message that this node had for some seconds. `None` if there were no messages.
+    /// Estimates how many members are receiving broadcasts, across all senders.
+    ///
+    /// The node occasionally asks a random member whether it has a message that is a few seconds old. The estimate uses
+    /// the responses of the last five minutes, and is `None` if there are none, as in an idle cluster.
     pub fn coverage(&self) -> Option<Coverage> {
         let (samples, now, others) = self.samples;
         samples.coverage(now, others)
     }
 
-    /// Returns when a kept message was sent, in this node's time and to a few tenths of a second. A node that joins
-    /// also receives older messages from the history of other members, which this time distinguishes from new ones.
+    /// Returns when a message in the history was published, on this node's clock and accurate to a few tenths of a
+    /// second.
+    ///
+    /// A joining node also receives older messages from other members' histories. Use this time to distinguish them
+    /// from new messages.
     pub fn sent_at(&self, id: MessageId) -> Option<Instant> {
         self.history.born(self.history.find(id)?)
     }
@@ -72,43 +78,44 @@ impl<'a> Broadcasts<'a> {
         self.topics.names().map(|names| names.iter().map(|name| &**name))
     }
 
-    /// Returns the members that have held up this node's messages for a second or more, and those that have missed some
-    /// in the last five minutes because this node has stopped waiting.
+    /// Returns the slow consumers: members that have blocked this node's messages for at least a second, or that have
+    /// missed messages in the last five minutes because this node stopped waiting for them.
     pub fn laggards(&self) -> impl Iterator<Item = Laggard> + use<'a> {
         let (_, now, _) = self.samples;
         self.flow.laggards(now)
     }
 
-    /// Whether this node refuses messages until other members have confirmed earlier ones.
+    /// Whether the flow control window is full, so that sends fail until other members confirm earlier messages.
     #[doc(hidden)]
     pub fn awaits_members(&self, config: &Config) -> bool {
         self.flow.retry_after(config, false).is_some()
     }
 
-    /// Number of messages that readers on this node have missed because they were stuck, or 0 after five minutes without
-    /// such a loss.
+    /// Returns the number of messages that stalled local readers have missed. The count resets after five minutes
+    /// without a loss.
     pub fn missed_by_readers(&self) -> u64 {
         let (_, now, _) = self.samples;
         self.flow.readers.missed.recent(now)
     }
 
-    /// Number of messages kept for members that missed them.
+    /// Returns the number of messages in the history, from which other members can recover missed messages.
     pub fn history_len(&self) -> usize {
         self.history.len()
     }
 
-    /// Approximate size of the kept messages in bytes, at most `broadcast.history_bytes`.
+    /// Returns the approximate size of the history in bytes, which is limited by `broadcast.history_bytes`.
     pub fn history_bytes(&self) -> usize {
         self.history.bytes()
     }
 
-    /// Size of the payloads that are sent in parts, including parts still to come. `broadcast.bulk_bytes` limits it.
+    /// Returns the total size of the stored large payloads, including parts that have not arrived yet. It is limited by
+    /// `broadcast.bulk_bytes`.
     pub fn bulk_bytes(&self) -> usize {
         self.bulk_bytes
     }
 
-    /// Maximum length of topic and payload together for a message in one piece. Options of the message take some of
-    /// this space. Longer messages are sent in parts.
+    /// Returns the maximum combined length of topic and payload that fits into one datagram. [`SendOptions`] use some
+    /// of this space. Longer messages are split into parts.
     pub fn one_piece(&self) -> usize {
         max_len(self.mtu)
     }
@@ -127,7 +134,8 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         Self { state, cx, running }
     }
 
-    /// Sends a message of [`Class::Normal`] to all other members. Sending the same bytes twice makes two messages.
+    /// Publishes a message to all other members with [`Class::Normal`]. Messages are not deduplicated by content, so
+    /// sending the same bytes twice delivers them twice.
     ///
     /// # Errors
     /// See [`BroadcastError`].
@@ -135,7 +143,7 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         self.send_with(Class::Normal, topic, payload)
     }
 
-    /// Sends a message with [`SendOptions`], or with a [`Class`] alone.
+    /// Publishes a message with the given [`SendOptions`] or [`Class`].
     ///
     /// # Errors
     /// See [`BroadcastError`].
@@ -148,8 +156,10 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         self.publish(&options.into(), topic, Payload::Borrowed(payload))
     }
 
-    /// Like [`Self::send_with`], without copying a payload that is sent in parts: packets are built from `payload` itself.
-    /// The node holds it for as long as it keeps the message, and a slice holds its whole buffer.
+    /// Like [`Self::send_with`], but avoids copying a payload that is larger than a datagram.
+    ///
+    /// The node holds a reference to `payload` for as long as it stores the message. If `payload` is a slice of a
+    /// larger buffer, the entire buffer stays allocated.
     ///
     /// # Errors
     /// See [`BroadcastError`].
@@ -175,8 +185,9 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         self.state.publish(&mut self.cx, options, topic, payload)
     }
 
-    /// Cancels a message that this node sent: members that have not received it yet will not deliver it. The
-    /// cancellation travels as a message of its own, as reliably as any other. Its id is returned.
+    /// Cancels a message that this node published, so that members that have not received it yet will not deliver it.
+    ///
+    /// Returns the id of the cancellation, which is a separate message with the usual delivery guarantees.
     ///
     /// # Errors
     /// See [`BroadcastError`].
@@ -188,20 +199,25 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         self.state.cancel(&mut self.cx, id)
     }
 
-    /// Asks a random sample of members whether they have a kept message, and repeats the question until enough have it
-    /// or the time is over. [`crate::Event::Coverage`] then reports the result. [`Broadcasts::delivery`] shows the
-    /// progress meanwhile. For a payload in parts only the manifest counts.
+    /// Measures how far a message has spread by polling a random sample of members, until enough of them have it or the
+    /// survey times out.
+    ///
+    /// [`crate::Event::Coverage`] reports the result, and [`Broadcasts::delivery`] shows the progress so far. For a
+    /// payload that is sent in parts, the survey checks only that its manifest has arrived.
     ///
     /// # Errors
-    /// [`BroadcastError::Gone`] if the message is no longer kept, [`BroadcastError::Busy`] while too many surveys run.
+    /// [`BroadcastError::Gone`] if the message has left the history, or [`BroadcastError::Busy`] if too many surveys
+    /// are running.
     pub fn survey(&mut self, id: MessageId, survey: Survey) -> Result<(), BroadcastError> {
         self.is_running()?;
         self.state.survey(&mut self.cx, id, survey)
     }
 
-    /// Subscribes to a topic. Until the first call a node receives messages of all topics, afterwards only those of the
-    /// topics that it has subscribed to. It still relays what its neighbours want. From other topics it receives only
-    /// message ids. Messages that were sent before the subscription are not fetched.
+    /// Subscribes to a topic.
+    ///
+    /// By default a node receives all topics. After the first call, it receives only its subscribed topics, and just
+    /// the message ids of the others. It still relays the topics that its neighbours need. Messages published before
+    /// the subscription are not fetched.
     ///
     /// # Errors
     /// [`BroadcastError::TopicLength`], [`BroadcastError::ReservedTopic`], [`BroadcastError::TooManyTopics`].
@@ -225,8 +241,8 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         Ok(())
     }
 
-    /// Ends a subscription made with [`Self::subscribe`]. After the last one has ended the node receives no messages,
-    /// but it can still send.
+    /// Removes a subscription made with [`Self::subscribe`]. After you remove the last one, the node receives no
+    /// messages but can still publish.
     pub fn unsubscribe(&mut self, topic: &[u8]) {
         let Some(mut names) = self.state.topics.names().cloned() else { return };
         if names.remove(topic) {
@@ -234,40 +250,43 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         }
     }
 
-    /// Receives messages of all topics again, which is the default.
+    /// Subscribes to all topics, which restores the default.
     pub fn subscribe_all(&mut self) {
         if self.state.topics.names().is_some() {
             self.state.restrict(&mut self.cx, None);
         }
     }
 
-    /// Leaves out the large payloads of messages that were sent before a time. Call it before the join. A node
-    /// otherwise fetches all those of the last `broadcast.history`. It still does if it knows only one other member,
-    /// once any member departs, and after [`Self::fetch_skipped_payloads`].
+    /// Skips downloading the large payloads of messages published before `time`. Call this before joining.
     ///
-    /// The age of a message is known to a few tenths of a second, so those of the last second before that time still
-    /// come. No message counts as older than [`Instant::ZERO`], so the clock has to start later than that.
+    /// By default, a joining node fetches all payloads published within `broadcast.history`. It fetches them despite
+    /// this call if it knows only one other member, if any member departs, or if you call
+    /// [`Self::fetch_skipped_payloads`].
+    ///
+    /// Message ages are accurate only to a few tenths of a second, so payloads from the last second before `time` are
+    /// still fetched. Publication times saturate at [`Instant::ZERO`], so your clock must start later than that.
     pub fn skip_payloads_before(&mut self, time: Instant) {
         self.state.bulk.skipped = Skipped::sent_before(time);
     }
 
-    /// Ends [`Self::skip_payloads_before`], and fetches the payloads of the skipped messages that are still kept.
+    /// Reverts [`Self::skip_payloads_before`], and fetches the payloads of skipped messages that are still in the
+    /// history.
     pub fn fetch_skipped_payloads(&mut self) {
         self.state.fetch_skipped(&mut self.cx);
     }
 
-    /// The messages that [`Self::skip_payloads_before`] has left out, and that may still be delivered.
+    /// Returns the messages that [`Self::skip_payloads_before`] skipped and that can still be delivered.
     pub fn skipped_payloads(&self) -> impl Iterator<Item = MessageId> {
         self.state.skipped()
     }
 
-    /// Sets the function that finds a zone in the metadata of members without `membership.zone`.
+    /// Sets the function that extracts a zone from the metadata of members that do not set `membership.zone`.
     #[doc(hidden)]
     pub fn set_zone_reader(&mut self, reader: fn(&[u8]) -> Option<alloc::string::String>) {
         self.cx.table.set_zone_reader(reader);
     }
 
-    /// Tells the node how far the readers behind a driver's own queues lag, so that senders wait for them.
+    /// Reports the backlog in the driver's own subscriber queues, so that it applies backpressure to publishers.
     #[doc(hidden)]
     pub fn handle_arrears(&mut self, arrears: Arrears) {
         self.state.flow.readers.note_driver(self.cx.now, arrears);

@@ -1,4 +1,4 @@
-//! Nodes that know each other, linked by hand, for tests of broadcast alone: without packets, and without membership.
+//! A test harness for broadcast in isolation. Tests link nodes explicitly, bypassing packet encoding and membership.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -22,7 +22,7 @@ use crate::wire::overlay::Advert;
 pub(super) struct Lab {
     pub(super) now: Instant,
     pub(super) nodes: Vec<Node<u64>>,
-    /// Adverts on their way, with sender and receiver.
+    /// Adverts in flight, with their sender and receiver.
     pub(super) on_the_way: VecDeque<(usize, usize, Advert)>,
     pub(super) dead: Vec<bool>,
 }
@@ -65,7 +65,7 @@ impl Lab {
         self.nodes[at].broadcast_parts(self.now)
     }
 
-    /// Links two nodes without asking them.
+    /// Links two nodes without a handshake.
     pub(super) fn link(&mut self, a: usize, b: usize, rtt: Duration) {
         for (at, other) in [(a, b), (b, a)] {
             let (broadcast, cx) = self.parts(at);
@@ -141,7 +141,7 @@ impl Lab {
         }
     }
 
-    /// Removes a node: its neighbours give up their links, and the member tables know.
+    /// Kills a node, removing its links and marking it as down in all member tables.
     pub(super) fn kill(&mut self, gone: usize) {
         self.dead[gone] = true;
         for at in 0..self.nodes.len() {

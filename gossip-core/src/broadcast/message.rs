@@ -11,17 +11,17 @@ use crate::identity::{Identity, NodeId};
 use crate::time::Instant;
 use crate::wire::broadcast::{Body, Class, Content, Order, ShortId, TopicHash};
 
-/// Number of a message in order of arrival. It stays valid until the message has left the history.
+/// A message's position in the history, assigned in order of arrival. It stays valid until the message is evicted.
 pub(crate) type MessagePlace = u64;
 
-/// Unique id of a message. It is never used again.
+/// Uniquely identifies a message. Ids are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageId {
     /// The member that sent the message.
     pub origin: NodeId,
     /// The generation of that member when it sent the message.
     pub generation: u64,
-    /// The number of the message within that generation, from 1.
+    /// The sequence number within that generation, starting at 1.
     pub sequence: u64,
 }
 
@@ -41,13 +41,14 @@ impl MessageId {
 pub struct Message {
     /// The unique id.
     pub id: MessageId,
-    /// The urgency.
+    /// The priority class.
     pub class: Class,
-    /// Number of hops from the origin to this node: 1 if the origin sent the message here itself.
+    /// Number of hops from the origin to this node. It is 1 for a message received directly from its origin.
     pub hops: u32,
     /// Whether the payload is a manifest.
     in_parts: bool,
-    /// Distance to the number of the origin's previous ordered message, 0 if there is none. `None`: not ordered.
+    /// How many sequence numbers back the origin's previous ordered message is, or 0 if there is none. `None` for an
+    /// unordered message.
     previous: Option<u64>,
     topic_len: u8,
     key_len: u8,
@@ -55,17 +56,16 @@ pub struct Message {
     body: Storage,
 }
 
-/// The head of a message, and its payload. The head has the topic, the key, and the short ids of the messages to deliver
-/// before this one.
+/// A message's header and payload. The header contains the topic, the key and the short ids of its causal dependencies.
 #[derive(Clone, Debug)]
 enum Storage {
     /// Both in one allocation, for a message that fits a datagram.
     Joined(Arc<[u8]>),
-    /// The payload stays in the buffer of its sender, or in the one in which its parts were assembled.
+    /// The payload stays in the publisher's buffer or the reassembly buffer, which avoids a copy.
     Apart(Arc<(Box<[u8]>, Bytes)>),
 }
 
-// Histories hold many messages.
+// Keep this type small, because the history holds many messages.
 const _: () = assert!(size_of::<Storage>() == size_of::<Arc<[u8]>>());
 
 impl Storage {
@@ -127,7 +127,7 @@ impl Message {
         self.parts().3
     }
 
-    /// The payload as [`Bytes`], which share the memory of this message.
+    /// Returns the payload as [`Bytes`] without copying it.
     pub fn payload_bytes(&self) -> Bytes {
         match &self.body {
             Storage::Joined(both) => Bytes::from_owner(Arc::clone(both)).slice(self.head_len()..),
@@ -139,7 +139,7 @@ impl Message {
         usize::from(self.topic_len) + usize::from(self.key_len) + usize::from(self.after_len)
     }
 
-    /// Splits the body. Each length fits into a byte: a received topic has at most 255 bytes, key and ids have fewer.
+    /// Splits the body into topic, key, dependencies and payload. The first three are each at most 255 bytes long.
     fn parts(&self) -> (&[u8], &[u8], &[u8], &[u8]) {
         let (head, payload) = match &self.body {
             Storage::Joined(both) => both.split_at(self.head_len()),
@@ -155,14 +155,15 @@ impl Message {
         self.in_parts
     }
 
-    /// Returns the message with its payload in place of the manifest.
+    /// Returns a copy of the message with the manifest replaced by the payload.
     pub(crate) fn with_payload(&self, payload: Bytes) -> Self {
         let head = self.body.chunks()[0][..self.head_len()].into();
         let body = Storage::Apart(Arc::new((head, payload)));
         Self { in_parts: false, body, ..self.clone() }
     }
 
-    /// Returns the messages to deliver before this one: the previous ordered one of its origin, and those it names.
+    /// Returns the messages that must be delivered first: the origin's previous ordered message, and any explicit
+    /// dependencies.
     pub(crate) fn order(&self) -> Option<(Option<MessageId>, impl Iterator<Item = ShortId> + use<>)> {
         let previous = self.previous?;
         let after: SmallVec<[ShortId; 1]> = Order { previous, after: self.parts().2 }.after().collect();
@@ -184,19 +185,20 @@ impl Message {
     }
 }
 
-/// The part of a message that the history keeps.
+/// A message as stored in the history, with or without its content.
 #[derive(Clone, Debug)]
 pub(crate) enum Held {
     /// The message, and when it expires.
     Content(Message, Option<Instant>),
-    /// The message expired, was replaced or cancelled, or it cancels the message `back` numbers before it (if not 0).
+    /// The message has expired or been replaced or cancelled. If `back` is not 0, this is instead a cancellation of the
+    /// message `back` sequence numbers earlier.
     Withdrawn { id: MessageId, class: Class, back: u64 },
-    /// No content, because the sender thought that nobody here wants the topic.
+    /// The sender omitted the content, because it knew of no subscriber to the topic in this direction.
     LeftOut { id: MessageId, class: Class, topic: TopicHash },
 }
 
 impl Held {
-    /// Creates the entry for a message that arrives now.
+    /// Creates the entry for a newly received message.
     pub(crate) fn new(now: Instant, id: MessageId, class: Class, body: &Body<'_>) -> Self {
         match body {
             Body::Content(content) => {
@@ -224,7 +226,7 @@ impl Held {
         }
     }
 
-    /// Like [`Self::is_for_application`], but without the messages of the layers, such as queries.
+    /// Like [`Self::is_for_application`], but excludes the messages of higher layers, such as queries.
     pub(crate) fn is_for_subscribers(&self) -> bool {
         let is_of_layer = |message: &Message| message.topic().starts_with(crate::reserved::topic::PREFIX);
         self.is_for_application() && !matches!(self, Self::Content(message, _) if is_of_layer(message))
@@ -241,7 +243,7 @@ impl Held {
         }
     }
 
-    /// Converts the entry for the next hop, with the life that is left. An expired message is sent as withdrawn.
+    /// Converts the entry for the next hop, with its remaining TTL. An expired message is sent as withdrawn.
     pub(crate) fn to_wire(&self, now: Instant) -> Body<'_> {
         match self {
             Self::Content(message, dies) => match dies.map_or(0, |dies| left(now, dies)) {
@@ -259,7 +261,10 @@ fn left(now: Instant, until: Instant) -> u32 {
     u32::try_from(until.since(now).as_millis()).unwrap_or(u32::MAX)
 }
 
-/// Options of a message: a [`Class`] alone, or a chain like `SendOptions::new().class(Class::Urgent).key(b"load")`.
+/// Options for publishing a message.
+///
+/// Chain the builder methods, as in
+/// `SendOptions::new().class(Class::Urgent).key(b"load")`, or convert from a [`Class`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SendOptions<'a> {
     pub(crate) class: Class,
@@ -270,37 +275,41 @@ pub struct SendOptions<'a> {
 }
 
 impl<'a> SendOptions<'a> {
-    /// The defaults: [`Class::Normal`], no expiry, no key, no order.
+    /// Returns the default options: [`Class::Normal`], unordered, with no expiry and no replacement key.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Sets the urgency.
+    /// Sets the priority class.
     pub fn class(self, class: Class) -> Self {
         Self { class, ..self }
     }
 
-    /// Sets the time after which the message is useless and no member delivers it any more. Packets carry the remaining
-    /// time in milliseconds, from 1 to 2^32 - 1. Time on the wire is not subtracted.
+    /// Sets the message's time to live (TTL), after which members no longer deliver it.
+    ///
+    /// The TTL is clamped to between 1 and 2^32 - 1 milliseconds. Network transit time does not count towards it.
     pub fn expires(self, after: Duration) -> Self {
         Self { expires: Some(after), ..self }
     }
 
-    /// Sets the replacement key, 1 to 64 bytes. The message replaces older ones of this node with the same topic and
-    /// key. Members stop relaying those, and do not deliver them if they arrive later.
+    /// Sets a replacement key of 1 to 64 bytes. The message supersedes this node's earlier messages with the same topic
+    /// and key: members stop relaying them, and discard them if they arrive late.
     pub fn key(self, key: &'a [u8]) -> Self {
         Self { key: Some(key), ..self }
     }
 
-    /// Delivers the message after this node's earlier ordered messages, on every member. A member waits for missing
-    /// ones for `broadcast.ordered_wait`. Then it gives them up and reports a gap to its application.
+    /// Requests FIFO ordering: every member delivers the message after this node's earlier ordered messages.
+    ///
+    /// If an earlier message is still missing after `broadcast.ordered_wait`, the member skips it and reports an
+    /// [`Event::Gap`](crate::Event::Gap).
     pub fn ordered(self) -> Self {
         Self { ordered: true, ..self }
     }
 
-    /// Like [`Self::ordered`], and also delivers the message after the given ones of any members, at most 8 (causal
-    /// order). Messages that this node no longer keeps are ignored. If a payload is sent in parts, members wait for its
-    /// manifest only.
+    /// Requests causal ordering: like [`Self::ordered`], but the message is also delivered after the given messages.
+    ///
+    /// You can list up to 8 messages from any members. Those that have left this node's history are ignored. If a
+    /// dependency is sent in parts, members wait only for its manifest.
     pub fn after(self, after: &'a [MessageId]) -> Self {
         Self { ordered: true, after, ..self }
     }
@@ -314,7 +323,7 @@ impl SendOptions<'_> {
         self.expires.map_or(0, |_| 5) + self.key.map_or(0, |key| 1 + key.len()) + order
     }
 
-    /// The expiry in milliseconds, as sent. 0: none.
+    /// The TTL in milliseconds as encoded on the wire, where 0 means no expiry.
     pub(crate) fn expires_ms(&self) -> u32 {
         self.expires.map_or(0, |life| u32::try_from(life.as_millis()).unwrap_or(u32::MAX).max(1))
     }

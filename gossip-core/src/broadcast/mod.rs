@@ -1,28 +1,42 @@
-//! Broadcast sends messages to all members. Each member has links to a few others, its *neighbours*. Some of the links
-//! form one spanning tree. Messages are *pushed* along that tree, and each hop is acked. The other links only announce
-//! message ids, and a member that lacks an announced message requests it with a *graft* (Plumtree, Leitão et al., SRDS
-//! 2007). Pings carry a *fingerprint*, a hash of the stored messages. From it a member notices what it has missed, and
-//! *pulls* that (Demers et al., PODC 1987). `broadcast.mode` can choose a textbook algorithm in `modes` instead.
+//! Publish/subscribe messaging to all members of the cluster.
+//!
+//! Publish and subscribe through [`BroadcastsMut`], and receive messages as
+//! [`Event::Broadcast`](crate::Event::Broadcast). [`SendOptions`] sets a message's priority, expiry and ordering, and
+//! [`Broadcasts`] reports how far it has spread.
+//!
+//! # How it works
+//!
+//! Each member maintains links to a few others, its *neighbours*. A subset of these links forms a spanning tree, along
+//! which messages are *pushed* with per-hop acks. The remaining links only announce message ids, and a member that has
+//! missed an announced message requests it with a *graft* (Plumtree, Leitão et al., SRDS 2007).
+//!
+//! Anti-entropy repairs any remaining loss (Demers et al., PODC 1987). Pings carry a *fingerprint*, a hash of the
+//! sender's recent messages, and a member whose fingerprint differs *pulls* the messages that it is missing.
+//! `broadcast.mode` can replace the tree with a classic gossip algorithm.
+//!
+//! # Implementation notes
 //!
 //! - The *origin* of a message is the member that published it.
-//! - A *place* is a message's position in the history of recent messages.
-//! - A *slot* numbers the link to a neighbour.
-//! - A *short id* is the 4-byte form of a message's id.
+//! - The *history* caches recent messages for repair. A message's *index* is its position there.
+//! - A *slot* identifies the link to a neighbour.
+//! - A *short id* is a 4-byte hash of a message's id, and a *short name* is one of a member's identity.
 //! - A message's *flight* records which neighbours have it, and whose acks are pending.
 //! - A message is *settled* once it is old enough to have reached all members.
+//! - A message is *withdrawn* once it has expired or been replaced or cancelled. Only its id remains.
 //!
-//! | module | job |
+//! | Module | Responsibility |
 //! |---|---|
 //! | `send`, `accept` | publish a message; store, forward and deliver one |
 //! | `overlay` | maintains the neighbours |
 //! | `tree` | chooses the links of the tree |
-//! | `push` | sends along links, and retransmits |
-//! | `pull` | repairs what was missed |
-//! | `flow` | slows a sender down to the pace of the slowest member |
-//! | `log` | records what was received, and holds the *history* of recent messages |
-//! | `topics` | brings content only to the members that subscribe to it |
-//! | `bulk` | carries large payloads in parts, after a *manifest* that describes them |
-//! | `receipts` | finds out who has a message |
+//! | `push` | sends and retransmits messages over links |
+//! | `pull` | recovers missed messages |
+//! | `flow` | applies backpressure from the slowest member |
+//! | `log` | tracks received sequence numbers and holds the history |
+//! | `topics` | routes content only towards subscribers |
+//! | `bulk` | transfers large payloads in parts, after a *manifest* that describes them |
+//! | `receipts` | measures which members have a message |
+//! | `modes` | implements the classic gossip algorithms |
 
 mod accept;
 mod bulk;
@@ -93,10 +107,10 @@ use crate::wire::pages::Cursor;
 use crate::wire::streamed::Status;
 use crate::wire::{Item as _, Writer, tag};
 
-/// Maximum number of datagrams that wait to be written, in each queue.
+/// Maximum number of datagrams in each intent queue.
 const MAX_INTENTS: usize = 8192;
 
-/// An intent to send a section. Its bytes are written when the packet is polled.
+/// A packet section that is queued for sending. It is encoded when the driver polls for a packet.
 #[derive(Clone, Debug)]
 pub(crate) enum Intent {
     Link(LinkSection),
@@ -104,50 +118,50 @@ pub(crate) enum Intent {
     /// The messages and short ids that are queued for a neighbour.
     Outbox(LinkSlot),
     Messages(SmallVec<[MessagePlace; 4]>),
-    /// Messages without their content, because the receiver does not want their topics.
+    /// Messages without their content, because the receiver does not subscribe to their topics.
     Names(SmallVec<[MessagePlace; 4]>),
     Pull(SmallVec<[Wanted; 1]>),
     /// Requests the content of messages that arrived without it. Unlike `Pull`, it carries no topic filter.
     Fetch(SmallVec<[Wanted; 1]>),
-    /// Asks whether a member has these messages. `Receipt` answers with one bit for each of `count` messages.
+    /// Asks whether a member has these messages. The response is a `Receipt` with one bit per message.
     Question(u16, SmallVec<[ShortId; 1]>),
     Receipt {
         token: u16,
         count: u8,
         has: u64,
     },
-    /// Asks whether a member still needs these payloads. `PayloadAnswer` names those that it does not.
+    /// Asks whether a member still needs these payloads. `PayloadAnswer` lists the ones that it no longer needs.
     PayloadQuestion(SmallVec<[ShortId; 1]>),
     PayloadAnswer(SmallVec<[ShortId; 1]>),
     /// The short ids of recent messages.
     Recent,
-    /// Asks for a page of the receiver's digest, and has the same page of this node's. `Page` is the answer.
+    /// Sends a page of this node's digest and requests the receiver's corresponding `Page`.
     Compare(Cursor),
     Page(Cursor),
-    /// The next page of the digest, for a member that has sent no cursor.
+    /// The next page of the digest, for a member that did not send a cursor.
     Digest {
         wants_answer: bool,
     },
-    /// The same for the generations of origins that have restarted since.
+    /// The digest of messages that origins published before they restarted.
     FormerDigest,
-    /// Requests the heads that differ, and the response.
+    /// Requests the heads (first and last sequence numbers of each origin) that differ. `Heads` is the response.
     HeadRequest,
     Heads(exchange::Response),
-    /// The fingerprint of the kept messages.
+    /// The fingerprint of the history.
     Fingerprint,
-    /// The ids of duplicates that the receiver has sent. In rumour mongering they make it stop spreading those.
+    /// The ids of duplicates that the receiver sent. In rumour mongering, this feedback makes it stop spreading them.
     Feedback(SmallVec<[ShortId; 4]>),
-    /// A call of the median-counter algorithm. `Rumours` has the messages and counters that both ends send.
+    /// Starts an exchange of the median-counter algorithm, in which both sides then send `Rumours`.
     Call,
     Rumours {
-        /// The position in the history of the first message to write. Earlier ones went in other packets.
+        /// The history index of the first message to write. Earlier messages were sent in previous packets.
         from: MessagePlace,
     },
-    /// The messages of this node that a member has requested in its report, and then the next question to it.
+    /// Sends the messages that a member requested in its progress report, followed by the next progress query.
     FlowQuestion(NodeId),
-    /// The answer to such a question.
+    /// The response to a progress query.
     FlowReport(alloc::boxed::Box<(Identity, crate::wire::flow::Question)>),
-    /// Parts of large payloads, and questions about them.
+    /// Parts of large payloads, and the related control messages.
     Bulk(bulk::Intent),
 }
 
@@ -163,7 +177,7 @@ impl Urgency for Intent {
 /// The id of the last message that this node has published.
 #[derive(Clone, Copy, Debug, Default)]
 struct LastSent {
-    /// The run of this node that published it.
+    /// This node's generation at the time.
     generation: u64,
     sequence: u64,
 }
@@ -176,7 +190,7 @@ pub(crate) struct Broadcast<P> {
     link_intents: Intents<P, Intent>,
     log: Log,
     flow: Flow,
-    /// Highest number of messages of one class that ever waited for one neighbour.
+    /// Peak number of messages of one class queued for one neighbour.
     outbox_peak: usize,
     links: Links<P>,
     overlay: Overlay,
@@ -192,24 +206,24 @@ pub(crate) struct Broadcast<P> {
     order: Order,
     topics: Topics,
     fetches: Fetches,
-    /// When this node first had another live member.
+    /// When this node first saw another live member.
     joined: Option<Instant>,
     /// The last ordered message that this node sent.
     last_ordered: Option<MessageId>,
     last_sent: LastSent,
     walk: Walk<P>,
-    /// When a pull last found no queued answer.
+    /// The last time that a pull request arrived while no responses were queued.
     answers_queued_since: Instant,
-    /// Rate limit for requests of missed messages.
+    /// Limits the rate at which missed messages are requested.
     pull_rate_limit: Pacing,
-    /// When a member that wrongly took this node for its neighbour was last told so, and which member that was.
+    /// The last non-neighbour that was notified that it has no link to this node, and when.
     last_rejected: Option<(Instant, MemberIndex)>,
     bulk: Bulk<P>,
     /// Received messages for the key-value store, which travel under a reserved topic.
     internal: Vec<Message>,
-    /// Received descriptions of large payloads, whose parts have yet to be fetched.
+    /// Received manifests whose payloads have yet to be fetched.
     manifests: Vec<Message>,
-    /// Descriptions of large payloads that were just pushed to a neighbour, which is to get the parts next.
+    /// Manifests that were just pushed to a neighbour, and whose parts must follow.
     pushed_manifests: Vec<(ShortId, (MemberIndex, Path))>,
 }
 
@@ -261,12 +275,12 @@ impl<P: Peer> Broadcast<P> {
         Broadcasts::new(&self.log.history, &self.receipts, samples, &self.topics, &self.flow, self.bulk.bytes(), config)
     }
 
-    /// Returns a message if its content is still kept.
+    /// Returns a message if its content is still in the history.
     fn find(&self, id: MessageId) -> Option<&Message> {
         self.log.history.get(self.log.history.find(id)?)
     }
 
-    /// Takes the messages for the key-value store that have arrived.
+    /// Drains the received messages for the key-value store.
     #[cfg(feature = "kv")]
     pub(crate) fn take_internal(&mut self) -> Vec<Message> {
         core::mem::take(&mut self.internal)
@@ -277,7 +291,7 @@ impl<P: Peer> Broadcast<P> {
         !self.internal.is_empty()
     }
 
-    /// Whether a message of this member for the key-value store is arriving in parts.
+    /// Whether a large message for the key-value store is currently being received from this origin.
     #[cfg(feature = "kv")]
     pub(crate) fn is_arriving_in_parts(&self, cx: &Cx<'_, P>, origin: NodeId, topic: &[u8]) -> bool {
         self.bulk.is_arriving(cx, origin, topic)
@@ -302,7 +316,7 @@ impl<P: Peer> Broadcast<P> {
         }
         self.flush_delayed_acks(cx);
         self.handle_ack_timeouts(cx);
-        // This follows the ack timeouts, so that a link which they have dropped is replaced at once.
+        // Run this after the ack timeouts, so that any link they dropped is replaced immediately.
         self.look_after_links(cx);
         self.announce(cx);
         self.graft(cx);
@@ -403,7 +417,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
     }
 
     fn write(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, intent: Intent, packet: &mut Writer<'_>) {
-        // A section that does not fit into the packet is lost, like a lost packet.
+        // A section that does not fit is dropped, which the protocols handle like packet loss.
         match intent {
             Intent::Link(link) => _ = packet.section(tag::LINK, |w| link.write(w)),
             Intent::Advert(advert) => {
@@ -426,7 +440,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
                 _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::answer(token, count.into(), has, w));
             }
             Intent::PayloadQuestion(ids) => {
-                // Both forms of the question are sent: versions up to 0.1.2 answer the second only for neighbours.
+                // Send both forms of the query, because versions up to 0.1.2 answer the second only for neighbours.
                 _ = packet.section(tag::BODY_WANT, |w| ids.iter().take(MAX_WANTED).try_for_each(|id| id.write(w)));
                 Status::Question.write(&ids, packet);
             }

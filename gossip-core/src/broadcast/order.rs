@@ -1,5 +1,5 @@
-//! Ordered messages wait for a while until earlier ones were delivered: those of the same sender, and those that the
-//! sender names (causal order, Birman, Schiper and Stephenson, TOCS 1991, with explicit dependencies).
+//! FIFO and causal delivery. An ordered message is buffered, for a limited time, until its sender's earlier messages
+//! and its explicit dependencies have been delivered (Birman, Schiper and Stephenson, TOCS 1991).
 
 use alloc::vec::Vec;
 
@@ -15,10 +15,10 @@ use crate::stats::Fill;
 use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 
-/// Approximate size of a waiting message besides its own bytes.
+/// Approximate memory overhead of a buffered message, in bytes.
 const OVERHEAD: usize = 192;
 
-/// Maximum number of missing messages that are awaited because of one whose content was left out.
+/// Maximum number of missing messages to wait for when a predecessor's content was omitted.
 const MAX_HIDDEN: usize = 16;
 
 #[derive(Debug)]
@@ -30,11 +30,11 @@ struct Waiting {
     due: Instant,
 }
 
-/// Messages that wait for others.
+/// Buffers ordered messages until their dependencies have been delivered.
 #[derive(Debug, Default)]
 pub(crate) struct Order {
     waiting: BTreeMap<MessageId, Waiting>,
-    /// Pairs of an awaited message and one that waits for it.
+    /// Pairs of a missing dependency and a message that is waiting for it.
     on: BTreeSet<(ShortId, MessageId)>,
     due: BTreeSet<(Instant, MessageId)>,
     bytes: usize,
@@ -52,7 +52,7 @@ impl Order {
 
     fn hold(&mut self, waiting: Waiting) {
         let id = waiting.message.id;
-        // The message may have left the history and come again.
+        // The message may have been evicted from the history and then received again.
         _ = self.release(id);
         self.bytes += waiting.message.len() + OVERHEAD;
         self.on.extend(waiting.missing.iter().map(|short| (*short, id)));
@@ -68,7 +68,7 @@ impl Order {
         Some(waiting)
     }
 
-    /// Notes that a message is no longer awaited. Returns those that waited for it alone.
+    /// Resolves a dependency, and returns the messages that it unblocks.
     fn settle(&mut self, short: ShortId) -> SmallVec<[MessageId; 1]> {
         let least = MessageId { origin: crate::identity::NodeId::from_bytes([0; 16]), generation: 0, sequence: 0 };
         let mut free = SmallVec::new();
@@ -83,12 +83,12 @@ impl Order {
         free
     }
 
-    /// Returns the first waiting message of an origin, up to this one. It may be of a former generation.
+    /// Returns the origin's first buffered message up to and including `id`, possibly from an earlier generation.
     fn first_up_to(&self, id: MessageId) -> Option<MessageId> {
         self.waiting.range(least_of_origin(id)..=id).next().map(|(first, _)| *first)
     }
 
-    /// Returns the last waiting message of an origin before this one. It may be of a former generation.
+    /// Returns the origin's last buffered message before `id`, possibly from an earlier generation.
     fn last_before(&self, id: MessageId) -> Option<ShortId> {
         self.waiting.range(least_of_origin(id)..id).next_back().map(|(_, waiting)| waiting.short)
     }
@@ -99,11 +99,11 @@ fn least_of_origin(id: MessageId) -> MessageId {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Whether a message would have to wait, and there is no room for that. If its origin keeps it for this node, it is
-    /// better fetched again later than delivered without those before it.
+    /// Whether to drop an out-of-order message because the buffer is full. If its origin retains it for this node,
+    /// fetching it again later is better than delivering it without its predecessors.
     pub(super) fn is_too_early(&self, cx: &Cx<'_, P>, held: &Held) -> bool {
         let Held::Content(message, _) = held else { return false };
-        // A quarter of the room is left to the origins that keep nothing.
+        // Reserve a quarter of the buffer for origins that do not retain their messages.
         if self.order.bytes + message.len() + OVERHEAD <= cx.config.broadcast.ordered_bytes / 4 * 3 {
             return false;
         }
@@ -112,7 +112,7 @@ impl<P: Peer> Broadcast<P> {
             .is_some_and(|id| self.log.kept_by_origin_at(id).is_some() && (!self.log.knows(id) || self.is_awaited(id)))
     }
 
-    /// Delivers a message that has arrived, unless it comes after others that were not delivered.
+    /// Delivers a received message, or buffers it if any of its dependencies is undelivered.
     pub(super) fn deliver(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, message: Message) {
         let Some(short) = self.log.history.short(place) else { return };
         let Some((previous, after)) = message.order() else {
@@ -149,10 +149,11 @@ impl<P: Peer> Broadcast<P> {
         self.order.peak = self.order.peak.max(self.order.bytes);
     }
 
-    /// Returns the messages that must come first, although this one does not name them.
+    /// Returns the messages that must be delivered first even though this one does not list them.
     ///
-    /// Each message names only the one before it. That chain ends at a restart, and at a message without content. So a
-    /// message never overtakes a waiting one of its origin. Behind content that was left out, it also awaits missing ones.
+    /// Each message refers only to its immediate predecessor, and that chain breaks at a restart or at a message
+    /// without content. A message therefore never overtakes a buffered one from the same origin. If its predecessor's
+    /// content was omitted, it also waits for earlier missing messages.
     fn unnamed_predecessors(&self, cx: &Cx<'_, P>, message: &Message) -> SmallVec<[ShortId; 1]> {
         let mut earlier: SmallVec<[ShortId; 1]> = SmallVec::new();
         earlier.extend(self.order.last_before(message.id));
@@ -213,7 +214,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Delivers a message and earlier ones of its origin, without those that they wait for.
+    /// Delivers a message and its origin's earlier buffered messages, skipping their missing dependencies.
     fn give_up_waiting(&mut self, cx: &mut Cx<'_, P>, id: MessageId) {
         while let Some(first) = self.order.first_up_to(id) {
             let Some(Waiting { message, short, .. }) = self.order.release(first) else { return };
@@ -226,7 +227,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Reports a message if its topic is wanted. Unwanted messages count for the order too.
+    /// Delivers a message if this node subscribes to its topic. Messages on other topics still take part in ordering.
     fn tell(&mut self, cx: &mut Cx<'_, P>, message: Message) {
         if self.topics.wants(&message) {
             self.report(cx, message);
@@ -239,7 +240,8 @@ impl<P: Peer> Broadcast<P> {
         if message.topic().first() != Some(&0) {
             cx.events.push(Event::Broadcast(message));
         } else if cfg!(feature = "kv") {
-            // One frame may bring many messages. Anti-entropy repairs the writes of those that exceed a budget.
+            // One frame can contain many messages. Drop those over the memory budget; anti-entropy recovers their
+            // writes.
             let waiting = || self.internal.iter().map(|waiting| waiting.len() + OVERHEAD).sum::<usize>();
             if cx.budget.is_set() && waiting() > cx.budget.value {
                 cx.stats.kv_postponed += 1;
@@ -249,7 +251,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Gives up waits that took too long.
+    /// Handles buffered messages whose wait has timed out.
     pub(super) fn tend_order(&mut self, cx: &mut Cx<'_, P>) {
         while let Some((_, id)) = self.order.due.first().copied().filter(|(due, _)| *due <= cx.now) {
             if !self.is_being_repaired(cx, id) {
@@ -260,7 +262,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Whether a message waits for an earlier one that its origin keeps for this node, and the origin is still at work on that.
+    /// Whether a message is waiting for a predecessor that the origin retains and is still trying to deliver.
     fn is_being_repaired(&self, cx: &Cx<'_, P>, id: MessageId) -> bool {
         let first = self.order.first_up_to(id).and_then(|first| self.order.waiting.get(&first));
         let missing = first.and_then(|first| first.message.order()?.0).filter(|previous| !self.log.knows(*previous));

@@ -64,7 +64,7 @@ impl<P: Peer> Broadcast<P> {
 
         let fits_datagram = topic.len() + payload.len() <= max_bytes;
         if !fits_datagram && options.ordered {
-            // Ordered messages cannot go in parts: a receiver may complete a later payload before an earlier one.
+            // Ordered messages cannot be split, because a receiver might reassemble them out of order.
             return Err(BroadcastError::TooLarge { max: max_bytes });
         }
         let id = if fits_datagram {
@@ -159,8 +159,8 @@ impl<P: Peer> Broadcast<P> {
         Some(short.0.to_be_bytes())
     }
 
-    /// Records `id` as this node's latest ordered message. Returns how many sequence numbers back the previous ordered
-    /// message is. Returns 0 if there is none from this run of the node, or if it is no longer kept.
+    /// Records `id` as this node's latest ordered message. Returns the distance to the previous one in sequence
+    /// numbers, or 0 if this generation has none or it is no longer stored.
     fn chain_ordered(&mut self, id: MessageId) -> u64 {
         let previous = self.last_ordered.replace(id).filter(|previous| previous.origin() == id.origin());
         let previous =
@@ -173,14 +173,14 @@ impl<P: Peer> Broadcast<P> {
         if self.last_sent.generation == cx.me.generation { self.last_sent.sequence + 1 } else { 1 }
     }
 
-    /// Uses up the next sequence number, and returns the message id with that number.
+    /// Allocates the next message id.
     fn next_id(&mut self, cx: &Cx<'_, P>) -> MessageId {
         let sequence = self.next_sequence(cx);
         self.last_sent = LastSent { generation: cx.me.generation, sequence };
         MessageId::new(*cx.me, sequence)
     }
 
-    /// Applies back-pressure: fails with `Busy` while too much waits to be sent, or to be confirmed.
+    /// Fails with `Busy` if too much data is unsent or unconfirmed.
     fn check_backpressure(&self, cx: &mut Cx<'_, P>, class: Class, is_internal: bool) -> Result<(), BroadcastError> {
         let may_use_reserve = is_internal || class == Class::Urgent;
         match self.is_busy(cx, class).or_else(|| self.flow.retry_after(cx.config, may_use_reserve)) {
@@ -190,7 +190,7 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Counts a message that is refused because a queue or the payload store is full, and returns the `Busy` error.
+/// Counts a message that was rejected because a queue or the payload store is full, and returns the `Busy` error.
 fn busy_error<P>(cx: &mut Cx<'_, P>, retry_after: Duration) -> BroadcastError {
     cx.stats.broadcast_busy += 1;
     BroadcastError::Busy { retry_after }

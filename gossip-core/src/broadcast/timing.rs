@@ -1,4 +1,5 @@
-//! The times that broadcast waits for messages to spread. They scale with the typical round trip, within fixed limits.
+//! Timeouts derived from the time that a broadcast takes to propagate. They scale with the typical round-trip time
+//! (RTT), within fixed bounds.
 
 use core::time::Duration;
 
@@ -8,21 +9,21 @@ use crate::protocol::Cx;
 
 /// Approximate number of typical round trips after which a message has reached all members.
 const ROUND_TRIPS_TO_REACH_ALL: u32 = 7;
-/// Minimum of [`reach`]. A shorter timer sends more packets, and saves no time that a user notices.
+/// Lower bound of [`reach`]. A shorter timer would send more packets without noticeably reducing latency.
 const MIN_REACH: Duration = Duration::from_millis(100);
-/// Maximum of [`reach`], however long the paths are.
+/// Upper bound of [`reach`], regardless of the RTT.
 pub(crate) const MAX_REACH: Duration = Duration::from_secs(10);
 
 /// Minimum time for which a message counts as recent. Most clusters send few enough in that time to list their ids.
 const MIN_RECENT: Duration = Duration::from_secs(4);
 
-/// Returns how long a message may be in transit. A member that still lacks it then has missed it.
+/// Returns how long a message may take to reach all members. After that, a member without it has missed it.
 pub(crate) fn reach<P: Peer>(table: &Table<P>) -> Duration {
     (table.typical_round_trip() * ROUND_TRIPS_TO_REACH_ALL).clamp(MIN_REACH, MAX_REACH)
 }
 
-/// Returns the age from which members compare whether they have a message: `broadcast.announce_after`, doubled until
-/// messages have spread by then. Doubling gives most members the same age, though their measured round trips differ.
+/// Returns the age at which anti-entropy starts to cover a message. This is `broadcast.announce_after`, doubled until
+/// it allows for propagation. Doubling makes most members choose the same value even though their RTTs differ.
 pub(crate) fn settled_after<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let needed = reach(cx.table) / 2;
     let mut after = cx.config.broadcast.announce_after;
@@ -32,28 +33,29 @@ pub(crate) fn settled_after<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     after
 }
 
-/// Returns by how much members may differ in the age of a message, since they receive it at different times.
+/// Returns how much members may disagree about a message's age, since they receive it at different times.
 pub(crate) fn skew(settled_after: Duration) -> Duration {
     settled_after * 3 / 8
 }
 
-/// Returns how long messages are kept: `broadcast.history`, or longer to leave time for repeats and one comparison.
+/// Returns how long messages stay in the history: `broadcast.history`, extended if necessary to allow for
+/// retransmissions and one anti-entropy exchange.
 pub(crate) fn kept_for<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     kept_for_given(cx, settled_after(cx))
 }
 
-/// As [`kept_for`], for a caller that knows [`settled_after`].
+/// Like [`kept_for`], with a precomputed [`settled_after`].
 pub(crate) fn kept_for_given<P: Peer>(cx: &Cx<'_, P>, settled_after: Duration) -> Duration {
     cx.config.broadcast.history.max(settled_after * 8)
 }
 
-/// Returns the period whose messages are listed by id, for example for a new neighbour. It is longer
-/// than any message is in transit.
+/// Returns how long a message counts as recent, which exceeds its propagation time. Recent messages are announced by
+/// id, for example to a new neighbour.
 pub(crate) fn recent<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     recent_given(settled_after(cx))
 }
 
-/// As [`recent`], for a caller that knows [`settled_after`].
+/// Like [`recent`], with a precomputed [`settled_after`].
 pub(crate) fn recent_given(settled_after: Duration) -> Duration {
     (settled_after * 4).max(MIN_RECENT)
 }

@@ -1,4 +1,4 @@
-//! Decides how to get a payload whose manifest has arrived: streamed, pushed, requested from partners, or later.
+//! Decides how to obtain a large payload once its manifest arrives: by streaming, by push, from partners, or later.
 
 use super::Bulk;
 use super::backlog::Deferred;
@@ -15,23 +15,23 @@ use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::Manifest;
 
-/// The circumstances in which a manifest came.
+/// How and when a manifest arrived.
 pub(super) struct Circumstances {
     /// The neighbour that sent it.
     pub(super) bearer: Option<(LinkSlot, MemberIndex, Path)>,
-    /// Whether the neighbour may lack the payload, because it does not want the topic.
+    /// Whether topic filtering is active, in which case the neighbour may not have the payload.
     pub(super) is_filtered: bool,
-    /// Whether many messages come.
+    /// Whether the message rate is high.
     pub(super) is_busy: bool,
     /// When the message was sent.
     pub(super) born: Instant,
-    /// Whether the application has to get the message, or else a gap.
+    /// Whether the application must be notified of a gap if the download fails.
     pub(super) awaited: bool,
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Begins to fetch a payload, or puts it into the backlog. If the neighbour that sent the manifest streams or
-    /// pushes the parts, waits for them. Otherwise asks the members in `near`, and others.
+    /// Starts downloading a payload, or defers it to the backlog. If the upstream neighbour neither streams nor pushes
+    /// the parts, they are requested from the members in `near` and from random members.
     pub(super) fn begin(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -43,7 +43,7 @@ impl<P: Peer> Bulk<P> {
         if awaited {
             self.awaited.insert(head.id, (short, cx.now));
         }
-        // Senders limit their payloads to half of their own limit.
+        // Publishers apply the same limit: half of their payload store.
         let max = cx.config.broadcast.bulk_bytes / 2;
         if self.bodies.get(short).is_some_and(|other| other.is_confirmed && other.head.id != head.id) {
             // Two messages may share a short id.
@@ -66,7 +66,7 @@ impl<P: Peer> Bulk<P> {
         let supplier = supplier.map(|(slot, ..)| slot);
         let bearer = bearer.filter(|_| is_pushed(&manifest) && !is_filtered && supplier.is_none());
         let bearer = bearer.map(|(_, row, path)| (row, path));
-        // Pushed parts are on their way already, so they pass the backlog.
+        // Pushed parts are already in flight, so they bypass the backlog.
         let is_next = if stale { self.backlog.is_empty() } else { bearer.is_some() || !self.backlog.has_fresh() };
         let most = if stale { MAX_FETCHING } else { 2 * MAX_FETCHING };
         let has_turn = is_next && (supplier.is_some() || self.bodies.fetching() < most);

@@ -1,4 +1,4 @@
-//! Fetches payloads: chooses the members to ask, the parts to ask for, and how many at a time.
+//! Downloads large payloads: chooses which members to use as partners, which parts to request, and how many at a time.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -23,24 +23,25 @@ use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::{Have, Part, Run, runs};
 use crate::wire::{Item as _, Writer, tag};
 
-/// Number of members that are asked for parts.
+/// Number of partners to download from.
 const PARTNERS: usize = 10;
-/// Maximum number of them that are in this node's zone, if it has one.
+/// Maximum number of download partners in this node's zone, if it has one.
 const HOME_PARTNERS: usize = 6;
-/// Number of further partners through which payloads enter a zone: origins, the gateway, and neighbours that push.
+/// Number of extra partners allowed for bringing payloads into a zone: origins, the gateway, and neighbours that push.
 const SOURCES: usize = 4;
-/// Time until a partner that answered is asked again what it has, as a multiple of the typical wait for an answer.
+/// Interval between availability queries to a responsive partner, in typical response timeouts.
 const POLL_WAITS: u32 = 8;
-/// Number of members with wrong parts after which a payload is given up.
+/// A download is abandoned once this many members have sent corrupt parts.
 const MAX_SPOILERS: usize = 8;
-/// Number of parts to collect before they are requested, if the window has room for as many.
+/// Number of parts to batch into one request, if the window allows.
 const REQUEST_BATCH: usize = 4;
-/// A large window has larger batches, so that it takes about this many requests.
+/// Approximate number of requests needed to fill a large window. Batches grow accordingly.
 const REQUESTS_PER_WINDOW: usize = 64;
 const MAX_REQUEST_BATCH: usize = 16;
 
 impl<P: Peer> Bulk<P> {
-    /// Returns how many more partners may be asked abroad, or at home. A node that shares no zone has one quota for both.
+    /// Returns how many more download partners may be added in remote zones or in the local zone. A node that shares no
+    /// zone with others has a single quota for both.
     fn vacancies(&self, is_abroad: bool) -> usize {
         let mine = self.partners.iter().filter(|(_, partner)| partner.mine);
         let taken = mine.filter(|(_, partner)| !self.zone.is_shared() || partner.is_abroad == is_abroad).count();
@@ -49,14 +50,14 @@ impl<P: Peer> Bulk<P> {
         quota.saturating_sub(taken)
     }
 
-    /// Makes a member a partner that is asked for parts, unless there are enough.
+    /// Adds a member as a download partner, unless the quota is full.
     pub(super) fn engage(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
         if self.vacancies(cx.table.is_abroad(row)) > 0 {
             self.engage_source(cx, row);
         }
     }
 
-    /// Makes a member a partner, even if its side of the zone's border has enough.
+    /// Adds a member as a download partner, ignoring the per-zone quotas but not the overall limit.
     pub(super) fn engage_source(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
         let max = if self.zone.is_shared() { PARTNERS + SOURCES } else { PARTNERS };
         if self.partners.iter().filter(|(_, partner)| partner.mine).count() >= max {
@@ -64,7 +65,7 @@ impl<P: Peer> Bulk<P> {
         }
         let mut found = self.partners.find(row).or_else(|| self.add_partner(cx, row));
         if found.is_none() {
-            // A partner that only asks for parts makes room.
+            // Evict a partner that this node only uploads to.
             let guests = self.partners.iter().filter(|(_, partner)| !partner.mine);
             let guest = guests.min_by_key(|(slot, partner)| (partner.wanted, *slot)).map(|(slot, _)| slot);
             guest.into_iter().for_each(|guest| self.remove_partner(guest));
@@ -77,7 +78,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Makes the origin of a payload a partner. If there are enough, it replaces one that sent no part for `useless`.
+    /// Adds a payload's origin as a download partner. If the quota is full, it replaces a partner that has sent no part
+    /// for `useless`.
     pub(super) fn engage_origin(&mut self, cx: &mut Cx<'_, P>, origin: NodeId, useless: Duration) {
         let Some(row) = cx.table.find(origin).filter(|row| cx.table.row(*row).status.is_live()) else { return };
         let mine = || self.partners.iter().filter(|(_, partner)| partner.mine);
@@ -91,7 +93,8 @@ impl<P: Peer> Bulk<P> {
         self.engage_source(cx, row);
     }
 
-    /// Decides which payloads are fetched from other zones. The first members of a zone ask those that have them first.
+    /// Decides which payloads to fetch from other zones. A zone's top-ranked members also add the origin or the gateway
+    /// as a partner, since those have the payload first.
     pub(super) fn choose_sources(&mut self, cx: &mut Cx<'_, P>) {
         let mut last_source = None;
         for at in 0..self.bodies.unsettled_len() {
@@ -120,14 +123,14 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Adds random members as partners, and the origins of payloads that no partner has anything of.
+    /// Adds random members as partners, along with the origins of payloads that no partner can supply.
     pub(super) fn find_partners(&mut self, cx: &mut Cx<'_, P>) {
         let is_shared = self.zone.is_shared();
         if is_shared || self.vacancies(true) > 0 {
             self.turn_to_origins(cx);
         }
         if is_shared && self.vacancies(false) > 0 {
-            // A partial shuffle draws different members.
+            // A partial shuffle samples without replacement.
             let count = self.zone.members.len();
             for at in 0..count.min(HOME_PARTNERS) {
                 self.zone.members.swap(at, at + cx.rng.below(count - at));
@@ -157,7 +160,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Removes partners that are gone, or that neither bring nor want anything.
+    /// Removes partners that have departed or are idle in both directions.
     pub(super) fn drop_partners(&mut self, cx: &mut Cx<'_, P>) {
         let lacking = self.bodies.unsettled().any(|(_, body)| !body.is_whole());
         let useless = cx.table.typical_response_timeout() * USELESS;
@@ -179,7 +182,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Chooses the one partner that is asked for a spoiled payload. If it brings nothing, another one is chosen.
+    /// Selects a single source for each payload that failed its checksum, and replaces a source that has stalled.
     fn choose_only(&mut self, cx: &Cx<'_, P>) {
         let now = cx.now;
         let stall = cx.table.typical_response_timeout() * STALL;
@@ -195,7 +198,7 @@ impl<P: Peer> Bulk<P> {
             let next =
                 can.map(|(slot, _)| slot).min_by_key(|slot| (stalled.is_some_and(|stalled| *slot <= stalled), *slot));
             if next != stalled {
-                // Parts from other partners would hide who sends wrong ones.
+                // Discard the parts from other partners, so that any corruption can be attributed to this one.
                 body.have.clear();
                 body.asked.clear();
             }
@@ -203,17 +206,17 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Asks every partner for parts, and for what it has.
+    /// Sends every download partner the part requests and availability queries that are due.
     pub(super) fn ask_all(&mut self, cx: &mut Cx<'_, P>) {
         let mut all: SmallVec<[PartnerSlot; 24]> =
             self.partners.iter().filter(|(_, partner)| partner.mine).map(|(slot, _)| slot).collect();
         self.choose_only(cx);
-        // The order is random, so that a silent partner is not asked for the same parts again and again.
+        // Shuffle, so that the same parts are not repeatedly assigned to an unresponsive partner.
         cx.rng.shuffle(&mut all);
         for slot in all {
             let Some(partner) = self.partners.get_mut(slot) else { continue };
             if core::mem::take(&mut partner.ask_again) || cx.now >= partner.ask_at {
-                // Repeat this until the partner answers. From then on it reports new parts by itself.
+                // Retry until the partner responds. After that, it announces new parts without being asked.
                 partner.ask_at = cx.now + cx.table.response_timeout(partner.row) * (1 << partner.unanswered);
                 partner.unanswered = (partner.unanswered + 1).min(MAX_DOUBLINGS);
                 partner.to_want = true;
@@ -223,15 +226,15 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Goes on with the requests that had to wait for their pace.
+    /// Resumes the requests that were delayed by pacing.
     pub(super) fn ask_paced(&mut self, cx: &mut Cx<'_, P>) {
         if self.paced_at.take_if(|at| *at <= cx.now).is_some() {
             (0..MAX_PARTNERS).for_each(|slot| self.ask_more(cx, slot as PartnerSlot, false));
         }
     }
 
-    /// Chooses parts to request from a partner, as many as its window has room for. Unless `now` is set, a few parts
-    /// wait until there are more, and payloads that had nothing to request the last time are skipped.
+    /// Fills a partner's congestion window with part requests. Unless `now` is set, small batches are held back, and
+    /// payloads that had nothing to request last time are skipped.
     pub(super) fn ask_more(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, now: bool) {
         let shared_room = self.downlink.parts().saturating_sub(self.parts_in_flight());
         let Some(partner) = self.partners.get_mut(slot).filter(|partner| partner.mine) else { return };
@@ -239,7 +242,7 @@ impl<P: Peer> Bulk<P> {
         if now {
             partner.cursor = 0;
         }
-        // Several members that fetch from abroad begin with different payloads.
+        // Members that download from remote zones start with different payloads, to avoid duplicate transfers.
         let count = self.bodies.unsettled_len();
         let offset = if partner.is_abroad { self.zone.offset(count) } else { 0 };
         while room > 0 && partner.cursor < count {
@@ -284,7 +287,7 @@ impl<P: Peer> Bulk<P> {
         partner.heard = cx.now;
         partner.unanswered = 0;
         if partner.asked.is_empty() {
-            // The partner answers, and no parts for this node wait there.
+            // The partner is responsive and has no outstanding requests from this node, so reduce the backoff.
             partner.doublings = partner.doublings.min(1);
         }
         partner.ask_at = cx.now + cx.table.typical_response_timeout() * POLL_WAITS;
@@ -294,7 +297,7 @@ impl<P: Peer> Bulk<P> {
         self.ask_more(cx, slot, false);
     }
 
-    /// Takes a part from any live member.
+    /// Handles a part from any live member.
     pub(super) fn take_part(&mut self, cx: &mut Cx<'_, P>, from: MemberIndex, part: &Part<'_>) {
         let Some(body) = self.bodies.get(part.body) else { return self.keep_early(cx, from, part) };
         let pushed = is_pushed(&body.manifest);
@@ -343,7 +346,7 @@ impl<P: Peer> Bulk<P> {
                 self.slack.was_hasty(cx.table.response_timeout(partner.row));
             }
         } else if !body.may_ask(slot) {
-            // A spoiled payload is taken from one partner alone.
+            // After a checksum failure, parts are accepted from only one partner.
             cx.stats.bulk_unasked += 1;
         } else {
             body.asked.remove(number);
@@ -361,7 +364,7 @@ impl<P: Peer> Bulk<P> {
         self.ask_more(cx, slot, false);
     }
 
-    /// Passes new parts on, and delivers their payload if it is complete.
+    /// Announces and forwards new parts, and delivers the payload if it is complete.
     pub(super) fn took(&mut self, cx: &mut Cx<'_, P>, short: ShortId, parts: Range<u32>, completion: Completion) {
         self.received_at = cx.now;
         if self.bodies.get(short).is_some_and(|body| super::has_bulk_writes(&body.head, &body.manifest)) {
@@ -400,17 +403,17 @@ impl<P: Peer> Bulk<P> {
         self.resume_supply(cx);
     }
 
-    /// Writes which payloads are wanted, and requests the chosen parts.
+    /// Writes the availability queries and part requests for a partner.
     pub(super) fn write_questions(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, packet: &mut Writer<'_>) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
         if core::mem::take(&mut partner.to_want) {
             let is_wanted = |body: &Body| body.is_asked_for(cx.now) && (body.crosses_zones || !partner.is_abroad);
             let incomplete = || self.bodies.unsettled().filter(|(_, body)| is_wanted(body));
-            // Begin at a random one, because only some of many are answered.
+            // Start at a random payload, because the partner responds to only a limited number.
             let count = incomplete().count();
             let first = cx.rng.below(count);
             let circle = || incomplete().skip(first).chain(incomplete().take(first));
-            // If there are many payloads, those that the partner has not answered for come first.
+            // If there are too many payloads, prioritise those that the partner has not reported on.
             let is_urgent = |(_, body): &(ShortId, &Body)| count <= MAX_WANTED || body.answered >> slot & 1 == 0;
             let urgent = circle().filter(is_urgent).take(MAX_TOLD);
             let others = circle().filter(|one| !is_urgent(one)).take(MAX_WANTED);
@@ -442,7 +445,7 @@ impl<P: Peer> Bulk<P> {
             if written == 0 {
                 return;
             }
-            // The neighbour that pushes a payload may have to wait for the part, which says nothing about the path.
+            // A pushing neighbour may itself be waiting for the part, so its delay is not a valid RTT sample.
             let of = self.bodies.get(short);
             let pushed = of.is_some_and(|body| cx.now < body.ask_at);
             let wait = partner.wait(cx.table, pushed);

@@ -1,4 +1,4 @@
-//! Manifests whose payloads wait for room in the store.
+//! The queue of downloads that are waiting for space in the payload store.
 
 use gossip_collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::Manifest;
 
-/// Maximum number of manifests that wait: the most that sixteen senders hold.
+/// Maximum number of deferred downloads, equal to the number of payloads that 16 publishers can retain.
 const MAX_DEFERRED: usize = 1 << 16;
 
 /// A payload that is still to be fetched.
@@ -18,13 +18,14 @@ pub(super) struct Deferred {
     pub(super) short: ShortId,
     pub(super) head: Message,
     pub(super) manifest: Manifest,
-    /// When the manifest or the last part came.
+    /// When the manifest or the latest part arrived.
     pub(super) progress: Instant,
-    /// The neighbour to order it from.
+    /// The neighbour to stream it from.
     pub(super) supplier: Option<LinkSlot>,
 }
 
-/// Whether a payload may be gone everywhere, and its number in the order of arrival. Such payloads come last.
+/// The sort key: whether the payload is stale, then its order of arrival. Stale payloads come last, because they may no
+/// longer be available anywhere.
 type Turn = (bool, u64);
 
 #[derive(Debug, Default)]
@@ -39,7 +40,7 @@ impl Backlog {
         self.queue.is_empty()
     }
 
-    /// Whether a payload waits that its origin should still have.
+    /// Whether any deferred payload is recent enough that its origin should still have it.
     pub(super) fn has_fresh(&self) -> bool {
         self.queue.first_key_value().is_some_and(|((stale, _), _)| !stale)
     }
@@ -52,7 +53,7 @@ impl Backlog {
         self.queue.first_key_value().map(|(_, deferred)| deferred)
     }
 
-    /// Adds a payload whose short id is free. Returns whether there was room.
+    /// Adds a payload whose short id is unused. Returns false if the backlog is full.
     pub(super) fn push(&mut self, deferred: Deferred, stale: bool, budget: &Budget) -> bool {
         let has_room = self.queue.len() < budget.cap(MAX_DEFERRED);
         if has_room {

@@ -1,4 +1,4 @@
-//! A set of parts of a payload.
+//! A bit set with one bit for each part of a payload.
 
 use gossip_collections::SmallVec;
 
@@ -69,12 +69,12 @@ impl Bits {
         self.ones == 0
     }
 
-    /// Returns the bits in words of 64.
+    /// Returns the bits as 64-bit words.
     pub(super) fn words(&self) -> &[u64] {
         &self.words
     }
 
-    /// Returns the bits in bytes, from the byte with part `first` to the one with the last part.
+    /// Returns the bits as bytes, starting with the byte that contains part `first`.
     pub(super) fn bytes(&self, first: u32) -> impl Iterator<Item = u8> {
         let bytes = self.words.iter().flat_map(|word| word.to_le_bytes());
         bytes.take(self.len.div_ceil(8) as usize).skip((first / 8) as usize)

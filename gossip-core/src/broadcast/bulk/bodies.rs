@@ -1,4 +1,4 @@
-//! Payloads that are here or being fetched, by the short ids of their messages.
+//! The store of large payloads, complete or partial, indexed by short message id.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -10,24 +10,24 @@ use super::partners::PartnerSlot;
 use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 
-/// Maximum number of payloads, whatever their size, and of own ones among them.
+/// Maximum number of stored payloads. At most `MAX_OWN` of them may be published by this node.
 const MAX_BODIES: usize = 8192;
 const MAX_OWN: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(super) struct Bodies {
     all: BTreeMap<ShortId, Box<Body>>,
-    /// Payloads that are fetched from partners, and own ones that are not open to all yet.
+    /// Active transfers: payloads being downloaded from partners, and local payloads still being super-seeded.
     unsettled: Vec<ShortId>,
-    /// Own payloads, in the order of their messages.
+    /// Payloads published by this node, in order of publication.
     own: BTreeSet<(u64, ShortId)>,
     published: u64,
-    /// Whole payloads of others, by a time at which they were used. They may have been used again since. The confirmed
-    /// ones are in the second set.
+    /// LRU indexes of other members' complete payloads: unconfirmed first, then confirmed. The timestamps are updated
+    /// lazily, so a payload may have been used more recently.
     cached: [BTreeSet<(u64, ShortId)>; 2],
-    /// Number of payloads that are ordered from neighbours.
+    /// Number of payloads being streamed from neighbours.
     ordered: usize,
-    /// Total length of all payloads, and of own ones.
+    /// Total size of all payloads. `own_bytes` counts those published by this node.
     bytes: usize,
     own_bytes: usize,
 }
@@ -41,12 +41,12 @@ impl Bodies {
         self.all.is_empty()
     }
 
-    /// Whether there is room for a payload of this length.
+    /// Whether a payload of this length fits.
     pub(super) fn has_room(&self, len: usize, max: usize) -> bool {
         self.bytes.saturating_add(len) <= max && self.all.len() < MAX_BODIES
     }
 
-    /// Whether there is room for another own payload. An eighth is left to the payloads of others.
+    /// Whether this node may publish another payload. An eighth of the store is reserved for other members' payloads.
     pub(super) fn has_own_room(&self, max: usize) -> bool {
         self.own_bytes <= max - max / 8 && self.own.len() < MAX_OWN
     }
@@ -59,7 +59,7 @@ impl Bodies {
         self.own.len() == self.all.len()
     }
 
-    /// Number of payloads that are fetched from partners.
+    /// Number of payloads being downloaded from partners.
     pub(super) fn fetching(&self) -> usize {
         self.incomplete() - self.ordered
     }
@@ -76,7 +76,7 @@ impl Bodies {
         self.all.get_mut(&short).map(|body| &mut **body)
     }
 
-    /// Inserts a payload whose short id is free. Only own payloads are whole from the start.
+    /// Inserts a payload whose short id is unused. A payload that is already complete must be this node's own.
     pub(super) fn insert(&mut self, short: ShortId, mut body: Body) {
         if body.is_whole() {
             self.published += 1;
@@ -91,7 +91,7 @@ impl Bodies {
         self.all.insert(short, Box::new(body));
     }
 
-    /// Leaves an ordered payload to the partners.
+    /// Switches a payload from streaming to downloading from partners.
     pub(super) fn cancel_order(&mut self, now: Instant, short: ShortId) {
         let Some(body) = self.all.get_mut(&short).filter(|body| body.is_ordered) else { return };
         (body.is_ordered, body.is_listed, body.touched) = (false, true, now);
@@ -99,7 +99,7 @@ impl Bodies {
         self.unsettled.push(short);
     }
 
-    /// Enters a whole payload of another member into the cache, or moves it to the time of its last use.
+    /// Adds another member's complete payload to the LRU index, or updates its position there.
     pub(super) fn cache(&mut self, short: ShortId) {
         let Some(body) = self.all.get_mut(&short) else { return };
         self.ordered -= usize::from(core::mem::take(&mut body.is_ordered));
@@ -109,7 +109,7 @@ impl Bodies {
         cached.insert((body.rank, short));
     }
 
-    /// Notes that all members behind this one have a payload.
+    /// Records that all downstream members have a payload.
     pub(super) fn confirm(&mut self, now: Instant, short: ShortId) {
         let Some(body) = self.all.get_mut(&short).filter(|body| body.is_whole()) else { return };
         (body.is_confirmed, body.open, body.touched) = (true, true, now);
@@ -119,7 +119,7 @@ impl Bodies {
         }
     }
 
-    /// Notes that a member lacks a payload. Returns whether it is here.
+    /// Records that a member still needs a payload. Returns whether this node has all of it.
     pub(super) fn remind(&mut self, now: Instant, short: ShortId) -> bool {
         let Some(body) = self.all.get_mut(&short).filter(|body| body.is_whole()) else { return false };
         (body.is_confirmed, body.touched) = (false, now);
@@ -143,7 +143,7 @@ impl Bodies {
         Some(*body)
     }
 
-    /// Removes payloads from `unsettled` that are whole and open to all.
+    /// Removes complete payloads from `unsettled`, unless they are still being super-seeded.
     pub(super) fn settle(&mut self) {
         let all = &mut self.all;
         self.unsettled.retain(|short| {
@@ -154,12 +154,12 @@ impl Bodies {
         });
     }
 
-    /// Returns the index of an unsettled payload.
+    /// Returns the position of a payload among the active transfers.
     pub(super) fn position(&self, short: ShortId) -> Option<usize> {
         self.unsettled.iter().position(|unsettled| *unsettled == short)
     }
 
-    /// Number of unsettled payloads. [`Self::unsettled_mut`] takes an index below it.
+    /// Number of active transfers, which bounds the index for [`Self::unsettled_mut`].
     pub(super) fn unsettled_len(&self) -> usize {
         self.unsettled.len()
     }
@@ -173,14 +173,14 @@ impl Bodies {
         self.unsettled.iter().filter_map(|short| Some((*short, self.get(*short)?)))
     }
 
-    /// Returns the oldest own payload. A member that asks for one payload may lack all later ones, so none of those goes
-    /// before it.
+    /// Returns the oldest payload published by this node. These are evicted in order, because a member that requests
+    /// one may be missing all later ones too.
     pub(super) fn oldest_own(&self) -> Option<(ShortId, &Body)> {
         let (_, short) = *self.own.first()?;
         Some((short, self.get(short)?))
     }
 
-    /// Returns the least recently used payload among the confirmed or the other ones in the cache, and its last use.
+    /// Returns the least recently used confirmed or unconfirmed payload in the cache, and the time of its last use.
     pub(super) fn oldest_cached(&mut self, is_confirmed: bool) -> Option<(ShortId, Instant)> {
         loop {
             let (rank, short) = *self.cached[usize::from(is_confirmed)].first()?;
@@ -196,7 +196,7 @@ impl Bodies {
         self.all.keys().copied()
     }
 
-    /// Forgets a partner, whose slot another one may get.
+    /// Clears a partner's state so that its slot can be reused.
     pub(super) fn forget_partner(&mut self, slot: PartnerSlot) {
         self.all.values_mut().for_each(|body| body.forget_partner(slot));
     }

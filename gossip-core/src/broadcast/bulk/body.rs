@@ -1,4 +1,4 @@
-//! A payload that is sent in parts, as far as it is here.
+//! The reassembly buffer and transfer state of one large payload.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -15,12 +15,12 @@ use crate::time::Instant;
 use crate::wire::ClusterKey;
 use crate::wire::bulk::Manifest;
 
-/// Least number of parts of a new payload that are offered to a partner at once.
+/// Minimum number of parts in a super-seeding offer.
 pub(super) const BLOCK: u32 = 32;
 
 #[derive(Debug)]
 enum Content {
-    /// Memory is allocated for the first part.
+    /// No buffer is allocated until the first part arrives.
     Nothing,
     Some(Vec<u8>),
     Whole(Message),
@@ -28,53 +28,55 @@ enum Content {
 
 #[derive(Debug)]
 pub(super) struct Body {
-    /// The message, with its manifest in place of its payload.
+    /// The broadcast message, which carries the manifest instead of the payload.
     pub(super) head: Message,
     pub(super) manifest: Manifest,
     content: Content,
-    /// Whether it is expected from a neighbour in frames. Partners are not asked for it then.
+    /// Whether the payload is being streamed from a neighbour, rather than requested from partners.
     pub(super) is_ordered: bool,
-    /// Whether all members that depend on this one for it have it.
+    /// Whether all downstream members have the payload.
     pub(super) is_confirmed: bool,
-    /// Whether it is listed as unsettled.
+    /// Whether the payload is in the store's list of active transfers.
     pub(super) is_listed: bool,
     /// Number of parts that were sent in frames.
     pub(super) streamed: u32,
     pub(super) have: Bits,
-    /// Parts that were requested from a partner. For an own payload, the parts that were requested from this node.
+    /// Parts requested from partners. At the origin, the parts that partners have requested.
     pub(super) asked: Bits,
-    /// Parts that were requested and seemed lost.
+    /// Parts whose requests timed out.
     pub(super) lost: Bits,
     /// Parts that each partner has.
     held: Vec<Option<Bits>>,
-    /// Partners to which parts are passed on as they come, one bit for each.
+    /// Bit mask of the partners to which parts are forwarded on arrival.
     pub(super) pushed_to: u32,
-    /// When members other than the pushing neighbour are asked as well.
+    /// When to start requesting parts from members other than the pushing neighbour.
     pub(super) ask_at: Instant,
-    /// Number of parts of an own payload that were offered. Each part is offered to one partner, so that this node
-    /// sends it once and the partners exchange it. The second number counts the offers to other zones, so that this
-    /// node's zone need not fetch parts back from them.
+    /// Number of parts offered so far while super-seeding, to the local zone and to remote zones. Each part is offered
+    /// to one partner, so that the origin uploads it once and the partners exchange it. The counts are separate so that
+    /// the local zone need not fetch parts back from remote zones.
     shown: [u32; 2],
-    /// Whether partners in other zones are asked for it.
+    /// Whether parts may be requested from other zones.
     pub(super) crosses_zones: bool,
-    /// When the manifest came.
+    /// When the manifest arrived.
     pub(super) announced: Instant,
-    /// Whether any member may request any part. An own payload is open once each part was requested.
+    /// Whether any member may request any part. At the origin this is false while super-seeding, which ends once every
+    /// part has been requested.
     pub(super) open: bool,
-    /// When the payload came. For an own payload, when a new part was last requested while others were not yet offered.
+    /// When the payload was added. While the origin still has parts to offer, each newly requested part resets this
+    /// time.
     pub(super) since: Instant,
-    /// When the payload was last requested, or a part came.
+    /// When the payload was last requested or received a part.
     pub(super) touched: Instant,
-    /// When the manifest or the last part came. Unlike `touched` it outlives a wait for room.
+    /// When the manifest or the latest part arrived. Unlike `touched`, this is preserved in the backlog.
     pub(super) progress: Instant,
-    /// Position of a whole payload in the order of eviction.
+    /// The eviction order of a complete payload.
     pub(super) rank: u64,
-    /// Partners that said what they have of it, one bit for each.
+    /// Bit mask of the partners that have reported which parts they have.
     pub(super) answered: u32,
-    /// Whether the origin said that it has dropped the payload.
+    /// Whether the origin has reported that it evicted the payload.
     pub(super) disowned: bool,
-    /// Members whose parts did not make up the payload. After the first failure, `only` one partner is asked for all
-    /// parts, which shows who sends wrong ones.
+    /// Members that sent corrupt parts. After the first checksum failure, all parts are requested from a single partner
+    /// to identify the culprit.
     pub(super) spoilers: SmallVec<[MemberIndex; 0]>,
     pub(super) spoiled: bool,
     pub(super) only: Option<(PartnerSlot, Instant)>,
@@ -88,7 +90,7 @@ pub(super) enum Completion {
 }
 
 impl Body {
-    /// Creates a payload of which only the manifest is here.
+    /// Creates an empty payload from its manifest.
     pub(super) fn wanted(now: Instant, head: Message, manifest: Manifest) -> Self {
         let parts = manifest.parts();
         let [have, asked, lost] = [(); 3].map(|()| Bits::new(parts));
@@ -122,11 +124,11 @@ impl Body {
         }
     }
 
-    /// Creates a payload of this node.
+    /// Creates a complete payload published by this node.
     pub(super) fn own(now: Instant, head: Message, manifest: Manifest, payload: Bytes) -> Self {
         let whole = head.with_payload(payload);
         let have = Bits::full(manifest.parts());
-        // A pushed payload goes to all at once.
+        // Pushed payloads are not super-seeded.
         let open = is_pushed(&manifest);
         Self { content: Content::Whole(whole), have, shown: [0; 2], open, ..Self::wanted(now, head, manifest) }
     }
@@ -139,13 +141,13 @@ impl Body {
         self.manifest.parts()
     }
 
-    /// Returns the place of `count` parts in the payload.
+    /// Returns the byte range of `count` parts, starting at part `first`.
     pub(super) fn range(&self, first: u32, count: u32) -> Range<usize> {
         let at = |part: u32| (u64::from(part) * u64::from(self.manifest.part)).min(self.manifest.len.into()) as usize;
         at(first)..at(first + count)
     }
 
-    /// Returns the bytes of `count` parts, which must be here.
+    /// Returns the bytes of `count` parts, which must have been received.
     pub(super) fn bytes(&self, first: u32, count: u32) -> Option<&[u8]> {
         match &self.content {
             Content::Nothing => None,
@@ -154,18 +156,18 @@ impl Body {
         }
     }
 
-    /// Returns the bytes of a part, if they are here.
+    /// Returns the bytes of a part, if it has been received.
     pub(super) fn part(&self, part: u32) -> Option<&[u8]> {
         self.have.contains(part).then(|| self.bytes(part, 1)).flatten()
     }
 
-    /// Returns the number of parts that these bytes are, if they are whole parts from `first` on.
+    /// Returns how many parts `bytes` contains, or `None` unless it consists of whole parts starting at `first`.
     pub(super) fn count(&self, first: u32, bytes: &[u8]) -> Option<u32> {
         let count = bytes.len().div_ceil(self.manifest.part.into()) as u32;
         (count > 0 && self.range(first, count).len() == bytes.len()).then_some(count)
     }
 
-    /// Adds parts that [`Self::count`] has accepted.
+    /// Stores parts that [`Self::count`] has validated.
     pub(super) fn put(&mut self, now: Instant, key: &ClusterKey, parts: Range<u32>, bytes: &[u8]) -> Completion {
         let range = self.range(parts.start, parts.end - parts.start);
         if matches!(self.content, Content::Nothing) {
@@ -185,7 +187,7 @@ impl Body {
             return Completion::Missing;
         }
         if key.body(content) != self.manifest.check {
-            // It is not known which part was wrong.
+            // The checksum does not identify the corrupt part, so discard them all.
             self.spoiled = true;
             self.crosses_zones = true;
             self.have.clear();
@@ -197,7 +199,7 @@ impl Body {
         Completion::Whole(whole)
     }
 
-    /// Returns the next parts that were not offered to any partner on the same side of the zone's border.
+    /// Returns the next block of parts to offer to the local zone or to remote zones.
     pub(super) fn show(&mut self, count: u32, is_abroad: bool) -> Option<Range<u32>> {
         let shown = &mut self.shown[usize::from(is_abroad)];
         let block = *shown..(*shown + count).min(self.manifest.parts());
@@ -205,17 +207,17 @@ impl Body {
         (!block.is_empty()).then_some(block)
     }
 
-    /// Whether parts were offered both within this node's zone and to others.
+    /// Whether parts have been offered to both the local zone and a remote zone.
     pub(super) fn is_shown_twice(&self) -> bool {
         self.shown.iter().all(|shown| *shown > 0)
     }
 
-    /// Notes that a part of an own payload was requested. Returns whether that was the last one.
+    /// Records a request for a part while super-seeding. Returns whether that ends super-seeding.
     pub(super) fn sends(&mut self, now: Instant, part: u32) -> bool {
         if self.open || !self.asked.insert(part) {
             return false;
         }
-        // Once all parts are offered, a slow partner must not keep the last ones to itself.
+        // Stop extending the timeout once all parts are offered, so that a slow partner cannot hold back the last ones.
         if self.shown.iter().any(|shown| (1..self.parts()).contains(shown)) {
             self.since = now;
         }
@@ -228,7 +230,7 @@ impl Body {
         !self.is_whole() && (!self.spoiled || self.only.is_some_and(|(only, _)| only == of))
     }
 
-    /// Whether members other than the pushing neighbour are asked for it.
+    /// Whether parts should be requested from members other than the pushing neighbour.
     pub(super) fn is_asked_for(&self, now: Instant) -> bool {
         !self.is_whole() && now >= self.ask_at
     }
@@ -256,7 +258,7 @@ impl Body {
         self.held_by(partner).is_some_and(Bits::is_full)
     }
 
-    /// Forgets a partner, whose slot another one may get.
+    /// Clears a partner's state so that its slot can be reused.
     pub(super) fn forget_partner(&mut self, partner: PartnerSlot) {
         if let Some(held) = self.held.get_mut(usize::from(partner)) {
             *held = None;
@@ -266,8 +268,7 @@ impl Body {
         self.only.take_if(|(only, _)| *only == partner);
     }
 
-    /// Chooses a part that the partner has and that was not requested. Of the first few from `start` on, the rarest is
-    /// chosen.
+    /// Chooses a part to request from a partner: the rarest of the first few candidates from `start`.
     pub(super) fn choose(&self, of: PartnerSlot, start: usize) -> Option<u32> {
         let held = self.held_by(of)?;
         let (held, have, asked) = (held.words(), self.have.words(), self.asked.words());

@@ -1,7 +1,8 @@
-//! Confirmations tell the origin that all members have a payload, so that it may make room for the next one. They
-//! travel up the path of the manifest: a member confirms once it has the payload, and all neighbours have confirmed that
-//! it sent the manifest to (an echo wave, Chang, IEEE TSE 1982). If a link breaks or a member is of an older version,
-//! the answer is "doubtful", and the origin keeps the payload until nobody has asked for it for a while.
+//! Tells the origin of a large payload when all members have it, so that it can be evicted.
+//!
+//! Confirmations retrace the manifest's path. A member confirms upstream once it has the payload and all its downstream
+//! neighbours have confirmed (the echo algorithm: Chang, IEEE TSE 1982). If a link fails or a member runs an older
+//! version, the result is *doubtful*, and the origin retains the payload until it has not been requested for a while.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -18,22 +19,24 @@ use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::streamed::Status;
 
-/// Maximum number of payloads whose confirmations are awaited.
+/// Maximum number of payloads with pending confirmations.
 const MAX_OPEN: usize = 1 << 16;
-/// Time after which a confirmation is given up. A neighbour that has the manifest by then reminds the origin itself.
+/// How long to wait for a confirmation. A neighbour that has the manifest by then sends its own reminders to the
+/// origin.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Time until a neighbour is first asked for a confirmation, in units of [`patience`].
+/// Delay before querying a neighbour for a missing confirmation, in multiples of [`patience`].
 const QUESTION_WAITS: u32 = 4;
-/// Time for which a link that has left the tree still has to confirm. Its member may miss a manifest at both parents.
+/// How long a neighbour must still confirm after its link leaves the tree. While changing parents, it could miss a
+/// manifest from both.
 const FORMER_BRANCH: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 struct Open {
-    /// The neighbour that pushed the manifest. It waits for all members behind this one.
+    /// The neighbour that pushed the manifest. The confirmation to it covers this node's entire subtree.
     bearer: Option<LinkSlot>,
-    /// Other neighbours that wait, for this member alone.
+    /// Other neighbours awaiting a confirmation, which covers only this node.
     askers: Slots,
-    /// Neighbours that have to confirm.
+    /// Neighbours that have not confirmed yet.
     lacking: Slots,
     is_doubtful: bool,
     since: Instant,
@@ -42,7 +45,7 @@ struct Open {
 
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
-    /// A doubtful payload stays after its answer, so that the answer can be repeated.
+    /// Entries with a doubtful result are kept after it is sent, so that it can be retransmitted.
     open: BTreeMap<ShortId, Open>,
     /// Payloads whose state has changed.
     pub(super) changed: Vec<ShortId>,
@@ -72,7 +75,7 @@ impl Confirmations {
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Begins to collect the confirmations of a new manifest. `branches` are the links of the tree.
+    /// Starts collecting confirmations for a new manifest. `branches` are this node's tree links.
     pub(in crate::broadcast) fn collect(
         &mut self,
         cx: &Cx<'_, P>,
@@ -99,7 +102,7 @@ impl<P: Peer> Bulk<P> {
         self.neighbours.review_by(ask_at);
     }
 
-    /// Notes that a manifest is pushed to a neighbour.
+    /// Records that a manifest was pushed to a neighbour, which must now confirm the payload.
     pub(in crate::broadcast) fn await_confirmation(&mut self, short: ShortId, slot: LinkSlot) {
         let Some(open) = self.confirmations.open.get_mut(&short).filter(|open| open.bearer != Some(slot)) else {
             return;
@@ -118,7 +121,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Answers a neighbour that waits for the confirmation of a known manifest, now or as soon as possible.
+    /// Handles a neighbour's query about a known manifest. The response is deferred until the payload can be confirmed.
     pub(in crate::broadcast) fn handle_question(&mut self, now: Instant, slot: LinkSlot, short: ShortId) {
         if let Some(open) = self.confirmations.open.get_mut(&short) {
             if open.bearer != Some(slot) {
@@ -130,7 +133,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// The number of parts of a payload, unless it is gone.
+    /// Returns the number of parts in a payload, or `None` if it is not stored.
     pub(in crate::broadcast) fn parts(&self, short: ShortId) -> Option<u32> {
         self.bodies.get(short).map(|body| body.parts())
     }
@@ -172,7 +175,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Asks for overdue confirmations, and gives up the oldest. Returns when the next one is due.
+    /// Queries neighbours for overdue confirmations and discards expired entries. Returns the next deadline.
     pub(super) fn review_confirmations(&mut self, cx: &Cx<'_, P>) -> Option<Instant> {
         self.confirmations.open.retain(|_, open| cx.now < open.since + TIMEOUT);
         let mut next: Option<Instant> = None;

@@ -1,4 +1,4 @@
-//! The limit that all partners of this node share, because their parts share its downlink.
+//! A congestion window shared by all download partners, since their traffic shares this node's downlink.
 
 use core::time::Duration;
 
@@ -7,15 +7,15 @@ use crate::path::congestion::limit::{Limit, PACKET, QueueSensor};
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Each part takes one share in this many off the measured reordering.
+/// Each received part reduces the reordering estimate by `1 / REORDERING_DECAY`.
 const REORDERING_DECAY: u32 = 64;
 
 #[derive(Debug)]
 pub(super) struct Downlink {
-    /// The windows of the partners are the only limit until a queue overflows.
+    /// Unlimited until a queue overflows. Until then, only the per-partner windows apply.
     limit: Limit,
     sensor: QueueSensor,
-    /// The longest recent time by which a part came after a later one.
+    /// The longest recent delay of a reordered part, relative to the part that overtook it.
     reordering: Duration,
 }
 
@@ -29,9 +29,9 @@ impl Downlink {
         self.limit.bytes() / PACKET
     }
 
-    /// Takes a part that came this much later than the window of its partner allows.
+    /// Records a received part. `delay` is its queueing delay in excess of the partner's target.
     pub(super) fn on_arrival(&mut self, delay: Duration, overtaken_by: Duration, in_flight: usize) {
-        // A queue keeps the order. So a delay that reorders parts is jitter, and their requests have met it too.
+        // Queues preserve order, so any delay that reorders parts is jitter. It affects the requests too.
         self.reordering = overtaken_by.max(self.reordering - self.reordering / REORDERING_DECAY);
         self.sensor.sample(delay.saturating_sub(self.reordering * 2));
         self.limit.on_arrival(PACKET, in_flight * PACKET, self.sensor.has_queue());
@@ -43,7 +43,7 @@ impl Downlink {
 }
 
 impl<P: Peer> Bulk<P> {
-    /// The number of parts that are requested from all partners, or chosen for a request.
+    /// Returns the number of queued and outstanding part requests, across all partners.
     pub(super) fn parts_in_flight(&self) -> usize {
         self.partners.iter().map(|(_, partner)| partner.requested()).sum()
     }

@@ -1,14 +1,16 @@
-//! Payloads that are too large for a datagram. Broadcast carries a manifest in their place, and members request the
-//! parts that they lack. They ask several partners at a time, for the rarest parts first, and pass parts on before they
-//! have all of them (BitTorrent, Cohen, P2PEcon 2003). The origin offers each part to one partner first
-//! ("super-seeding"), so that it sends little more than one copy. A congestion window limits the parts on their way by
-//! the delay that they cause. `asking` fetches payloads in this way, and `telling` serves them to others.
+//! Transfers broadcast payloads that are too large for a datagram.
 //!
-//! Payloads of a few parts are pushed along the tree instead (`pushed`). Between near neighbours with a stream lane all
-//! payloads follow the tree, in frames (`stream`).
+//! Such a payload (a *body* in the wire format) is split into *parts*, and only a *manifest* that describes it is
+//! broadcast. Members then download it as in BitTorrent (Cohen, P2PEcon 2003): they request parts from several
+//! *partners* concurrently, rarest first, and serve parts before they have the whole payload. The origin initially
+//! offers each part to a single partner ("super-seeding"), so it uploads little more than one copy. A delay-based
+//! congestion window limits the parts in flight. `download` and `upload` implement the two sides.
 //!
-//! `confirm` and `witnesses` find out when all members have a payload, and `room` decides which are kept. `zone`
-//! decides which members fetch from other zones.
+//! Payloads of only a few parts are pushed along the tree instead (`pushed`). Nearby neighbours that have a stream lane
+//! also use the tree, for payloads of any size (`stream`).
+//!
+//! `confirm` and `confirmers` detect when all members have a payload, and `capacity` decides what to evict. `zone`
+//! decides which members download from other zones.
 
 mod arrival;
 mod asking;
@@ -68,31 +70,31 @@ use crate::wire::bulk::{Manifest, Section};
 use crate::wire::{Item as _, Writer, tag};
 
 const MAX_INTENTS: usize = 1024;
-/// Minimum time between two rounds of periodic work. Usually they are half a typical round trip apart.
+/// Minimum interval between maintenance ticks. The usual interval is half a typical RTT.
 const SHORTEST_TICK: Duration = Duration::from_millis(10);
-/// Time between two rounds while no part is likely to move.
+/// Interval between ticks while no transfer is likely to make progress.
 const SLOW_TICK: Duration = Duration::from_secs(2);
-/// Time after which a partner that brings or wants nothing is replaced, in typical waits for an answer.
+/// How long a partner may neither send nor request anything before it is replaced, in typical response timeouts.
 const USELESS: u32 = 32;
-/// Time without any part after which a payload has stalled, in typical waits for an answer.
+/// How long a download may receive no parts before it counts as stalled, in typical response timeouts.
 const STALL: u32 = 16;
-/// Maximum number of received parts that are remembered until partners are informed.
+/// Maximum number of received parts waiting to be announced to partners.
 const MAX_NEWS: usize = 8192;
-/// Stands for all parts in the news.
+/// The part number that announces a complete payload.
 const ALL: u32 = u32::MAX;
 
-/// A queued packet, by its purpose.
+/// A packet that is queued for sending.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Intent {
-    /// Questions and news for a partner.
+    /// Requests and announcements for a partner.
     Talk(PartnerSlot),
     /// A part for a partner.
     Part(PartnerSlot),
-    /// A reminder for the origin of a payload.
+    /// Reminds the origin that this node still needs a payload.
     Keep(ShortId),
-    /// Confirmations for a neighbour. A frame also has orders and spans.
+    /// Confirmations for a neighbour. On the stream lane, the packet also carries orders and payload data.
     Neighbour(LinkSlot),
-    /// A question about own payloads for a witness.
+    /// Asks a member directly whether it has this node's payloads.
     Witness(MemberIndex),
 }
 
@@ -105,39 +107,39 @@ impl Urgency for Intent {
     }
 }
 
-/// State of one member in the exchange of payloads.
+/// A node's state for transferring large payloads.
 #[derive(Debug)]
 pub(super) struct Bulk<P> {
     intents: Intents<P, Intent>,
     bodies: Bodies,
     backlog: Backlog,
-    /// Whether the last payload of another member found no room.
+    /// Whether the last attempt to admit another member's payload found the store full.
     is_cramped: bool,
-    /// When the last new part came.
+    /// When the last new part arrived.
     received_at: Instant,
-    /// When a payload of the key-value store last began or got a part, other than a pushed one.
+    /// When a download for the key-value store last started or made progress. Pushed payloads do not count.
     writes_at: Option<Instant>,
     pub(super) skipped: Skipped,
     zone: Zone<MemberIndex>,
-    /// Whether members filter topics. A gateway may not want a payload then, so nobody relies on one.
+    /// Whether topic filtering is active. If so, zone gateways are not used, because a gateway may not be subscribed.
     is_filtered: bool,
     neighbours: Neighbours<P>,
     confirmations: Confirmations,
     witnesses: Witnesses,
-    /// Payloads whose orders were given up, and that are to be fetched from partners.
+    /// Payloads whose stream transfer was abandoned, and that must be fetched from partners instead.
     orphans: Vec<ShortId>,
-    /// Messages for the application whose payloads are incomplete or in the backlog, and when their manifests came.
+    /// Application messages whose payloads are incomplete or deferred, with the arrival time of each manifest.
     awaited: BTreeMap<MessageId, (ShortId, Instant)>,
     review_at: Instant,
     remind_at: Instant,
     partners: Partners<P>,
-    /// Parts that came, the oldest first. `first_news` is the number of the first.
+    /// Received parts to announce, oldest first. `first_news` is the sequence number of the first entry.
     news: VecDeque<(ShortId, u32)>,
     first_news: u64,
     max_news: usize,
     next_tick: Option<Instant>,
     forget_at: Instant,
-    /// When the next requested part counts as lost.
+    /// When the next outstanding request times out.
     lost_at: Option<Instant>,
     /// When the next paced request is due.
     paced_at: Option<Instant>,
@@ -145,11 +147,11 @@ pub(super) struct Bulk<P> {
     jitter: Jitter,
     lenience: Lenience,
     slack: Slack,
-    /// Parts that overtook their manifest.
+    /// Parts that arrived before their manifest.
     early: Vec<Early>,
-    /// Messages whose payload is complete and that are to be delivered.
+    /// Reassembled messages that are ready for delivery.
     pub(super) complete: Vec<Message>,
-    /// Awaited messages whose payloads were given up.
+    /// Application messages whose downloads were abandoned.
     pub(super) lost: Vec<MessageId>,
 }
 
@@ -202,7 +204,7 @@ impl<P: Peer> Bulk<P> {
         self.bodies.bytes()
     }
 
-    /// Whether a payload of this member and topic is arriving: parts have come lately, or there was no time yet.
+    /// Whether a payload from this origin and topic is being downloaded and has not stalled.
     #[cfg(feature = "kv")]
     pub(super) fn is_arriving(&self, cx: &Cx<'_, P>, origin: NodeId, topic: &[u8]) -> bool {
         let stalled = cx.table.typical_response_timeout() * STALL;
@@ -213,12 +215,12 @@ impl<P: Peer> Bulk<P> {
             || ordered.filter_map(|short| self.bodies.get(short)).any(|body| body.is_ordered && is_this(body))
     }
 
-    /// Whether parts were exchanged in the last seconds.
+    /// Whether parts were exchanged in the last few seconds.
     pub(super) fn is_busy(&self) -> bool {
         self.partners.iter().next().is_some()
     }
 
-    /// Whether [`Self::follow`] has work even without new messages, or outcomes wait for their report.
+    /// Whether [`Self::follow`] has work even without new messages, or there are results to report.
     #[inline]
     fn has_work(&self) -> bool {
         let has_outcomes = !self.complete.is_empty() || !self.lost.is_empty() || !self.confirmations.changed.is_empty();
@@ -230,7 +232,8 @@ impl<P: Peer> Bulk<P> {
         self.bodies.get(short).is_some() || self.backlog.contains(short)
     }
 
-    /// Offers a payload of this node, whose short id is free. Call [`Self::make_own_room`] first.
+    /// Stores and offers a payload published by this node. Its short id must be unused. Call [`Self::make_own_room`]
+    /// first.
     pub(super) fn publish(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -267,7 +270,7 @@ impl<P: Peer> Bulk<P> {
         self.update_loss_deadline(cx);
     }
 
-    /// Ranks this node in its zone again, if the members have changed.
+    /// Recomputes this node's rank in its zone if the membership has changed.
     fn review_zone(&mut self, cx: &Cx<'_, P>, is_filtered: bool) {
         self.is_filtered = is_filtered;
         let revision = cx.table.revision();
@@ -335,7 +338,8 @@ impl<P: Peer> Bulk<P> {
         self.next_tick = if busy { Some(cx.now + period) } else { (!self.bodies.is_empty()).then_some(self.forget_at) };
     }
 
-    /// Whether no part is likely to move: partners have all news, and nobody has sent the missing ones for long.
+    /// Whether no transfer is likely to make progress: all parts have been announced, and all downloads have long been
+    /// idle.
     fn has_only_waits(&self, cx: &Cx<'_, P>) -> bool {
         let is_receiving = cx.now < self.received_at + IDLE;
         let is_offered = |body: &Body| is_receiving && self.partners.iter().any(|(slot, _)| body.is_held_by(slot));
@@ -367,7 +371,7 @@ impl<P: Peer> Bulk<P> {
         self.partners.insert(partner)
     }
 
-    /// Withdraws the requests to a partner, so that other partners can be asked for these parts.
+    /// Cancels the requests to a partner, so that the parts can be requested from others.
     fn release(&mut self, slot: PartnerSlot) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
         partner.expected = 0;
@@ -385,7 +389,7 @@ impl<P: Peer> Bulk<P> {
         self.bodies.forget_partner(slot);
     }
 
-    /// Queues a packet with questions and news for a partner, unless one is queued.
+    /// Queues a packet of requests and announcements for a partner, unless one is already queued.
     fn talk(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot) {
         let full = self.intents.is_full(Lane::Datagram);
         let Some(partner) = self.partners.get_mut(slot).filter(|partner| !partner.talks && !full) else { return };
@@ -453,7 +457,7 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
     }
 }
 
-/// Whether a payload has many writes of the key-value store.
+/// Whether a payload is a batch of key-value writes that is too large to be pushed.
 fn has_bulk_writes(head: &Message, manifest: &Manifest) -> bool {
     head.topic() == crate::reserved::topic::KV && !is_pushed(manifest)
 }

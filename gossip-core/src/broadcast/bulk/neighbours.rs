@@ -1,4 +1,4 @@
-//! Neighbours that confirm payloads and may stream them, and the packets for them. Members of older versions do neither.
+//! Per-neighbour state and packets for confirming and streaming large payloads. Older versions support neither.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -17,35 +17,35 @@ use crate::wire::Writer;
 use crate::wire::broadcast::ShortId;
 use crate::wire::streamed::Status;
 
-/// The kinds of notes, in the order in which they are written.
+/// The kinds of status entries, in the order in which they are written.
 const NOTES: [Status; 3] = [Status::Confirmed, Status::Doubtful, Status::Question];
-/// Maximum number of notes of each kind queued for a neighbour.
+/// Maximum number of status entries of each kind queued for a neighbour.
 const MAX_NOTES: usize = 8192;
-/// Time for which notes are collected.
+/// How long status entries are delayed for batching.
 const NOTE_DELAY: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
 pub(super) struct Neighbour<P> {
     pub(super) row: MemberIndex,
     addr: P,
-    /// This node's orders to the neighbour, and the neighbour's to this node.
+    /// The stream requests sent to the neighbour. `supply` holds those received from it.
     pub(super) orders: Orders,
     pub(super) supply: Supply,
-    /// When a manifest last found the link in the tree.
+    /// The last time that a manifest was handled while this link was part of the tree.
     pub(super) was_branch: Option<Instant>,
     notes: [Vec<ShortId>; NOTES.len()],
     /// Whether a packet is queued, by lane.
     queued: [bool; 2],
 }
 
-/// The neighbours, by the slots of their links.
+/// The neighbours, indexed by link slot.
 #[derive(Debug)]
 pub(super) struct Neighbours<P> {
     slots: Vec<Option<Neighbour<P>>>,
     max_notes: usize,
-    /// When the collected notes are sent.
+    /// When to send the batched status entries.
     pub(super) flush_at: Option<Instant>,
-    /// When overdue orders and confirmations are looked after.
+    /// When to check for overdue orders and confirmations.
     pub(super) review_at: Option<Instant>,
 }
 
@@ -91,7 +91,8 @@ impl<P: Peer> Neighbours<P> {
         })
     }
 
-    /// Queues a short id for a neighbour. A note without room is repeated on request, like a lost one.
+    /// Queues a status entry for a neighbour. If the queue is full, the entry is dropped and recovered like a lost
+    /// packet.
     pub(super) fn note(&mut self, now: Instant, slot: LinkSlot, status: Status, short: ShortId) {
         let max_notes = self.max_notes;
         let Some(neighbour) = self.get_mut(slot) else { return };
@@ -146,7 +147,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Acts on the deadlines of the neighbours.
+    /// Handles the neighbours' expired timers.
     pub(super) fn tend_neighbours(&mut self, cx: &mut Cx<'_, P>) {
         if self.neighbours.review_at.take_if(|at| *at <= cx.now).is_some() {
             let mut is_streaming = false;
@@ -164,7 +165,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Forgets a link, whose slot another one may get.
+    /// Clears a link's state so that its slot can be reused.
     pub(in crate::broadcast) fn forget_link(&mut self, slot: LinkSlot) {
         if let Some(neighbour) = self.neighbours.slots.get_mut(usize::from(slot)).and_then(Option::take) {
             self.orphans.extend(neighbour.orders.bodies());

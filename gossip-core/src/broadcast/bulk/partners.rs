@@ -1,4 +1,4 @@
-//! Members with which parts are exchanged: neighbours of the overlay and random ones.
+//! The *partners* with which this node exchanges parts of large payloads: overlay neighbours and random members.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -19,18 +19,18 @@ use crate::wire::broadcast::ShortId;
 
 /// Maximum number of partners.
 pub(super) const MAX_PARTNERS: usize = 24;
-/// Index of a partner. Another one may get it when this one is gone.
+/// The index of a partner, which may be reused after the partner is removed.
 pub(super) type PartnerSlot = u8;
 /// Number of sent parts that are remembered for each partner.
 const MAX_RECENT: usize = 32;
-/// Maximum number of parts queued for a partner, unless it takes more in a round trip.
+/// Maximum number of parts queued for a partner, unless it downloads more than this per round trip.
 pub(super) const MAX_SERVED: usize = 256;
-/// Maximum number of payloads queued for a full report to a partner.
+/// Maximum number of full availability reports queued for a partner.
 pub(super) const MAX_TOLD: usize = 64;
 /// Number of recently offered blocks kept for each partner, so that a lost offer can be repeated.
 pub(super) const MAX_BLOCKS: usize = 4;
 
-/// A part that was requested from a partner, or that is to follow its manifest.
+/// An outstanding part: either requested from a partner, or expected to be pushed after its manifest.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Asked {
     pub(super) body: ShortId,
@@ -38,11 +38,11 @@ pub(super) struct Asked {
     pub(super) at: Instant,
     /// How long to wait for it.
     pub(super) wait: Duration,
-    /// When a part came that was requested later.
+    /// When a part that was requested later arrived first.
     pub(super) overtaken: Option<Instant>,
     /// Whether the payload is pushed.
     pub(super) pushed: bool,
-    /// Whether the part was requested before. Then nobody knows which request it answers (Karn's algorithm).
+    /// Whether this is a repeated request, which makes its RTT sample ambiguous (Karn's algorithm).
     pub(super) again: bool,
 }
 
@@ -55,57 +55,56 @@ pub(super) struct Partner<P> {
     pub(super) is_abroad: bool,
     /// Whether this node requests parts from the partner.
     pub(super) mine: bool,
-    /// When the partner last said that it wants something.
+    /// When the partner last expressed interest in a payload.
     pub(super) wanted: Option<Instant>,
-    /// Number of the next news for the partner.
+    /// Sequence number of the next announcement to send to the partner.
     pub(super) told: u64,
     pub(super) window: Window,
-    /// Time from a request for parts to their arrival.
+    /// The RTT from requesting a part to receiving it.
     pub(super) way: RoundTrip,
-    /// Number of times that the wait for parts has doubled since the last one came, and when it last did. `flowed` is
-    /// when that one came.
+    /// The backoff exponent of the part timeout. It last increased at `doubled`, and was reset at `flowed`.
     pub(super) doublings: u8,
     pub(super) doubled: Instant,
     pub(super) flowed: Instant,
-    /// Sending time of the last part that came, by the partner's clock.
+    /// Send timestamp of the last received part, on the partner's clock.
     pub(super) sent: u16,
     /// The path as measured by broadcast, if the partner is a neighbour.
     pub(super) path: Option<Path>,
-    /// When the partner last brought anything, or was first asked.
+    /// When the partner last sent or offered a part, or else when it became a download partner.
     pub(super) heard: Instant,
     /// When the partner was last sent a part that it had not requested.
     pub(super) used: Option<Instant>,
-    /// When to tell the partner next what is wanted. `unanswered` counts these questions since its last answer.
+    /// When to send the next availability query. `unanswered` counts the queries since the last response.
     pub(super) ask_at: Instant,
     pub(super) unanswered: u8,
-    /// Whether to tell the partner before `ask_at`, because the last question did not name all payloads.
+    /// Whether to query before `ask_at`, because the last query did not cover all payloads.
     pub(super) ask_again: bool,
     /// When this node began to request parts from the partner.
     pub(super) engaged: Instant,
-    /// Requested parts, in the order of the requests. `to_get` has the parts to request next.
+    /// Outstanding requests, oldest first. `to_get` holds the requests that have not been sent yet.
     pub(super) asked: VecDeque<Asked>,
     pub(super) to_get: Vec<(ShortId, u32)>,
     /// Number of parts in `asked` that belong to pushed payloads.
     pub(super) expected: usize,
     pub(super) to_want: bool,
-    /// Index of the first unsettled payload of which the partner may have parts to request.
+    /// Index of the first active transfer for which the partner may have useful parts.
     pub(super) cursor: usize,
-    /// Payloads to report in full, and the part from which to go on.
+    /// Pending full availability reports, each with the part at which to resume.
     pub(super) to_tell: VecDeque<(ShortId, u32)>,
-    /// Blocks of own payloads that are offered to the partner. The last `to_show` of them are still to be sent.
+    /// Super-seeding offers to this partner. The last `to_show` of them have not been sent yet.
     pub(super) blocks: VecDeque<(ShortId, core::ops::Range<u32>)>,
     pub(super) to_show: usize,
     /// Number of offered parts that the partner has not requested.
     pub(super) shown: u32,
-    /// Number of parts sent of each payload. Its limit keeps others from making this node send for ever.
+    /// Number of parts sent per payload. It is capped so that a partner cannot make this node upload indefinitely.
     pub(super) served: BTreeMap<ShortId, u32>,
-    /// Parts that were sent lately, and when they have left this node.
+    /// Recently sent parts, with their estimated departure times.
     pub(super) recent: VecDeque<(ShortId, u32, Instant)>,
-    /// Number of parts that the partner is sent in a round trip.
+    /// Number of parts sent to the partner per round trip.
     pub(super) uptake: Tally,
     /// Parts to send.
     pub(super) serve: VecDeque<(ShortId, u32)>,
-    /// Whether a packet with questions and news is queued. `serves` is the same for a part.
+    /// Whether a packet of requests and announcements is queued. `serves` is the equivalent for parts.
     pub(super) talks: bool,
     pub(super) serves: bool,
 }
@@ -184,14 +183,14 @@ impl<P: Peer> Partner<P> {
         self.expected = self.asked.iter().filter(|asked| asked.pushed).count();
     }
 
-    /// Withdraws the offers of a payload that is open to all, or gone.
+    /// Withdraws the offers for a payload that was removed or is no longer being super-seeded.
     pub(super) fn hide(&mut self, short: ShortId) {
         self.blocks.retain(|(body, _)| *body != short);
         self.to_show = self.to_show.min(self.blocks.len());
         self.shown = self.shown.min(self.blocks.iter().map(|(_, block)| block.end - block.start).sum());
     }
 
-    /// Queues a full report on a payload.
+    /// Queues a full availability report for a payload.
     pub(super) fn tell(&mut self, short: ShortId) {
         self.to_tell.retain(|(body, _)| *body != short);
         if self.to_tell.len() < MAX_TOLD {
@@ -199,8 +198,8 @@ impl<P: Peer> Partner<P> {
         }
     }
 
-    /// Whether the partner may have one more part of a payload. If so, counts it. The limit is twice the number of
-    /// parts plus [`MAX_SERVED`].
+    /// Charges one part to the partner's quota for a payload, or returns false if it is exhausted. The quota is twice
+    /// the number of parts plus [`MAX_SERVED`].
     pub(super) fn may_have(&mut self, body: ShortId, parts: u32) -> bool {
         let served = self.served.entry(body).or_insert(0);
         let may = *served < parts.saturating_mul(2).saturating_add(MAX_SERVED as u32);
@@ -215,7 +214,7 @@ impl<P: Peer> Partner<P> {
         self.recent.push_back((body, part, leaves_at));
     }
 
-    /// Whether a part was still on its way when the partner's request for it left.
+    /// Whether a part was still in flight when the partner requested it.
     pub(super) fn is_on_way(&self, now: Instant, rtt: Duration, body: ShortId, part: u32) -> bool {
         let mut recent = self.recent.iter().rev().take_while(|(.., at)| now < *at + rtt);
         recent.any(|(sent, number, _)| (*sent, *number) == (body, part))
@@ -249,7 +248,7 @@ impl<P: Peer> Partners<P> {
     }
 
     pub(super) fn keep_to(&mut self, budget: &Budget) {
-        // A partner takes as much memory as several rows.
+        // A partner uses as much memory as several of the table rows that the budget counts.
         self.max = MAX_PARTNERS.min(budget.rows / 4);
     }
 
@@ -273,7 +272,7 @@ impl<P: Peer> Partners<P> {
         self.iter().find(|(_, partner)| partner.row == row).map(|(slot, _)| slot)
     }
 
-    /// Adds a partner if there is room.
+    /// Adds a partner, or returns `None` if the table is full.
     pub(super) fn insert(&mut self, partner: Partner<P>) -> Option<PartnerSlot> {
         let free = self.slots.iter().position(Option::is_none);
         let at = free.unwrap_or(self.slots.len());

@@ -1,4 +1,4 @@
-//! Connects messages with payloads that are too long for one, which `bulk` sends in parts.
+//! Connects broadcast to the transfer of large payloads: dispatches packets, starts downloads and delivers the results.
 
 use gossip_collections::{SmallVec, sort};
 
@@ -18,7 +18,7 @@ use crate::wire::streamed::{self, Status};
 use crate::wire::{List, Writer};
 
 impl<P: Peer> Broadcast<P> {
-    /// Handles a section about payloads in parts.
+    /// Handles a section that queries, announces, requests or carries parts of a large payload.
     pub(crate) fn handle_bulk(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_>) {
         let row = from.row.filter(|row| cx.table.is_live_at(*row, from.addr));
         if let Some(link) = row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get_mut(slot)) {
@@ -28,7 +28,8 @@ impl<P: Peer> Broadcast<P> {
         self.report_complete(cx);
     }
 
-    /// Tells a neighbour whether this node confirms and streams payloads. An idle link pays for that only at its start.
+    /// Advertises to a neighbour whether this node confirms and streams payloads. While no payloads are stored, this is
+    /// sent only on new links.
     pub(in crate::broadcast) fn greet(&mut self, cx: &Cx<'_, P>, to: &Target<P>, packet: &mut Writer<'_>) {
         let link = to.row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get_mut(slot));
         if let Some(link) = link.filter(|link| link.greetings > 0 || self.bulk.bytes() > 0) {
@@ -55,7 +56,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Tells a member that is no neighbour which of its payloads this node needs no more.
+    /// Tells an origin that is not a neighbour which of its payloads this node no longer needs.
     fn answer_origin(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, asked: List<'_, ShortId>) {
         let is_settled = |short: &ShortId| self.has_message(*short) && !self.bulk.lacks(*short);
         let settled: SmallVec<[ShortId; 1]> = asked.iter().take(MAX_ASKED).filter(is_settled).collect();
@@ -94,13 +95,14 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Takes an intent about payloads in parts. The node sends them after the intents of all protocols, because large
-    /// payloads can always wait.
+    /// Returns the next intent for large payloads. These have the lowest priority, so the node polls them after all
+    /// other protocols.
     pub(crate) fn poll_bulk_intent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
         self.bulk.poll_intent(lane).map(|(to, intent)| (to, Intent::Bulk(intent)))
     }
 
-    /// Fetches payloads whose manifest came, pushes parts after manifests, and drops payloads of withdrawn messages.
+    /// Starts downloads for new manifests, pushes parts after their manifests, and drops the payloads of withdrawn
+    /// messages.
     #[inline]
     pub(in crate::broadcast) fn follow_manifests(&mut self, cx: &mut Cx<'_, P>) {
         if self.bulk.skipped.is_due(cx.table) {
@@ -124,7 +126,7 @@ impl<P: Peer> Broadcast<P> {
 
     fn begin_fetches(&mut self, cx: &mut Cx<'_, P>) {
         for head in core::mem::take(&mut self.manifests) {
-            // If messages go only to members that want the topic, the neighbours may have no part. The origin has all.
+            // With topic filtering, the neighbours may not have the payload, so also request it from the origin.
             let is_own = head.id.origin == cx.me.id;
             let origin = cx.table.find(head.id.origin).filter(|_| self.topics.is_active() && !is_own);
             let bearer = self.bearer(head.id);
@@ -132,11 +134,11 @@ impl<P: Peer> Broadcast<P> {
             let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
             let place = self.log.history.find(head.id);
             let born = place.and_then(|place| self.log.history.born(place)).unwrap_or(cx.now);
-            // Anti-entropy repairs the messages of the key-value store. It also brings a new member all earlier writes.
+            // Skip key-value writes from before the join, because the store's own anti-entropy transfers them.
             if head.topic() == crate::reserved::topic::KV && !self.was_member_at(born) {
                 continue;
             }
-            // A sender that has restarted becomes a holder again, because others rely on it.
+            // A restarted publisher never skips its own payloads, because other members rely on it to serve them.
             if let Some(place) = place.filter(|_| !is_own && self.bulk.skipped.covers(cx.table, born)) {
                 self.bulk.skipped.insert(place, self.log.history.places().start);
                 continue;
@@ -147,7 +149,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Begins to fetch the payloads that were skipped, and skips no more.
+    /// Stops skipping payloads, and starts downloading those that were skipped.
     #[cold]
     pub(in crate::broadcast) fn fetch_skipped(&mut self, cx: &mut Cx<'_, P>) {
         if self.bulk.skipped.before.take().is_some() {
@@ -157,7 +159,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// The skipped messages that are still kept, and whose payloads have neither arrived nor been given up.
+    /// Returns the skipped messages in the history whose downloads have neither completed nor been abandoned.
     pub(in crate::broadcast) fn skipped(&self) -> impl Iterator<Item = MessageId> {
         let history = &self.log.history;
         let is_waiting = self.bulk.skipped.before.is_some();
@@ -167,7 +169,7 @@ impl<P: Peer> Broadcast<P> {
         open.filter_map(|place| Some(history.get(place)?.id))
     }
 
-    /// When this node last began or got a part of a payload of the key-value store that is too large to be pushed.
+    /// When a download for the key-value store last started or made progress. Pushed payloads do not count.
     #[cfg(feature = "kv")]
     pub(crate) fn last_bulk_writes(&self) -> Option<crate::time::Instant> {
         self.bulk.writes_at
@@ -182,7 +184,7 @@ impl<P: Peer> Broadcast<P> {
     fn bearer(&mut self, id: MessageId) -> Option<(LinkSlot, MemberIndex, Path)> {
         let have = self.flights.get_mut(self.log.history.find(id)?)?.holders;
         let links = have.iter().filter_map(|slot| Some((slot, self.links.get(slot)?)));
-        // A neighbour that is the origin counts as having its own message, so any other neighbour comes first.
+        // The origin is always listed as a holder, even if it was not the last hop, so prefer any other neighbour.
         let (slot, link) = links.min_by_key(|(_, link)| link.member.id == id.origin)?;
         Some((slot, link.row, Path::of(&link.path)))
     }

@@ -1,5 +1,5 @@
-//! Payloads of a few parts are pushed: the parts follow the manifest along the tree. So they arrive as soon as messages
-//! of one datagram do, and nobody has to ask. The receiver requests only lost parts from the neighbour.
+//! Pushes payloads of a few parts along the tree, directly after their manifest. This avoids a request round trip, so
+//! they arrive as quickly as single-datagram messages. The receiver requests only the parts that were lost.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -19,15 +19,15 @@ use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::{Manifest, Part};
 
-/// Maximum number of parts of a pushed payload. `MAX_BYTES` limits its length if it has more than two parts. TCP sends
-/// as much before it knows the path (RFC 6928 §2).
+/// Maximum number of parts in a pushed payload. With more than two parts, `MAX_BYTES` also applies. The limits match
+/// TCP's initial window (RFC 6928 §2).
 const MAX_PARTS: u32 = 10;
 const MAX_BYTES: u32 = 14_600;
-/// Maximum number of parts kept that came before their manifest. `MAX_EARLY_BYTES` limits their length.
+/// Maximum number of parts buffered ahead of their manifests. `MAX_EARLY_BYTES` limits their total size.
 const MAX_EARLY: usize = 64;
 const MAX_EARLY_BYTES: usize = 128 << 10;
 
-/// A part that overtook its manifest.
+/// A part that arrived before its manifest.
 #[derive(Debug)]
 pub(super) struct Early {
     from: MemberIndex,
@@ -38,21 +38,23 @@ pub(super) struct Early {
     bytes: Box<[u8]>,
 }
 
-/// Whether the parts of a payload follow its manifest.
+/// Whether a payload is small enough to be pushed.
 pub(super) fn is_pushed(manifest: &Manifest) -> bool {
     manifest.parts() <= MAX_PARTS && manifest.len <= MAX_BYTES.max(2 * u32::from(manifest.part))
 }
 
-/// Returns the time without any part after which not only the pushing neighbour is asked: four waits for an answer.
-/// The neighbour sends about four copies of each part, over an uplink that may be as slow as that of this node.
-/// The time has a limit, because a node that has lagged overestimates its round trips for a while.
+/// Returns how long to wait for the next pushed part before falling back to other members.
+///
+/// This is four response timeouts, each extended because the neighbour sends about four copies of every part over an
+/// uplink that may be as slow as this node's. The result is capped, because a node overestimates RTTs for a while after
+/// it has lagged.
 pub(super) fn alone<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let copies = cx.uplink.backlog.time_for(4 * cx.config.transport.datagram_mtu as u64);
     ((cx.table.typical_response_timeout() + copies) * 4).min(MAX_REACH)
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Sends the parts that are here to a neighbour that was sent the manifest. Further parts follow as they come.
+    /// Pushes the available parts to a neighbour that was sent the manifest. The rest are forwarded as they arrive.
     pub(super) fn push_parts(&mut self, cx: &mut Cx<'_, P>, short: ShortId, (row, path): (MemberIndex, Path)) {
         let pushed = |body: &Body| is_pushed(&body.manifest) && !body.spoiled;
         if !self.bodies.get(short).is_some_and(pushed) {
@@ -68,7 +70,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Passes new parts on to the neighbours that were sent the manifest.
+    /// Forwards new parts to the neighbours that were sent the manifest.
     pub(super) fn pass_on(&mut self, cx: &mut Cx<'_, P>, short: ShortId, parts: Range<u32>) {
         let mut pushed_to = self.bodies.get(short).map_or(0, |body| body.pushed_to);
         while pushed_to != 0 {
@@ -93,7 +95,8 @@ impl<P: Peer> Bulk<P> {
         self.engage_source(cx, from);
         let Some(slot) = self.partners.find(from) else { return };
         let disorder = self.partners.get(slot).map_or(Duration::ZERO, |partner| self.disorder(cx, partner));
-        // Other members must not be asked in vain, because the parts are still expected from the neighbour.
+        // Time out no later than the fallback, since parts still expected from the neighbour cannot be requested
+        // elsewhere.
         let wait = self.lenience.wait(disorder, path.patience).min(alone(cx));
         let (Some(body), Some(partner)) = (self.bodies.get_mut(short), self.partners.get_mut(slot)) else { return };
         partner.path = Some(path);
@@ -115,7 +118,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Keeps a part that overtook its manifest.
+    /// Buffers a part that arrived before its manifest.
     pub(super) fn keep_early(&mut self, cx: &mut Cx<'_, P>, from: MemberIndex, part: &Part<'_>) {
         self.drop_early(cx);
         let bytes: usize = self.early.iter().map(|early| early.bytes.len()).sum();
@@ -137,7 +140,7 @@ impl<P: Peer> Bulk<P> {
         cx.stats.bulk_unasked += (before - self.early.len()) as u64;
     }
 
-    /// Takes the parts that came before their manifest.
+    /// Processes the parts that were buffered ahead of this manifest.
     pub(super) fn take_early(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
         let (mine, others) = core::mem::take(&mut self.early).into_iter().partition(|early| early.body == short);
         self.early = others;

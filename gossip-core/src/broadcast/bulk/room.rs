@@ -1,7 +1,9 @@
-//! Flow control. The origin keeps a payload until all members have confirmed it. Without a confirmation it keeps it until
-//! no member has asked for it, or for an earlier one, for ten seconds. It refuses new messages instead of dropping it.
-//! Other members only cache payloads. A receiver without room keeps the manifest, reminds the origin, and fetches the
-//! payload later.
+//! Eviction and backpressure for the store of large payloads.
+//!
+//! The origin retains a payload until all members have confirmed it, or else until neither it nor an earlier payload
+//! has been requested for ten seconds. It rejects new messages rather than evict one sooner. Other members only cache
+//! payloads. A receiver whose store is full keeps the manifest, reminds the origin that it still needs the payload, and
+//! downloads it later.
 
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -15,26 +17,26 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::wire::broadcast::ShortId;
 
-/// Time without a request after which an own payload may be dropped to make room.
+/// How long a payload must go unrequested before its origin may evict it.
 pub(super) const IDLE: Duration = Duration::from_secs(10);
-/// Interval at which a receiver reminds origins of the payloads that it lacks.
+/// Interval at which a receiver reminds origins of the payloads that it still needs.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(2);
-/// Number of payloads that are fetched at a time from the backlog. New ones may begin up to twice that number.
+/// Maximum number of concurrent downloads when admitting from the backlog. New payloads may use twice this limit.
 pub(super) const MAX_FETCHING: usize = 256;
-/// Time without a request after which a cached payload may be dropped to make room, in units of [`patience`].
+/// How long a cached payload must go unrequested before it may be evicted, in multiples of [`patience`].
 const CACHED_IDLE_WAITS: u32 = 4;
-/// The same for a payload that a neighbour has yet to confirm.
+/// Replaces [`CACHED_IDLE_WAITS`] for a payload that a neighbour has not confirmed yet.
 const AWAITED_IDLE_WAITS: u32 = 20;
-/// Time after which a sender that waits for confirmations should try again.
+/// Retry delay for a publisher that is blocked on confirmations.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
-/// Returns the typical wait for an answer, but no less than a busy machine needs.
+/// Returns the typical response timeout, with a lower bound that allows for a busy machine.
 pub(super) fn patience<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     cx.table.typical_response_timeout().max(Duration::from_millis(100))
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Makes room for an own payload. If there is none, returns when to try again.
+    /// Frees space for a payload that this node publishes. On failure, returns the delay before retrying.
     pub(in crate::broadcast) fn make_own_room(&mut self, cx: &mut Cx<'_, P>, len: usize) -> Result<(), Duration> {
         let max = cx.config.broadcast.bulk_bytes;
         self.ask_witnesses(cx);
@@ -43,7 +45,7 @@ impl<P: Peer> Bulk<P> {
             self.forget(oldest);
         }
         if self.is_cramped && self.backlog.has_fresh() && !self.bodies.has_room(len, max) {
-            // Payloads of others have waited longer for the next room.
+            // Deferred downloads have waited longer, so they get the next free space.
             return Err(RETRY_AFTER);
         }
         if !self.evict(cx, len) {
@@ -54,14 +56,14 @@ impl<P: Peer> Bulk<P> {
         if self.bodies.has_room(len, max) { Ok(()) } else { Err(retry_after) }
     }
 
-    /// Returns how long it may take until the oldest own payload can be dropped.
+    /// Estimates how long it will take until this node's oldest payload can be evicted.
     fn own_retry_after(&self) -> Duration {
         let is_soon = |(short, body): (ShortId, &Body)| body.is_confirmed || self.confirmations.is_awaited(short);
         if self.bodies.oldest_own().is_some_and(is_soon) { RETRY_AFTER } else { IDLE }
     }
 
-    /// Returns the oldest own payload, if it may be dropped. A confirmed one stays for a moment, for members that change
-    /// their place in the tree.
+    /// Returns this node's oldest payload if it can be evicted. Even a confirmed payload is retained briefly, for
+    /// members that are changing parents in the tree.
     fn unused_own(&self, cx: &Cx<'_, P>) -> Option<ShortId> {
         let (short, body) = self.bodies.oldest_own()?;
         let is_confirmed = body.is_confirmed && !self.witnesses.lack(body.rank, short);
@@ -69,7 +71,7 @@ impl<P: Peer> Bulk<P> {
         (cx.now >= body.touched + idle && !self.confirmations.is_awaited(short)).then_some(short)
     }
 
-    /// Returns a payload of another member that may be dropped.
+    /// Returns another member's payload that can be evicted.
     fn unused_cached(&mut self, cx: &Cx<'_, P>) -> Option<ShortId> {
         [true, false].into_iter().find_map(|is_confirmed| {
             let (short, touched) = self.bodies.oldest_cached(is_confirmed)?;
@@ -82,14 +84,14 @@ impl<P: Peer> Bulk<P> {
         })
     }
 
-    /// Makes room for a payload of another member. One always fits beside own ones, or two senders with full stores
-    /// would wait for each other.
+    /// Frees space for another member's payload. One is always admitted alongside this node's own payloads, because two
+    /// publishers with full stores would otherwise deadlock.
     pub(super) fn make_room(&mut self, cx: &Cx<'_, P>, len: usize) -> bool {
         self.is_cramped = !self.evict(cx, len) && !self.bodies.has_only_own();
         !self.is_cramped
     }
 
-    /// Drops unused payloads until one of this length fits. Returns whether it does.
+    /// Evicts unused payloads until `len` bytes fit, and returns whether it succeeded.
     fn evict(&mut self, cx: &Cx<'_, P>, len: usize) -> bool {
         while !self.bodies.has_room(len, cx.config.broadcast.bulk_bytes) {
             let Some(unused) = self.unused_cached(cx).or_else(|| self.unused_own(cx)) else { return false };
@@ -98,7 +100,7 @@ impl<P: Peer> Bulk<P> {
         true
     }
 
-    /// Forgets whole payloads that were not used for as long as messages are kept. Checks this only now and then.
+    /// Periodically evicts complete payloads that have been unused for `broadcast.history`.
     pub(super) fn forget_old(&mut self, cx: &Cx<'_, P>) {
         if cx.now < self.forget_at {
             return;
@@ -124,7 +126,7 @@ impl<P: Peer> Bulk<P> {
         self.tick_soon(cx);
     }
 
-    /// Gives up a payload. The application hears of it if it awaits the message.
+    /// Abandons a download, and reports a gap if the application was due to receive the message.
     pub(super) fn lose(&mut self, cx: &mut Cx<'_, P>, id: MessageId) {
         cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(1);
         if self.awaited.remove(&id).is_some() {
@@ -145,7 +147,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Begins to fetch payloads of the backlog, as many as there is room for.
+    /// Starts as many deferred downloads as capacity allows.
     fn admit(&mut self, cx: &mut Cx<'_, P>) {
         let mut last = None;
         while let Some(first) = self.backlog.first() {
@@ -162,7 +164,7 @@ impl<P: Peer> Bulk<P> {
                 self.order(cx, supplier, short, body);
                 continue;
             }
-            // The caches of other members may have dropped it by now.
+            // Add the origin as a source, since other members may have evicted the payload by now.
             if last.replace(origin) != Some(origin) {
                 self.engage_origin(cx, origin, patience(cx) * STALL);
             }
@@ -173,7 +175,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Gives up payloads that are gone for good. If others need room, returns stalled ones to the backlog.
+    /// Abandons downloads that are permanently unavailable. If space is needed, returns other stalled downloads to the
+    /// backlog.
     fn review_stalled(&mut self, cx: &mut Cx<'_, P>, crowded: bool) {
         let is_gone = |body: &Body| body.disowned || cx.now >= body.progress + cx.config.broadcast.history;
         let stalled = self.bodies.unsettled().filter(|(_, body)| self.is_stalled(cx, body, crowded));
@@ -188,8 +191,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Makes room for an own payload at the cost of those whose origin is gone, and that nobody has offered for long. They
-    /// take turns in the store until they are given up, and would keep it full all that time.
+    /// Frees space for publishing by deferring downloads whose origin has departed and that nobody has offered for a
+    /// long time. They would otherwise cycle between the backlog and the store, keeping it full until they time out.
     fn set_hopeless_aside(&mut self, cx: &mut Cx<'_, P>, len: usize) {
         while !self.bodies.has_room(len, cx.config.broadcast.bulk_bytes) {
             let is_hopeless = |body: &Body| {
@@ -210,7 +213,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Whether no part of a payload has come for a while, and it does not merely wait for its turn at a partner.
+    /// Whether a download has made no recent progress, and is not just queued behind others at an active partner.
     fn is_stalled(&self, cx: &Cx<'_, P>, body: &Body, crowded: bool) -> bool {
         let idle = IDLE.max(patience(cx) * USELESS);
         let wait = match (body.have.is_empty() && body.is_held_by_nobody(), body.disowned && crowded) {
@@ -222,7 +225,8 @@ impl<P: Peer> Bulk<P> {
         !body.is_whole() && cx.now >= body.touched + wait && !holders.any(|(_, holder)| cx.now < holder.flowed + idle)
     }
 
-    /// Names to each origin the oldest of its payloads that is awaited here, so that it keeps that one and all later ones.
+    /// Tells each origin the oldest payload that this node still needs, so that it retains that payload and all later
+    /// ones.
     fn remind(&mut self, cx: &mut Cx<'_, P>) {
         let mut after = Bound::Unbounded;
         while let Some((&id, &(short, since))) = self.awaited.range((after, Bound::Unbounded)).next() {

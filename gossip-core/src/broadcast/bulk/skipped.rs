@@ -1,7 +1,7 @@
-//! Messages from before this node's start, whose payloads it fetches only when they are needed.
+//! Lazy downloading of large payloads that were published before this node started.
 //!
-//! They are needed when the application asks for them, and when their holders become fewer. A member that is off may
-//! still be owed them, and a joiner does not hear of such members.
+//! They are fetched only if the application requests them, or if a member that may hold them departs. In that case an
+//! offline member may still need a copy, and a newly joined node does not know about offline members.
 
 use core::time::Duration;
 
@@ -11,16 +11,16 @@ use crate::membership::Table;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// A message has to be older by this time, because its age is not exact.
+/// Safety margin for the cutoff, because message ages are approximate.
 const AGE_TOLERANCE: Duration = Duration::from_secs(1);
-/// Number of other members that this node relies on. When one departs, the next still has the payloads.
+/// Minimum number of other members required for skipping, so that a copy remains when one of them departs.
 const MIN_HOLDERS: usize = 2;
 
 #[derive(Debug, Default)]
 pub(in crate::broadcast) struct Skipped {
-    /// Messages from before this time are skipped. It is `None` once their fetches have begun.
+    /// Messages published before this time are skipped. `None` once their downloads have started.
     pub(super) before: Option<Instant>,
-    /// Their places in the history, which limits their number.
+    /// History indices of the skipped messages. The size of the history bounds this queue.
     pub(super) places: VecDeque<u64>,
 }
 
@@ -33,13 +33,13 @@ impl Skipped {
         self.before.is_some_and(|before| born + AGE_TOLERANCE < before) && table.live().len() > MIN_HOLDERS
     }
 
-    /// Whether this node has to take the place of a holder now.
+    /// Whether a member has departed, so that this node must download the payloads to replace its copies.
     #[inline]
     pub(super) fn is_due<P: Peer>(&self, table: &Table<P>) -> bool {
         self.before.is_some() && table.has_seen_departure
     }
 
-    /// Adds a place, and forgets those that have left the history.
+    /// Records a skipped message, and removes those that have left the history.
     pub(super) fn insert(&mut self, place: u64, first_kept: u64) {
         while self.places.front().is_some_and(|oldest| *oldest < first_kept) {
             self.places.pop_front();

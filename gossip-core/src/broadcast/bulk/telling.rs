@@ -1,4 +1,4 @@
-//! Serves payloads to other members: reports which parts are here, and sends those that are requested.
+//! Uploads large payloads: announces the available parts to other members, and sends those that they request.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -18,15 +18,15 @@ use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::{Get, Part, Run, runs};
 use crate::wire::{Item as _, List, NoSpace, Writer, tag};
 
-/// Minimum time for which a member that wants something gets news. Members of the first wire version ask again each
-/// second.
+/// Minimum time for which an interested member receives announcements. Members using the first wire version renew their
+/// interest every second.
 pub(super) const INTEREST: Duration = Duration::from_secs(4);
-/// Maximum number of payloads in a question that are answered.
+/// Maximum number of payloads handled per availability query.
 pub(in crate::broadcast) const MAX_WANTED: usize = 16;
-/// Limit of the parts that are queued for the fastest partner, and of those in one offer.
+/// Maximum number of parts queued for even the fastest partner. `MAX_BLOCK` limits the parts in one offer.
 const MAX_QUEUED: usize = 2048;
 const MAX_BLOCK: u32 = 8192;
-/// Time without a request for a new part after which an own payload is opened, in typical waits for an answer.
+/// Super-seeding ends if no new part is requested for this many typical response timeouts.
 const STALL_WAITS: u32 = 16;
 /// Maximum number of parts reported at a time.
 const MAX_TOLD: usize = 64;
@@ -59,7 +59,7 @@ impl<P: Peer> Bulk<P> {
         self.talk(cx, slot);
     }
 
-    /// Offers a partner parts of a payload that were not offered to any other one.
+    /// Offers a partner parts that have not been offered to anyone else (super-seeding).
     fn show_more(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, short: ShortId) {
         let Some(body) = self.bodies.get_mut(short).filter(|body| !body.open) else { return };
         let Some(partner) = self.partners.get_mut(slot) else { return };
@@ -100,10 +100,11 @@ impl<P: Peer> Bulk<P> {
         partner.wanted = partner.wanted.map(|_| cx.now);
         let shows = !body.open && partner.shown <= block_len(partner.uptake.parts()) * (MAX_BLOCKS as u32 - 1);
         if opens {
-            // Do not announce this, or all would ask this node alone. Members that lack parts find out by asking.
+            // Do not announce the full payload, or everyone would download from this node. Members that are missing
+            // parts will discover it by polling.
             self.partners.iter_mut().for_each(|(_, partner)| partner.hide(get.body));
             if body.is_shown_twice() {
-                // The two sides do not exchange their parts, so each needs the rest from this node.
+                // The local and remote zones do not exchange their parts, so each needs the rest from this node.
                 self.add_news(get.body, ALL);
             }
         }
@@ -123,7 +124,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Opens own payloads to all if offered parts were not requested for a while.
+    /// Ends super-seeding for payloads whose offered parts are not being requested.
     pub(super) fn open_stuck(&mut self, cx: &Cx<'_, P>) {
         let patience = cx.table.typical_response_timeout() * STALL_WAITS;
         let stuck = |body: &Body| !body.open && cx.now >= body.since + patience;
@@ -134,7 +135,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Lets any member request any part of an own payload.
+    /// Ends super-seeding, so that any member may request any part.
     pub(in crate::broadcast) fn open(&mut self, short: ShortId) {
         let Some(body) = self.bodies.get_mut(short).filter(|body| !body.open) else { return };
         body.open = true;
@@ -142,7 +143,7 @@ impl<P: Peer> Bulk<P> {
         self.add_news(short, ALL);
     }
 
-    /// Informs partners that want something of the parts that came since their last news.
+    /// Announces newly received parts to interested partners.
     pub(super) fn tell_news(&mut self, cx: &mut Cx<'_, P>) {
         let end = self.end_of_news();
         let interest = (cx.table.typical_response_timeout() * USELESS).max(INTEREST);
@@ -193,7 +194,7 @@ impl<P: Peer> Bulk<P> {
             partner.told = end;
         }
         if partner.told < first {
-            // More parts came than the news hold, so report everything.
+            // The announcement queue has overflowed, so send full reports instead.
             partner.to_tell = self.bodies.keys().map(|short| (short, 0)).collect();
             partner.told = end;
         }
@@ -223,7 +224,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Writes full reports on payloads.
+    /// Writes full availability reports.
     fn write_told(&mut self, slot: PartnerSlot, packet: &mut Writer<'_>) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
         while let Some((short, first)) = partner.to_tell.front().copied() {
@@ -264,7 +265,7 @@ impl<P: Peer> Bulk<P> {
             let Some(bytes) = self.bodies.get(short).and_then(|body| body.part(number)) else { continue };
             let part = Part { body: short, number, sent: stamp(cx.now), bytes };
             if packet.section(tag::BODY_PART, |w| part.write(w)).is_err() {
-                // Members with longer datagrams made this part. It fits no packet of this node.
+                // The origin has a larger MTU, so this part does not fit into this node's datagrams.
                 cx.stats.bulk_unserved += 1;
                 continue;
             }
@@ -282,8 +283,8 @@ impl<P: Peer> Bulk<P> {
     }
 }
 
-/// Returns the number of parts in an offer to a partner that takes `uptake` parts in a round trip. A few such offers are
-/// open, so that its window can grow.
+/// Returns the offer size, in parts, for a partner that downloads `uptake` parts per round trip. Several offers are
+/// outstanding at a time, so that its congestion window can grow.
 fn block_len(uptake: u32) -> u32 {
     uptake.clamp(BLOCK, MAX_BLOCK)
 }

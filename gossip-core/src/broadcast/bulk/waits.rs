@@ -1,4 +1,4 @@
-//! How long to wait for parts, from measurements of the paths.
+//! Loss detection for the parts of large payloads, with timeouts based on measured RTT and jitter.
 
 use core::time::Duration;
 
@@ -11,22 +11,22 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Maximum number of times that a wait doubles while nothing comes.
+/// Maximum exponent for timeout backoff.
 pub(super) const MAX_DOUBLINGS: u8 = 4;
-/// Time that the slowest link, of 200 kbit/s, takes for a part.
+/// Transmission time of one part on the slowest supported link (200 kbit/s).
 const SLOWEST_PART_TIME: Duration = Duration::from_millis(50);
 /// Precision of timers.
 const TIMER_PRECISION: Duration = Duration::from_millis(1);
-/// Arrivals further apart than this do not count for the jitter, because the stamps of parts wrap around.
+/// Arrivals further apart than this are ignored for jitter, because part timestamps wrap around.
 const LONGEST_GAP: Duration = Duration::from_secs(1);
 
-/// The interarrival jitter of RFC 3550 §6.4.1, of all partners together: how much the time between two arrivals differs
-/// from the time between their departures.
+/// Interarrival jitter across all partners (RFC 3550 §6.4.1): the difference between the spacing of two parts at the
+/// receiver and at the sender.
 #[derive(Debug, Default)]
 pub(super) struct Jitter(Option<Duration>);
 
 impl Jitter {
-    /// Takes the time between two arrivals, and the stamps of the later and the earlier part.
+    /// Adds a sample from the interval between two arrivals and the send timestamps of the two parts.
     pub(super) fn sample(&mut self, arrivals: Duration, stamp: u16, earlier: u16) {
         if arrivals >= LONGEST_GAP {
             return;
@@ -37,16 +37,16 @@ impl Jitter {
         self.0 = Some(self.0.map_or(difference, |jitter| (jitter * 15 + difference) / 16));
     }
 
-    /// Returns how much later than its successor a part may come. Before anything is measured this is a quarter of a
-    /// round trip (RFC 8985 §6.2), and at least as long as the slowest link takes for a part.
+    /// Returns the reordering window: how long after its successor a part may still arrive. The initial value is a
+    /// quarter of the RTT (RFC 8985 §6.2), but at least [`SLOWEST_PART_TIME`].
     pub(super) fn disorder(&self, rtt: Duration) -> Duration {
         self.0.map_or((rtt / 4).max(SLOWEST_PART_TIME), |jitter| jitter * 4) + TIMER_PRECISION
     }
 }
 
-/// How much longer to wait for pushed parts than jitter explains. A neighbour with a slow uplink sends the parts of
-/// several receivers by turns. The wait doubles when a part was requested too early, as the reordering window of RACK
-/// grows (RFC 8985 §6.2), and shrinks again after some payloads.
+/// Extends the timeout for pushed parts beyond what jitter explains, because a neighbour with a slow uplink interleaves
+/// parts for several receivers. Like RACK's reordering window (RFC 8985 §6.2), it grows after each spurious request and
+/// shrinks again over time.
 #[derive(Debug, Default)]
 pub(super) struct Lenience {
     doublings: u8,
@@ -55,7 +55,7 @@ pub(super) struct Lenience {
 
 impl Lenience {
     const MOST: u8 = 8;
-    /// Number of payloads without a needless request after which the wait is halved.
+    /// The timeout is halved after this many payloads without a spurious request.
     const PAYLOADS: u8 = 16;
 
     pub(super) fn was_hasty(&mut self) {
@@ -69,21 +69,22 @@ impl Lenience {
         }
     }
 
-    /// Returns the wait for a part that follows within `disorder` on a fast path. It exceeds `patience` only after several
-    /// needless requests.
+    /// Returns the timeout for a part that would arrive within `disorder` on a fast path. It exceeds `patience` only
+    /// after several spurious requests.
     pub(super) fn wait(&self, disorder: Duration, patience: Duration) -> Duration {
         (disorder * (1 << self.doublings)).min(patience.max(disorder) * (1 << (self.doublings / 2)))
     }
 }
 
-/// The least wait for a requested part, however short the path is. Partners behind slow links serve many members by
-/// turns, and a part that was requested twice measures nothing. So each needless request raises the wait for all partners.
+/// An adaptive lower bound on the timeout for requested parts, regardless of RTT. A partner on a slow link serves many
+/// members in turn, and repeated requests yield no RTT samples, so each spurious request raises the bound for all
+/// partners.
 #[derive(Debug, Default)]
 pub(super) struct Slack(Duration);
 
 impl Slack {
     const MOST: Duration = Duration::from_secs(1);
-    /// Each part that was needed takes this share off the wait.
+    /// Each new part lowers the bound by `1 / WAIT_DECAY`.
     const WAIT_DECAY: u32 = 32;
 
     pub(super) fn was_hasty(&mut self, patience: Duration) {
@@ -96,8 +97,8 @@ impl Slack {
 }
 
 impl Asked {
-    /// Returns when the part counts as lost. Parts come in the order of the requests, except for jitter, so an
-    /// overtaken part is lost soon. The wait for any other begins anew with each arrival.
+    /// Returns when to declare the part lost. Parts normally arrive in request order, so an overtaken part is lost once
+    /// the reordering window has passed. For other parts, each arrival restarts the timer.
     fn lost_at(&self, flowed: Instant, disorder: Duration, slack: &Slack) -> Instant {
         let wait = if self.pushed { self.wait } else { self.wait.max(slack.0) };
         self.overtaken.map_or(self.at.max(flowed) + wait, |at| at + disorder)
@@ -105,19 +106,19 @@ impl Asked {
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Returns how much later than its successor a part of a partner may come.
+    /// Returns the reordering window for a partner.
     pub(super) fn disorder(&self, cx: &Cx<'_, P>, partner: &Partner<P>) -> Duration {
-        // Parts that a path holds up together come close to each other, so their jitter alone says too little.
+        // Parts that are delayed together arrive close together, so interarrival jitter alone is an underestimate.
         self.jitter.disorder(cx.table.round_trip(partner.row)).max(cx.table.variation() * 4)
     }
 
-    /// Returns when the oldest part that was requested from a partner counts as lost.
+    /// Returns when a partner's oldest outstanding request times out.
     fn next_loss(&self, cx: &Cx<'_, P>, partner: &Partner<P>) -> Option<Instant> {
         let disorder = self.disorder(cx, partner);
         partner.asked.front().map(|asked| asked.lost_at(partner.flowed, disorder, &self.slack))
     }
 
-    /// Updates the time at which the next part counts as lost. Call this after parts were requested or came.
+    /// Recomputes the loss timer. Call this after requesting or receiving parts.
     pub(super) fn update_loss_deadline(&mut self, cx: &Cx<'_, P>) {
         self.lost_at = self.partners.iter().filter_map(|(_, partner)| self.next_loss(cx, partner)).min();
     }
@@ -131,13 +132,13 @@ impl<P: Peer> Bulk<P> {
         for slot in &slots {
             while self.release_lost(cx, *slot) {}
         }
-        // Partners that lost requests come last. Their waits are long, and would hold back parts that others have.
+        // Try partners in backoff last, because their long timeouts would delay parts that others can supply.
         cx.rng.shuffle(&mut slots);
         sort_by_key(&mut slots, |slot| self.partners.get(*slot).map(|partner| partner.doublings));
         slots.iter().for_each(|slot| self.ask_more(cx, *slot, true));
     }
 
-    /// If the oldest part that was requested from a partner is lost, allows another request for it.
+    /// Releases a partner's oldest request for retry if it has timed out, and returns whether it had.
     fn release_lost(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot) -> bool {
         let due = self.partners.get(slot).and_then(|partner| self.next_loss(cx, partner));
         if due.is_none_or(|due| due > cx.now) {
@@ -147,11 +148,11 @@ impl<P: Peer> Bulk<P> {
         let Some(partner) = self.partners.get_mut(slot) else { return false };
         let Some(asked) = partner.take_asked(0) else { return false };
         partner.window.lost(cx.now);
-        // A first timeout proves no loss (RFC 9002 §6.2).
+        // A first timeout does not imply loss (RFC 9002 §6.2).
         if !asked.pushed && (asked.overtaken.is_some() || asked.again) {
             self.downlink.on_loss(cx.now, asked.at, in_flight);
         }
-        // Parts of one lost request count once.
+        // Back off only once for all the parts of a lost request.
         if asked.overtaken.is_none() && !asked.pushed && asked.at >= partner.doubled {
             partner.doublings = (partner.doublings + 1).min(MAX_DOUBLINGS);
             partner.doubled = cx.now;
@@ -173,8 +174,8 @@ mod tests {
 
     const RTT: Duration = Duration::from_millis(40);
 
-    /// Sends parts one millisecond apart, with these delays in milliseconds. Returns the disorder after them, and the
-    /// number of parts that came later than the disorder allowed.
+    /// Sends parts one millisecond apart, with the given delays in milliseconds. Returns the final reordering window
+    /// and the number of parts that arrived outside the window.
     fn after(delays: &[u64]) -> (Duration, usize) {
         let (mut jitter, mut last, mut too_late) = (Jitter::default(), None, 0);
         let arrival = |sent: usize| Duration::from_millis(sent as u64 + delays[sent]);

@@ -1,6 +1,8 @@
-//! Confirmations along the tree miss members that have no place in it: new ones, and those whose neighbours have just
-//! gone. So for a while after each change of the members, the origin also asks some members itself: its *witnesses*.
-//! These are all members of a small cluster, and those that changed last in a large one.
+//! Collects confirmations of large payloads directly from members that may be outside the tree.
+//!
+//! Confirmations along the tree miss members that have just joined or lost their neighbours. For a while after each
+//! membership change, the origin therefore also queries some members directly. These *confirmers* are all members of a
+//! small cluster, or the most recently changed members of a large one.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -19,31 +21,31 @@ use crate::wire::broadcast::ShortId;
 use crate::wire::streamed::Status;
 
 const MAX_WITNESSES: usize = 16;
-/// Maximum number of payloads in one question.
+/// Maximum number of payloads in one query.
 pub(in crate::broadcast) const MAX_ASKED: usize = 256;
-/// Time in which the tree spans all members again after a change.
+/// Time allowed for the tree to converge after a membership change.
 const SETTLING_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 struct Witness {
     row: MemberIndex,
     member: Identity,
-    /// Own payloads that the member has not confirmed, in the order of their ranks.
+    /// This node's payloads that the member has not confirmed, in order of publication.
     awaited: BTreeSet<(u64, ShortId)>,
     ask_at: Instant,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Witnesses {
-    /// The longest known comes first.
+    /// Oldest first.
     all: Vec<Witness>,
-    /// The fingerprint of the member table at the last own payload.
+    /// The fingerprint of the member table when this node last published a payload.
     fingerprint: Option<u32>,
     settled_at: Instant,
 }
 
 impl Witnesses {
-    /// Notes a new own payload.
+    /// Starts tracking a payload that this node has published.
     pub(super) fn watch<P: Peer>(&mut self, cx: &Cx<'_, P>, rank: u64, short: ShortId) {
         let fingerprint = Some(cx.table.fingerprint());
         if self.fingerprint != fingerprint {
@@ -85,13 +87,13 @@ impl Witnesses {
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Whether the witnesses have to be asked. Their answers matter only when payloads are about to be dropped.
+    /// Whether the confirmers need to be queried. Their responses matter only when eviction is imminent.
     pub(super) fn awaits_witnesses(&self, cx: &Cx<'_, P>) -> bool {
         self.bodies.is_half_full(cx.config.broadcast.bulk_bytes)
             && self.witnesses.all.iter().any(|witness| !witness.awaited.is_empty())
     }
 
-    /// Queues the questions that are due. A member that lacks a payload for longer than [`IDLE`] sends reminders itself.
+    /// Queues the queries that are due. They stop after [`IDLE`], by which time a member sends its own reminders.
     pub(super) fn ask_witnesses(&mut self, cx: &mut Cx<'_, P>) {
         self.witnesses.all.retain(|witness| cx.table.is_member(witness.row, witness.member));
         if !self.awaits_witnesses(cx) {
@@ -115,7 +117,7 @@ impl<P: Peer> Bulk<P> {
         Status::Question.write(&oldest, packet);
     }
 
-    /// Notes that a member needs these payloads no more.
+    /// Records that a member no longer needs these payloads.
     pub(super) fn hear_witness(&mut self, now: Instant, row: MemberIndex, payloads: impl Iterator<Item = ShortId>) {
         let Some(witness) = self.witnesses.find(row).filter(|witness| !witness.awaited.is_empty()) else { return };
         for short in payloads {

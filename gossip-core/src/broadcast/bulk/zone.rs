@@ -1,24 +1,26 @@
-//! Lets a payload enter a zone once. The members of a zone rank each other by their short names. The first one is the
-//! *gateway*: it fetches payloads from other zones, or from *abroad*. The others fetch them within the zone, at *home*.
+//! Minimises cross-zone traffic by downloading each large payload into a zone only once.
 //!
-//! Nothing is negotiated. If no parts come or a payload takes long, further members fetch from abroad too, in *stages*
-//! of doubling size. They request parts at random and exchange them at once, so few parts cross twice.
+//! The members of a zone are ranked by short name (a hash of their identity). The first is the *gateway*, which
+//! downloads from remote zones. The others download within the local zone.
+//!
+//! No coordination is needed. If a download stalls or is slow, more members turn to remote zones, in *stages* that
+//! double in size. They request random parts and share them immediately, so few parts cross zones twice.
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
-/// Time for each stage, in waits for an answer of the origin: while no parts come, and while some do.
+/// Duration of each stage while no parts arrive, in response timeouts of the origin. Otherwise `SLOW_WAITS` applies.
 const SILENT_WAITS: u32 = 6;
 const SLOW_WAITS: u32 = 24;
 
-/// This node's view of its zone. `M` names a member.
+/// This node's view of its zone. `M` identifies a member.
 #[derive(Debug)]
 pub(super) struct Zone<M> {
     /// The revision of the member table that this view reflects.
     pub(super) revision: Option<u64>,
     /// The other live members of the zone.
     pub(super) members: Vec<M>,
-    /// The gateway, unless this node is it.
+    /// The gateway, or `None` if this node is the gateway.
     pub(super) gateway: Option<M>,
     /// Number of members that rank before this node.
     pub(super) rank: usize,
@@ -29,7 +31,8 @@ impl<M: Copy> Zone<M> {
         Self { revision: None, members: Vec::new(), gateway: None, rank: 0 }
     }
 
-    /// Ranks this node among other members. The highest name is first, because the lowest is the root of the tree.
+    /// Ranks this node within its zone. The highest short name ranks first, because the lowest is already the tree's
+    /// root.
     pub(super) fn new(revision: u64, own_name: u32, members: Vec<M>, name: impl Fn(M) -> u32) -> Self {
         let before = || members.iter().copied().filter(|member| name(*member) > own_name);
         let gateway = before().max_by_key(|member| name(*member));
@@ -41,14 +44,14 @@ impl<M: Copy> Zone<M> {
         !self.members.is_empty()
     }
 
-    /// Returns with which of `count` payloads this node begins abroad. Each rank halves a gap that earlier ranks leave.
+    /// Returns which of `count` payloads to request first from remote zones. Bit reversal spreads the ranks evenly.
     pub(super) fn offset(&self, count: usize) -> usize {
         count * usize::from((self.rank as u8).reverse_bits()) / 256
     }
 
-    /// Whether it is this node's turn to fetch a payload from abroad.
+    /// Whether this node should now download a payload from remote zones.
     pub(super) fn has_turn(&self, transfer: &Transfer) -> bool {
-        // An origin at home takes the place of the gateway.
+        // An origin in the local zone acts as the gateway.
         let rank = self.rank + usize::from(transfer.is_origin_home);
         let stage = usize::BITS - rank.leading_zeros();
         let unit = transfer.wait * stage;
@@ -59,10 +62,10 @@ impl<M: Copy> Zone<M> {
 /// The state of an incomplete payload.
 pub(super) struct Transfer {
     pub(super) is_origin_home: bool,
-    /// The wait for an answer of the origin.
+    /// The response timeout for the origin.
     pub(super) wait: Duration,
-    /// Time since its manifest came.
+    /// Time since the manifest arrived.
     pub(super) age: Duration,
-    /// The part of that time since any part of any payload came.
+    /// Time since a part of any payload arrived, capped at `age`.
     pub(super) silence: Duration,
 }

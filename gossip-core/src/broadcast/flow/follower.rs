@@ -9,18 +9,18 @@ use crate::identity::NodeId;
 use crate::time::Instant;
 use crate::wire::flow::Report;
 
-/// A member is left behind after this time without progress, and this many questions. Counting questions keeps a pause of
-/// this node from being blamed on the others.
+/// The publisher stops waiting for a member after this long without progress, and at least `MIN_QUESTIONS` queries.
+/// Counting queries ensures that a local pause is not blamed on other members.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_QUESTIONS: u32 = 8;
-/// Time for which a member is not awaited again after it has answered without making progress.
+/// How long a member stays excluded from flow control if it kept responding but made no progress.
 const PROBATION: Duration = Duration::from_secs(60);
-/// Number of times that the interval between questions doubles, and the interval at which the doubling ends.
+/// Maximum backoff exponent for the query interval. The backoff is also capped at `MAX_INTERVAL`.
 const MAX_DOUBLINGS: u32 = 4;
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
-/// Time for which a loss is shown.
+/// How long missed messages continue to be reported.
 const LOSS_SHOWN: Duration = Duration::from_secs(300);
-/// Time from which a wait is shown.
+/// How long a member must block the window before it is reported as a laggard.
 const WAIT_SHOWN: Duration = Duration::from_secs(1);
 
 /// A member that does not keep up with this node's messages, from [`Broadcasts::laggards`](crate::broadcast::Broadcasts::laggards).
@@ -29,12 +29,12 @@ const WAIT_SHOWN: Duration = Duration::from_secs(1);
 pub struct Laggard {
     /// The member.
     pub id: NodeId,
-    /// Approximate number of messages that it has missed, or 0 if it only holds this node up. For a stuck reader, the
-    /// messages of other senders count too.
+    /// Approximate number of messages that the member has missed, or 0 if it is only slowing this node down. If one of
+    /// its readers has stalled, this includes messages from other publishers.
     pub missed: u64,
 }
 
-/// A count of missed messages that begins anew after a time without any.
+/// A count of missed messages that resets after a period without losses.
 #[derive(Debug, Default)]
 pub(crate) struct Missed {
     count: u64,
@@ -46,7 +46,7 @@ impl Missed {
         if now < self.shown_until { self.count } else { 0 }
     }
 
-    /// Returns whether these are the first messages of a count.
+    /// Adds to the count, and returns whether this is the first loss since it was reset.
     pub(super) fn add(&mut self, now: Instant, count: u64) -> bool {
         if count == 0 {
             return false;
@@ -60,15 +60,15 @@ impl Missed {
 #[derive(Debug, Default)]
 pub(super) struct Follower {
     pub(super) generation: u64,
-    /// The member needs no message up to this number.
+    /// The member no longer needs any message up to this sequence number.
     pub(super) received: u64,
-    /// Its readers have taken the messages up to this number.
+    /// The member's readers have consumed all messages up to this sequence number.
     pub(super) read: u64,
-    /// Whether its readers lag by several windows, because many members send.
+    /// Whether the member's readers are several windows behind, because many members are publishing.
     pub(super) is_crowded: bool,
-    /// The number of messages that its readers had missed by its last report. `None` before the first report.
+    /// Total messages missed by the member's readers as of its last report, or `None` before the first report.
     pub(super) dropped: Option<u64>,
-    /// It changes with each repair, so that older reports do not request the same messages again.
+    /// Incremented for each repair, so that stale reports cannot request the same messages again.
     pub(super) token: u64,
     /// Whether the member has requested messages since it last reached a mark.
     pub(super) is_in_repair: bool,
@@ -77,16 +77,16 @@ pub(super) struct Follower {
     pub(super) is_queued: bool,
     questions_since_mark: u32,
     stall: Option<Stall>,
-    /// Set while the member is left behind: the time from which an answer makes it awaited again.
+    /// If the member has been left behind, the earliest time at which a report readmits it to flow control.
     readmit_at: Option<Instant>,
     /// The messages up to this number are accounted for in `missed`.
     counted: u64,
-    /// Since when the member holds most of the window.
+    /// When the member started blocking most of the window.
     pub(super) lags_since: Option<Instant>,
     pub(super) missed: Missed,
 }
 
-/// The questions since a member's last progress.
+/// Counts queries and responses since a member last made progress.
 #[derive(Debug)]
 struct Stall {
     since: Instant,
@@ -103,7 +103,7 @@ impl Follower {
         self.readmit_at.is_none()
     }
 
-    /// Whether the member has to be asked. One that was left behind is asked once for each mark.
+    /// Whether the member needs to be queried. A member that was left behind is queried only once per mark.
     pub(super) fn owes_report(&self, window: &Window) -> bool {
         if self.is_awaited() {
             self.read < window.mark || self.is_crowded && !window.is_empty()
@@ -124,7 +124,7 @@ impl Follower {
         stall.questions = stall.questions.saturating_add(1);
     }
 
-    /// Begins the wait for the member's progress anew.
+    /// Restarts the progress timeout.
     pub(super) fn excuse(&mut self) {
         self.stall = None;
     }
@@ -137,7 +137,7 @@ impl Follower {
             return;
         }
         let received = report.received.clamp(window.released, window.last());
-        // A member that has all messages waits only for its readers, and ends that wait itself.
+        // A member that has every message is waiting only for its readers, and applies its own timeout to them.
         if received > self.received || received >= window.mark {
             self.excuse();
         } else if let Some(stall) = &mut self.stall {
@@ -148,7 +148,7 @@ impl Follower {
         self.is_crowded = report.unread > 2 * MAX_MESSAGES;
     }
 
-    /// Leaves the member behind if it is down or makes no progress.
+    /// Stops waiting for the member if it is down or has stalled.
     pub(super) fn review(&mut self, now: Instant, window: &Window, is_live: bool) {
         if !self.is_awaited() {
             return;
@@ -165,8 +165,8 @@ impl Follower {
         }
     }
 
-    /// Returns the number of further messages that the member can no longer get. The history has dropped those up to
-    /// `evicted`.
+    /// Returns how many messages have become unrecoverable for the member since the last call. `evicted` is the last
+    /// sequence number evicted from the history.
     pub(super) fn take_missed(&mut self, released: u64, evicted: u64) -> u64 {
         if self.is_awaited() {
             return 0;

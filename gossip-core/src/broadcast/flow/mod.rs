@@ -1,9 +1,12 @@
-//! Flow control from the origin of messages to the readers on all members, whatever path the messages take.
+//! End-to-end flow control between a publisher and the readers on all members, independent of the broadcast tree.
 //!
-//! The origin keeps its messages in a sliding *window*, and refuses new ones while that is full. After each quarter of
-//! the window it sets a *mark*, and asks all members, its *followers*, until they have confirmed the messages up to the
-//! mark. It also sets one when the messages of others push its own out of the history. A follower's *report* may request
-//! missing messages. Messages also leave the window by age, so a member that sends little never asks.
+//! The origin retains its messages in a sliding *window*, and rejects new ones while the window is full. After each
+//! quarter window it sets a checkpoint, the *mark*, and polls all other members (its *followers*) until they have
+//! confirmed every message up to it. It also sets a mark when other publishers' traffic evicts its messages from the
+//! history.
+//!
+//! A follower responds with a progress *report*, which can request missing messages. Messages also age out of the
+//! window, so a low-volume publisher never needs to poll.
 
 pub(super) mod follower;
 mod repair;
@@ -31,24 +34,24 @@ use crate::wire::tag;
 
 /// Percentage of the window from one mark to the next.
 const MARK_PERCENT: u64 = 25;
-/// Percentage of the window from which a member counts as holding this node up.
+/// A member counts as lagging once its unread messages fill this percentage of the window.
 const LAG_PERCENT: u64 = 80;
-/// The first mark of ordered messages follows after this part of `broadcast.ordered_bytes`. Receivers have to learn that
-/// they can fetch such messages again, before they run out of room for them.
+/// For ordered messages, the first mark is set after `broadcast.ordered_bytes / ORDERED_PART` bytes. Receivers must
+/// learn that they can fetch these messages again before their reorder buffers fill up.
 const ORDERED_PART: u64 = 16;
-/// Maximum number of questions in one review.
+/// Maximum number of queries sent in one pass over the followers.
 const MAX_QUESTIONS: usize = 16;
-/// Minimum time until a question is repeated, and the time that each follower adds to it.
+/// Minimum interval between queries to a follower. It grows with the number of followers.
 const MIN_ASK_INTERVAL: Duration = Duration::from_millis(20);
 const ASK_INTERVAL_PER_FOLLOWER: Duration = Duration::from_millis(1);
-/// Under `max_bytes_per_second`, a question is repeated at most once in so many bytes.
+/// If `max_bytes_per_second` is set, at most one query is retried per this many bytes of the allowance.
 const BYTES_PER_QUESTION: u64 = 512;
 
 impl<P: Peer> Broadcast<P> {
-    /// Adds a new message of this node to the window.
+    /// Adds a newly published message to the window.
     pub(super) fn enter_window(&mut self, cx: &mut Cx<'_, P>, message: &Held) {
         self.reset_flow_if_renewed(cx);
-        // A budget also limits the number of kept messages, so each one takes at least its part of the window.
+        // A memory budget also limits the message count, so charge each message a minimum size.
         let bytes = size(message).max(cx.config.broadcast.history_bytes / (cx.budget.rows / 4 * 3));
         self.flow.window.push(cx.now, bytes, message.is_for_application() && cx.config.broadcast.repair);
         self.slide_window(cx, 0);
@@ -63,7 +66,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Begins anew if this node has moved to another generation, whose messages count from 1 again.
+    /// Resets flow control if this node's generation has changed, because sequence numbers then restart at 1.
     fn reset_flow_if_renewed(&mut self, cx: &Cx<'_, P>) {
         if self.flow.generation != cx.me.generation {
             let readers = core::mem::take(&mut self.flow.readers);
@@ -85,13 +88,13 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Takes the messages up to `through` out of the window, and those that are too old for any history.
+    /// Releases the messages up to `through`, and any that are older than the retention period.
     fn slide_window(&mut self, cx: &Cx<'_, P>, through: u64) {
         self.flow.window.release(through, cx.now.saturating_sub(timing::kept_for(cx)));
         self.log.retained.release(MessageId::new(*cx.me, self.flow.window.released));
     }
 
-    /// Begins to ask all live members for the messages so far.
+    /// Starts polling all live members to confirm the messages published so far.
     #[cold]
     fn set_mark(&mut self, cx: &mut Cx<'_, P>) {
         let Flow { window, followers, .. } = &mut self.flow;
@@ -113,7 +116,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Moves the window up to the slowest awaited follower, and asks the followers whose turn it is.
+    /// Advances the window to the slowest follower that has not been left behind, and sends the queries that are due.
     fn review_followers(&mut self, cx: &mut Cx<'_, P>) {
         let Flow { window, followers, .. } = &mut self.flow;
         followers.retain(|id, follower| {
@@ -138,7 +141,7 @@ impl<P: Peer> Broadcast<P> {
         self.ask_followers(cx);
     }
 
-    /// Queues the questions that are due, and sets the time of the next review.
+    /// Queues the queries that are due, and schedules the next pass.
     fn ask_followers(&mut self, cx: &mut Cx<'_, P>) {
         let Flow { window, followers, review_at, .. } = &mut self.flow;
         let paced = (BYTES_PER_QUESTION * 1_000_000).checked_div(cx.config.max_bytes_per_second).unwrap_or(0);
@@ -159,7 +162,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles a section of flow control. Only the first one of a packet counts, so that a packet causes one answer.
+    /// Handles a flow control section. Only the first in each packet is processed, to prevent amplification.
     pub(crate) fn handle_flow(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
         if core::mem::replace(&mut self.flow.is_in_packet, true) {
             return;

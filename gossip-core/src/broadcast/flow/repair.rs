@@ -1,5 +1,5 @@
-//! The origin's side of the exchange with one follower: it reads a report, sends the requested messages, and asks again.
-//! The next question follows the last message, so a repair runs at the pace of its path.
+//! The publisher's side of flow control: handles a member's progress report, resends the requested messages, and
+//! queries again. The query follows the last message, so the repair is paced by the network path.
 
 use core::time::Duration;
 
@@ -17,11 +17,11 @@ use crate::wire::broadcast::{Receipt, ShortId};
 use crate::wire::flow::{Question, Report};
 use crate::wire::{Item as _, Writer, tag};
 
-/// Maximum number of followers that get messages at a time. They pass them on to their neighbours.
+/// Maximum number of concurrent repairs. Repaired members forward the messages to their neighbours.
 const MAX_REPAIRS: usize = 4;
-/// Maximum number of datagrams that answer one report.
+/// Maximum number of datagrams sent in response to one report.
 const MAX_PACKETS: usize = 48;
-/// Time after which a repair without a further report makes room for another one.
+/// A repair releases its slot if no new report arrives within this time.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl<P: Peer> Broadcast<P> {
@@ -43,20 +43,20 @@ impl<P: Peer> Broadcast<P> {
             self.begin_repair(cx, from, report);
         }
         if is_repaired && lacks_more {
-            // The hole may reach beyond the mark.
+            // The missing range may extend beyond the mark.
             self.set_mark(cx);
         }
         self.flow.review_soon(cx.now);
     }
 
-    /// Replaces a member's last repair by the one that its report requests, if any.
+    /// Replaces a member's previous repair with the one that its report requests, if any.
     fn begin_repair(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, report: &Report<'_>) {
         let member = from.sender.id;
         let Flow { followers, repairs, .. } = &mut self.flow;
         let Some(follower) = followers.get_mut(&member) else { return };
         let was_in_vain = repairs.iter().any(|repair| repair.member == member && repair.received == report.received);
         repairs.retain(|repair| repair.member != member && cx.now < repair.until);
-        // After a repair that has brought nothing, the next one waits for the timer of the questions.
+        // If the last repair made no progress, wait for the query timer before trying again.
         if report.wanted.is_empty() || was_in_vain {
             return;
         }
@@ -73,7 +73,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Writes the next messages of a follower's repair. If there are none, writes the question.
+    /// Writes the next messages of a follower's repair, or the progress query if none are left.
     pub(in crate::broadcast) fn write_to_follower(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -96,7 +96,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Returns whether it has written any message.
+    /// Writes requested messages, and returns whether there were any.
     fn write_repair(&mut self, cx: &Cx<'_, P>, member: NodeId, packet: &mut Writer<'_>) -> bool {
         let is_open = |repair: &&mut Repair| repair.member == member && repair.packets < MAX_PACKETS;
         let Some(repair) = self.flow.repairs.iter_mut().find(is_open) else { return false };
@@ -113,9 +113,10 @@ impl<P: Peer> Broadcast<P> {
         written > 0
     }
 
-    /// Looks at a receipt, or at a request for one. Returns whether the request needs no answer, because a report follows.
+    /// Handles the receipts that older versions exchange instead of progress reports. Returns whether to ignore the
+    /// section because the packet also contains a flow control section.
     ///
-    /// A member that sends the receipt is of an older version. It runs, but cannot say what it lacks.
+    /// A receipt shows that its sender is running, but not which messages it is missing.
     pub(in crate::broadcast) fn handle_flow_receipt(
         &mut self,
         cx: &Cx<'_, P>,

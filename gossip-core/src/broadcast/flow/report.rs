@@ -1,4 +1,5 @@
-//! A follower's side: it tells an origin which of its messages are here, and how far the readers lag.
+//! The receiver's side of flow control: reports to a publisher which messages have arrived and how far local readers
+//! lag.
 
 use core::time::Duration;
 
@@ -14,13 +15,13 @@ use crate::wire::{Writer, tag};
 
 /// Approximate maximum size of the messages that one report requests.
 const MAX_REQUESTED_BYTES: usize = 64 << 10;
-/// An origin whose repair has stood still for this time is asked for this much, even if other repairs use up the rate
-/// limit. Otherwise it would take this node for stuck.
+/// If a repair has stalled for this long, request `MIN_REQUESTED_BYTES` even when other repairs have exhausted the rate
+/// limit. Otherwise the origin would consider this node stuck.
 const STARVED_AFTER: Duration = Duration::from_secs(2);
 const MIN_REQUESTED_BYTES: usize = 4 << 10;
 
 impl<P: Peer> Broadcast<P> {
-    /// Writes the answer to an origin's question. A node that takes no part in broadcast or repair needs nothing.
+    /// Writes the response to a progress query. If broadcast or repair is disabled, it confirms all messages.
     pub(in crate::broadcast) fn write_report(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -67,7 +68,8 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Returns the number up to which no kept message is missing, and the number up to which missing ones are overdue.
+/// Records a progress query. Returns the sequence number up to which all retained messages have arrived, and the one up
+/// to which missing messages are overdue.
 fn note_question<P: Peer>(cx: &Cx<'_, P>, origin: &mut Origin, question: &Question) -> (u64, u64) {
     if question.confirmed < question.released {
         origin.expect_from(cx.now, question.confirmed + 1);
@@ -85,7 +87,8 @@ fn note_question<P: Peer>(cx: &Cx<'_, P>, origin: &mut Origin, question: &Questi
     }
     let reach = timing::reach(cx.table);
     if received < question.mark && cx.now >= *progress.stalled_since.get_or_insert(cx.now) + reach {
-        // While messages arrive, those above the highest number probably wait in a queue on the way.
+        // While messages are still arriving, those above the highest received number are probably just queued in
+        // transit.
         let is_arriving = cx.now < origin.heard + timing::settled_after(cx).max(reach);
         let overdue = if is_arriving { origin.top.min(question.mark) } else { question.mark };
         progress.repair_through = progress.repair_through.max(overdue);

@@ -1,4 +1,4 @@
-//! The state of flow control, as an origin and as a follower.
+//! A node's flow control state, as both a publisher and a receiver.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -15,11 +15,11 @@ use crate::unread::Arrears;
 
 /// Percentage of the window that urgent and internal messages may fill, so that a flood does not block them.
 const RESERVE_PERCENT: u64 = 125;
-/// Percentage of the window that is left while a reader lags by the windows of several senders.
+/// Percentage of the window that may be used while a reader is several windows behind.
 const CROWDED_PERCENT: u64 = 6;
-/// Time after which a refused sender should try again.
+/// Retry delay for a publisher whose window is full.
 const RETRY_AFTER: Duration = Duration::from_millis(10);
-/// Minimum time between two reviews of all followers.
+/// Minimum interval between passes over all followers.
 pub(super) const REVIEW_INTERVAL: Duration = Duration::from_millis(2);
 
 #[derive(Debug, Default)]
@@ -28,12 +28,12 @@ pub(crate) struct Flow {
     pub(super) generation: u64,
     pub(super) window: Window,
     pub(super) followers: BTreeMap<NodeId, Follower>,
-    /// Whether an awaited follower is crowded.
+    /// Whether any follower that the window waits for is several windows behind.
     pub(super) is_crowded: bool,
     pub(in crate::broadcast) review_at: Option<Instant>,
     pub(super) repairs: Vec<Repair>,
     pub(in crate::broadcast) readers: Readers,
-    /// Whether the present packet had a section of flow control.
+    /// Whether the current packet contained a flow control section.
     pub(super) is_in_packet: bool,
 }
 
@@ -59,7 +59,7 @@ impl Flow {
     }
 }
 
-/// The answer to a report that has requested messages.
+/// A retransmission of the messages that a report requested.
 #[derive(Debug)]
 pub(super) struct Repair {
     pub(super) member: NodeId,
@@ -76,7 +76,7 @@ pub(crate) struct Readers {
     /// Number of unread messages in the node's event queue, and in the queues of its driver.
     pub(super) unread_in_node: usize,
     pub(super) unread_in_driver: usize,
-    /// Number of all messages that readers have missed.
+    /// Total number of messages that readers have missed.
     pub(super) dropped: u64,
     pub(crate) missed: Missed,
 }

@@ -1,4 +1,4 @@
-//! The messages of this node that some member may still need.
+//! The sliding window of published messages that some member may still need.
 
 use gossip_collections::VecDeque;
 
@@ -6,13 +6,15 @@ use crate::config::Config;
 use crate::time::Instant;
 use crate::window::MAX_SEQUENCE_GAP;
 
-/// Number of messages in a full window. With the reserve it stays below the span of numbers that a receiver tracks.
+/// Window size in messages. Even with the reserve for urgent messages, it fits within the sequence range that a
+/// receiver tracks.
 pub(super) const MAX_MESSAGES: u64 = MAX_SEQUENCE_GAP / 4 * 3;
 
-/// Seconds of `max_bytes_per_second` in a full window. Several copies of it have to leave before the history ends.
+/// Window size in seconds of `max_bytes_per_second`. There must be time to send several copies before the messages
+/// expire from the history.
 const MAX_SECONDS: u64 = 16;
 
-/// Returns the size of a full window.
+/// Returns the window size in bytes.
 fn max_bytes(config: &Config) -> u64 {
     let kept = config.broadcast.history_bytes as u64;
     match config.max_bytes_per_second {
@@ -29,7 +31,7 @@ pub(super) struct Amount {
 }
 
 impl Amount {
-    /// Whether the messages fill this percentage of a window, by their number or by their size.
+    /// Whether the messages fill this percentage of a window, by count or by size.
     pub(super) fn fills(self, config: &Config, percent: u64) -> bool {
         self.messages * 100 >= MAX_MESSAGES * percent || self.bytes * 100 >= max_bytes(config).saturating_mul(percent)
     }
@@ -44,11 +46,12 @@ struct Sent {
 
 #[derive(Debug, Default)]
 pub(super) struct Window {
-    /// The number of the last message that has left the window.
+    /// Sequence number of the last message released from the window.
     pub(super) released: u64,
-    /// The number of the last message that the members are asked to confirm.
+    /// Sequence number of the last message that members are asked to confirm.
     pub(super) mark: u64,
-    /// The number of the application's last message. Updates of keys have their own repair, and alone need no window.
+    /// Sequence number of the last application message. Key-value updates after it need no flow control, because the
+    /// store has its own repair.
     last_of_application: u64,
     sent: VecDeque<Sent>,
     total_bytes: u64,
@@ -63,7 +66,7 @@ impl Window {
         self.sent.is_empty()
     }
 
-    /// Adds the message with the next number.
+    /// Adds the message with the next sequence number.
     pub(super) fn push(&mut self, now: Instant, bytes: usize, is_for_application: bool) {
         self.sent.push_back(Sent { at: now, offset: self.total_bytes });
         self.total_bytes += bytes as u64;
@@ -72,7 +75,7 @@ impl Window {
         }
     }
 
-    /// Returns the messages in the window that follow this number.
+    /// Returns the count and size of the messages in the window after `sequence`.
     pub(super) fn after(&self, sequence: u64) -> Amount {
         let skipped = sequence.saturating_sub(self.released) as usize;
         self.sent.get(skipped).map_or_else(Amount::default, |first| Amount {

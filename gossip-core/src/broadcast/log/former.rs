@@ -1,8 +1,8 @@
 //! Repairs the messages that an origin sent before it restarted.
 //!
-//! A [generation](crate::membership) of an [origin](crate::broadcast) is *former* once this node has heard of a later
-//! one. Its messages are left out of the fingerprints that members compare, so a member that has missed one does not
-//! notice that. Therefore the members that hold such messages announce them unasked, in a digest of their own.
+//! A [generation](crate::membership) of an [origin](crate::broadcast) becomes *former* once this node sees a later one.
+//! Its messages are excluded from fingerprints, so a member cannot detect that it has missed one. Members that hold
+//! such messages therefore announce them proactively, in a separate digest.
 //!
 //! The record of a former generation is *closed* when its messages have left the history. Its messages count as known
 //! from then on, so that none is delivered twice.
@@ -22,15 +22,14 @@ use crate::protocol::{Cx, Target};
 use crate::time::Instant;
 use crate::wire::{Item as _, Writer, tag};
 
-/// Maximum number of former generations with a record, for each origin. All origins together have at most
-/// `broadcast.max_origins` of them.
+/// Maximum number of former generations tracked per origin. The total is limited to `broadcast.max_origins`.
 const MAX_FORMER_PER_ORIGIN: usize = 8;
 
 impl Log {
-    /// Returns the record of a generation that is not the origin's latest one, and makes it if there is none.
+    /// Returns or creates the record for a generation other than the origin's latest known one.
     ///
-    /// A later generation becomes the latest. For an earlier one the result is `None` if it is closed, or if there is no
-    /// room for its record.
+    /// A newer generation becomes the latest. For an older one, returns `None` if it is closed or the record limit is
+    /// reached.
     pub(super) fn other_generation(&mut self, now: Instant, keeping: &Keeping, of: Identity) -> Option<&mut Origin> {
         let latest = self.origins.get_mut(&of.id)?.as_mut();
         let has_room = latest.former.len() < MAX_FORMER_PER_ORIGIN && self.former.count < keeping.max_origins;
@@ -48,7 +47,7 @@ impl Log {
         latest.former = core::mem::take(&mut replaced.former);
         latest.first_open_generation = replaced.first_open_generation;
 
-        // Members up to version 0.1.2 accept no message of a former generation, so fingerprints leave them out.
+        // Versions up to 0.1.2 reject messages from former generations, so fingerprints must exclude them.
         let identity = Identity::new(of.id, replaced.generation);
         let held_numbers = (replaced.first_held..=u64::MAX).take(2 * replaced.held);
         self.history.leave_out(held_numbers.map(|number| MessageId::new(identity, number)));
@@ -72,8 +71,8 @@ impl Log {
         })
     }
 
-    /// Closes the former generations that have no message in the history, and have had no new one for `kept_for`. The
-    /// numbers that they still lack go to `given_up`.
+    /// Closes former generations that have no messages in the history and have been idle for `kept_for`. Any messages
+    /// still missing from them are declared lost.
     fn close_old_generations(&mut self, now: Instant, kept_for: Duration) {
         let is_old = |record: &Origin| record.held == 0 && now >= record.heard + kept_for;
         for (id, latest) in self.origins.iter_mut() {
@@ -86,8 +85,8 @@ impl Log {
         }
     }
 
-    /// The former generations to announce. Those that sent only updates of the key-value store are left out, because
-    /// that store has its own repair.
+    /// Returns the former generations to announce. Those that sent only key-value updates are skipped, because the
+    /// store has its own repair.
     fn former_to_announce(&self) -> impl Iterator<Item = (NodeId, &Origin)> {
         let records = self.origins.iter().flat_map(|(id, latest)| latest.former.iter().map(|record| (*id, record)));
         records.filter(|(_, record)| record.has_application_messages && record.has_messages_to_announce())
@@ -97,7 +96,7 @@ impl Log {
         self.former.count > 0 && self.former_to_announce().next().is_some()
     }
 
-    /// Writes a digest of the former generations. If they do not all fit, the next digest goes on with the rest.
+    /// Writes a digest of the former generations. If they do not all fit, the next digest continues with the rest.
     pub(crate) fn write_former_digest(&mut self, packet: &mut Writer<'_>) {
         let offset = self.former.digest_offset;
         let mut records = self.former_to_announce().skip(offset);
@@ -115,8 +114,8 @@ impl Log {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// At intervals, closes the old former generations, and announces the others to a random member. This needs no timer,
-    /// because the probes of membership wake the node more often.
+    /// Periodically closes old generations and announces the rest to a random member. This needs no timer, because
+    /// membership probes wake the node often enough.
     pub(super) fn check_former_generations(&mut self, cx: &mut Cx<'_, P>) {
         if self.log.former.count == 0 || cx.now < self.log.former.next_check_at {
             return;

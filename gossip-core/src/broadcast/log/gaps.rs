@@ -1,4 +1,4 @@
-//! Reports messages that are missing for good to the application.
+//! Detects permanently lost messages and reports them to the application as gaps.
 
 use core::time::Duration;
 
@@ -15,9 +15,9 @@ use crate::wire::heads::{Digest, Head};
 use crate::wire::pages::Cursor;
 use crate::wire::tag;
 
-/// Interval at which missing numbers are checked, while there are any.
+/// Interval between checks while any sequence numbers are missing.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Time for which other members may still offer a message that its origin has dropped.
+/// How long to wait for other members to supply a message that its origin has evicted.
 pub(crate) const DROPPED_PATIENCE: Duration = Duration::from_secs(10);
 /// Maximum number of origins that are asked for their digests in one check.
 const MAX_ASKED: usize = 4;
@@ -30,12 +30,13 @@ pub(crate) fn report_gap<P>(cx: &mut Cx<'_, P>, origin: Identity, first: u64, la
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Whether this node was in the cluster at that time. The loss of an older message is no gap.
+    /// Whether this node had joined by the given time. Missing an earlier message does not count as a gap.
     pub(in crate::broadcast) fn was_member_at(&self, at: Instant) -> bool {
         self.joined.is_none_or(|joined| at >= joined)
     }
 
-    /// Reports missing numbers that no history can hold any more. It needs no later message of the origin.
+    /// Reports missing messages that can no longer be in any member's history, even if their origin publishes nothing
+    /// more.
     pub(in crate::broadcast) fn tend_gaps(&mut self, cx: &mut Cx<'_, P>) {
         if self.joined.is_none() && cx.table.live().len() > 1 {
             self.joined = Some(cx.now);
@@ -65,7 +66,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Gives up the messages that only the heads show to be missing. The probes of membership wake the node for it.
+    /// Detects losses at the start or end of an origin's sequence, which only the heads reveal. This relies on
+    /// membership probes to wake the node.
     fn review_heads(&mut self, cx: &Cx<'_, P>) {
         let log = &mut self.log;
         log.review_at = cx.now + CHECK_INTERVAL;
@@ -74,9 +76,10 @@ impl<P: Peer> Broadcast<P> {
             log.holes_at.get_or_insert(cx.now + CHECK_INTERVAL);
         }
 
-        // A budget has no room for a head of each member.
+        // A node with a memory budget cannot afford a head for every member.
         log.heads.members = if cx.budget.is_set() { 0 } else { cx.config.membership.max_members };
-        // The heads from the disk are here before the members are. A member that is down may only be cut off.
+        // Wait for the member table to fill, because heads are restored from disk first. Keep the heads of members that
+        // are down, since they may only be partitioned.
         if self.joined.is_some_and(|joined| cx.now >= joined + CHECK_INTERVAL * 2) {
             log.heads.forget_oldest(&|origin| {
                 let row = cx.table.find(origin.id).map(|row| cx.table.row(row));
@@ -85,7 +88,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Forgets the origins that are no members any more, once nobody can offer their messages.
+    /// Removes origins that are no longer members, once their messages have expired everywhere.
     fn forget_old_origins(&mut self, cx: &Cx<'_, P>) {
         if cx.now < self.log.sweep_at {
             return;
@@ -97,7 +100,7 @@ impl<P: Peer> Broadcast<P> {
         });
     }
 
-    /// Handles a section of the exchange of heads.
+    /// Handles a section of the anti-entropy exchange for heads.
     pub(crate) fn handle_heads(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
         if !cx.config.broadcast.enabled || !cx.config.broadcast.repair || !from.is_known() {
             return;
@@ -138,7 +141,7 @@ impl<P: Peer> Broadcast<P> {
         self.log.heads.put(cx.wall, &self.log.origins, out);
     }
 
-    /// Restores the heads from the bytes of [`Self::put_heads`]. Returns `None` if those are damaged.
+    /// Restores the heads written by [`Self::put_heads`]. Returns `None` if the data is corrupt.
     pub(crate) fn restore_heads(&mut self, cx: &Cx<'_, P>, bytes: &[u8]) -> Option<()> {
         self.log.heads.restore(cx.wall, cx.hashes, bytes)
     }

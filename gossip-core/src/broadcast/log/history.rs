@@ -1,5 +1,8 @@
-//! Messages kept for members that missed them, in order of arrival, limited in bytes and time. A message that expired,
-//! or was replaced, cancelled or left out, stays as a bare id, so that ranges have no holes and fingerprints agree.
+//! The cache of recent messages, from which other members recover the ones that they missed.
+//!
+//! Messages are stored in order of arrival and evicted by total size and age. If a message expires, is replaced or
+//! cancelled, or arrives without content, its id is still stored, so that sequence ranges stay contiguous and
+//! fingerprints match.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -14,9 +17,9 @@ use crate::time::Instant;
 use crate::wire;
 use crate::wire::broadcast::{Body, Class, ShortId, TopicHash};
 
-/// Assumed size of a message while none is kept.
+/// Assumed message size while the history is empty.
 const ASSUMED_SIZE: usize = 512;
-/// Approximate size of a message besides its body.
+/// Approximate memory overhead per message, in bytes.
 const OVERHEAD: usize = 96;
 
 #[derive(Debug)]
@@ -24,7 +27,7 @@ struct Kept {
     held: Held,
     /// Hash of the key or message that this one replaces, or 0. Older messages with the same hash are withdrawn.
     displaces: u64,
-    /// Hash of the id. The index needs it again when it is rebuilt, and when the message leaves.
+    /// Hash of the id, cached for rehashing and eviction.
     hash: u64,
     /// Short name of the origin.
     origin: u32,
@@ -33,14 +36,14 @@ struct Kept {
     born: Instant,
     /// Whether the message is part of the fingerprint.
     summed: bool,
-    /// Number of neighbours and of random members that it was sent to, and number of members that acknowledged it.
+    /// Number of neighbours that the message was pushed to. `strewn` counts copies sent to random members.
     pushed: u8,
     strewn: u8,
     acknowledged: u8,
 }
 
 impl Kept {
-    /// Converts the message for sending, without its content if the receiver does not want that.
+    /// Converts the message for sending, omitting its content if the receiver is not subscribed.
     fn to_wire<O>(&self, now: Instant, origin: O, leave_out: LeaveOut<'_>) -> wire::broadcast::Message<'_, O> {
         let (sequence, class) = (self.held.id().sequence, self.held.class());
         let topic = if let Held::Content(message, _) = &self.held { leave_out(message) } else { None };
@@ -53,7 +56,7 @@ impl Kept {
     }
 }
 
-/// Returns the topic of a message if the receiver does not want its content.
+/// A filter that returns a message's topic hash if its content should be omitted for the receiver.
 pub(crate) type LeaveOut<'a> = &'a dyn Fn(&Message) -> Option<TopicHash>;
 
 /// Result of adding a message to the history.
@@ -75,23 +78,24 @@ pub(crate) struct Evicted {
 #[derive(Debug)]
 pub(crate) struct History {
     kept: VecDeque<Kept>,
-    /// MessagePlace of the oldest message.
+    /// Index of the oldest message.
     front: MessagePlace,
-    /// First place whose message is not old enough to be announced.
+    /// Index of the first message that is too recent to be announced.
     aged: MessagePlace,
     by_id: HashTable<MessagePlace>,
     by_short: HashTable<MessagePlace>,
-    /// XOR of the short ids of messages that are old enough to be everywhere, and young enough to be kept everywhere.
+    /// XOR of the short ids of messages that are old enough to have reached every member, but too recent for any to
+    /// have expired them.
     fingerprint: u32,
-    /// Messages in the fingerprint, by the time at which they were sent.
+    /// Messages in the fingerprint, ordered by publication time.
     leaving: Schedule,
-    /// Messages that expire, by the time at which they do.
+    /// Messages with a TTL, ordered by expiry time.
     expiring: Schedule,
     /// Newest message for each hash in `displaces`.
     displacing: HashTable<(u64, MessagePlace)>,
     /// Withdrawn messages whose payloads are sent in parts.
     bodiless: Vec<ShortId>,
-    /// Number of messages whose content was left out.
+    /// Number of messages whose content was omitted.
     left_out: usize,
     hasher: MapHasher,
     bytes: usize,
@@ -119,18 +123,18 @@ impl History {
         }
     }
 
-    /// Returns another history, without messages.
+    /// Returns an empty history that uses the same hasher.
     pub(super) fn empty_like(&self) -> Self {
         Self::new(self.hasher.clone())
     }
 
-    /// Whether a kept message cancels or replaces this older one.
+    /// Whether a stored message cancels or replaces `older`.
     pub(super) fn displaces(&self, older: &Message) -> bool {
         self.displacer(self.taken_back(older.id)).is_some()
             || older.key().is_some_and(|key| self.has_message_with_key(older.id.origin(), older.topic(), key))
     }
 
-    /// Adds a message that is not kept yet.
+    /// Adds a message, which must not be in the history already.
     pub(crate) fn push(&mut self, now: Instant, born: Instant, mut held: Held, origin: u32) -> Placed {
         let place = self.front + self.kept.len() as u64;
         let id = held.id();
@@ -164,7 +168,8 @@ impl History {
         Placed { place, displaced }
     }
 
-    /// Returns the hash of what a message replaces, whether it is replaced itself, and whether it just replaced one.
+    /// Applies replacement and cancellation. Returns the message's `displaces` hash, whether the message is itself
+    /// superseded, and whether it superseded another.
     fn displace(&mut self, place: MessagePlace, held: &Held) -> (u64, bool, bool) {
         let id = held.id();
         let (displaces, older) = match held {
@@ -199,17 +204,17 @@ impl History {
         (displaces, false, older.is_some_and(|older| self.withdraw(older)))
     }
 
-    /// Returns the hash in `displaces` of a message with a key.
+    /// Returns the `displaces` hash for a message with a replacement key.
     fn hash_of_key(&self, origin: Identity, topic: &[u8], key: &[u8]) -> u64 {
         self.hasher.hash((origin, topic, key)).max(1)
     }
 
-    /// Whether a message of this origin with this topic and key is kept.
+    /// Whether the history contains a message with this origin, topic and key.
     pub(crate) fn has_message_with_key(&self, origin: Identity, topic: &[u8], key: &[u8]) -> bool {
         self.displacer(self.hash_of_key(origin, topic, key)).is_some()
     }
 
-    /// Returns the hash in `displaces` of a message that cancels this one.
+    /// Returns the `displaces` hash for a cancellation of `id`.
     fn taken_back(&self, id: MessageId) -> u64 {
         self.hasher.hash((id, ())).max(1)
     }
@@ -237,7 +242,7 @@ impl History {
         content
     }
 
-    /// Adds the content to a message that was left out. Returns whether it replaced another one.
+    /// Fills in a message's omitted content. Returns whether the message replaced another one.
     pub(crate) fn fill(&mut self, place: MessagePlace, mut held: Held) -> bool {
         let (displaces, late, displaced) = self.displace(place, &held);
         if late {
@@ -255,7 +260,7 @@ impl History {
         displaced
     }
 
-    /// Returns the topic of a message whose content was left out.
+    /// Returns a message's topic hash if its content was omitted.
     pub(crate) fn left_out(&self, place: MessagePlace) -> Option<TopicHash> {
         if self.left_out == 0 {
             return None;
@@ -266,12 +271,12 @@ impl History {
         }
     }
 
-    /// Whether any message is kept whose content was left out.
+    /// Whether the content of any stored message was omitted.
     pub(crate) fn has_left_out(&self) -> bool {
         self.left_out > 0
     }
 
-    /// Takes the messages that were withdrawn since the last call and whose payloads are sent in parts.
+    /// Drains the ids of the large payloads whose messages were withdrawn since the last call.
     pub(crate) fn take_bodiless(&mut self) -> Vec<ShortId> {
         core::mem::take(&mut self.bodiless)
     }
@@ -290,7 +295,7 @@ impl History {
         expired
     }
 
-    /// The places of all kept messages.
+    /// Returns the index range of all stored messages.
     pub(crate) fn places(&self) -> core::ops::Range<MessagePlace> {
         self.front..self.front + self.kept.len() as u64
     }
@@ -304,7 +309,7 @@ impl History {
         self.kept.get(usize::try_from(place.checked_sub(self.front)?).ok()?)
     }
 
-    /// Returns a message if its content is kept.
+    /// Returns a message if its content is stored.
     pub(crate) fn get(&self, place: MessagePlace) -> Option<&Message> {
         match &self.kept(place)?.held {
             Held::Content(message, _) => Some(message),
@@ -316,7 +321,7 @@ impl History {
         self.kept(place).map(|kept| kept.held.class())
     }
 
-    /// Converts a message for a pull: the origin has its full id.
+    /// Converts a message for a pull response, which identifies the origin by its full identity.
     pub(crate) fn to_wire(
         &self,
         now: Instant,
@@ -327,7 +332,7 @@ impl History {
         Some(kept.to_wire(now, kept.held.id().origin(), leave_out))
     }
 
-    /// Converts a message for a push: the origin has its short name.
+    /// Converts a message for a push, which identifies the origin by its short name.
     pub(crate) fn to_pushed(
         &self,
         now: Instant,
@@ -346,7 +351,7 @@ impl History {
         self.fingerprint
     }
 
-    /// Leaves messages out of the fingerprint.
+    /// Excludes messages from the fingerprint.
     pub(crate) fn leave_out(&mut self, ids: impl Iterator<Item = MessageId>) {
         for id in ids {
             if let Some(place) = self.find(id) {
@@ -364,7 +369,7 @@ impl History {
         }
     }
 
-    /// Returns the short ids of the messages that arrived in this time.
+    /// Returns the short ids of the messages that arrived between `from` and `to`.
     pub(crate) fn arrived(&self, from: Instant, to: Instant) -> impl Iterator<Item = ShortId> + '_ {
         let first = self.kept.partition_point(|kept| kept.at < from);
         self.kept.range(first..).take_while(move |kept| kept.at <= to).map(Kept::short)
@@ -382,7 +387,8 @@ impl History {
     }
 
     pub(crate) fn find(&self, id: MessageId) -> Option<MessagePlace> {
-        // In a burst of one origin, the numbers rise with the places. That spares the hash.
+        // Fast path: in a burst from one origin, sequence numbers and indices advance together, so no hashing is
+        // needed.
         let behind_newest = self.kept.back()?.held.id().sequence.wrapping_sub(id.sequence);
         let guess = (self.places().end - 1).wrapping_sub(behind_newest);
         if self.id(guess) == Some(id) {
@@ -418,7 +424,7 @@ impl History {
         self.aged = self.aged.max(self.front);
         self.bytes -= size(&oldest.held);
         self.left_out -= usize::from(oldest.held.is_left_out());
-        // Messages that leave early for lack of room must not fill the schedules.
+        // Prevent the timers of messages that were evicted early from accumulating.
         self.leaving.shed(self.front, self.kept.len());
         self.expiring.shed(self.front, self.kept.len());
         Some(Evicted { held: oldest.held, born: oldest.born, origin: oldest.origin })
@@ -447,7 +453,7 @@ impl History {
         }
     }
 
-    /// Counts one more member that has the message.
+    /// Records that another member has the message.
     pub(crate) fn acknowledge(&mut self, place: MessagePlace) {
         if let Some(kept) = self.kept_mut(place) {
             kept.acknowledged = kept.acknowledged.saturating_add(1);
@@ -474,7 +480,8 @@ impl History {
         self.get(place).map_or(0, Message::len) + OVERHEAD
     }
 
-    /// Approximate time at which a message was sent. Its age comes in tenths of a second, without the time on the wire.
+    /// Approximate publication time of a message. Ages are transmitted in tenths of a second and exclude network
+    /// transit time.
     pub(crate) fn born(&self, place: MessagePlace) -> Option<Instant> {
         self.kept(place).map(|kept| kept.born)
     }
@@ -484,12 +491,12 @@ impl History {
         self.kept(place).map(|kept| kept.at)
     }
 
-    /// Highest size of the history in bytes.
+    /// Peak size of the history in bytes.
     pub(crate) fn peak(&self) -> usize {
         self.peak
     }
 
-    /// Average size of a kept message in bytes.
+    /// Average size of a stored message in bytes.
     pub(crate) fn usual_bytes(&self) -> usize {
         self.bytes.checked_div(self.len()).unwrap_or(ASSUMED_SIZE)
     }
@@ -503,7 +510,7 @@ impl History {
     }
 }
 
-/// Hashes an id in one piece, which costs half.
+/// Hashes an id as a single buffer, which costs half as much as hashing each field.
 fn hash_of(hasher: &MapHasher, id: MessageId) -> u64 {
     let mut bytes = [0; 32];
     bytes[..16].copy_from_slice(id.origin.as_bytes());
@@ -521,7 +528,7 @@ fn age(now: Instant, born: Instant) -> u16 {
 /// A message younger than this is in transit and is sent without an age.
 const ON_ITS_WAY: Duration = Duration::from_millis(300);
 
-/// Approximate size of a kept message in bytes.
+/// Approximate size of a stored message in bytes.
 pub(crate) fn size(held: &Held) -> usize {
     OVERHEAD + if let Held::Content(message, _) = held { message.len() } else { 0 }
 }

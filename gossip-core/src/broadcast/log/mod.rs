@@ -1,4 +1,5 @@
-//! Messages received from each origin, and the history of those that are kept.
+//! Tracks the sequence numbers received from each publisher (*origin*), to detect duplicates and gaps, and caches
+//! recent messages in the history.
 
 mod former;
 pub(super) mod gaps;
@@ -35,51 +36,50 @@ use crate::wire::{Item as _, Writer};
 
 #[derive(Debug)]
 pub(crate) struct Log {
-    /// The record of each origin's latest generation.
-    /// The records are boxed, because about half of a tree's places are empty.
+    /// The record of each origin's latest generation. Records are boxed because B-tree nodes are about half empty.
     origins: BTreeMap<NodeId, Box<Origin>>,
     former: FormerGenerations,
     pub(crate) history: History,
     pub(crate) retained: Retained,
     /// The last origin that was written into a digest.
     announced: NodeId,
-    /// The last origin that was checked in order to make room.
+    /// Where the search for an origin to evict resumes.
     checked: NodeId,
     pub(crate) heads: Heads,
     pub(crate) head_exchange: Exchange,
-    /// The earliest times at which the heads are reviewed, and old origins forgotten.
+    /// When to check the heads for lost messages next. `sweep_at` is when to remove old origins.
     review_at: Instant,
     sweep_at: Instant,
-    /// When to look for missing numbers next.
+    /// When to check for missing sequence numbers next.
     pub(crate) holes_at: Option<Instant>,
-    /// Numbers that were given up and are still to be reported: the first, the last and their count.
+    /// Lost ranges that have not been reported yet, as `(first, last, count)`.
     pub(crate) given_up: Vec<(Identity, (u64, u64, u64))>,
 }
 
-/// The state that the module `former` keeps for all former generations together.
+/// Bookkeeping for the records of origins' former generations. See [`former`].
 #[derive(Debug, Default)]
 struct FormerGenerations {
     /// Number of records.
     count: usize,
     /// The earliest time at which old records are closed and the others announced again.
     next_check_at: Instant,
-    /// Number of records that the next digest skips, because the last one has listed them.
+    /// Number of records to skip in the next digest, because earlier digests listed them.
     digest_offset: usize,
 }
 
-/// Limits of what is kept, and for how long.
+/// Size and age limits of the log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Keeping {
     pub(super) history: Duration,
     history_bytes: usize,
     max_messages: usize,
-    /// Age from which members compare whether they have a message.
+    /// The age at which anti-entropy starts to cover a message.
     settled_after: Duration,
     max_origins: usize,
-    /// Maximum distance from a missing message to the highest one.
+    /// Maximum distance between a missing sequence number and the highest one received.
     span: u64,
-    /// Time for which a silent origin is not forgotten. A history that a budget has shortened drops messages which others
-    /// still offer. Without the origin's record, they would be delivered again.
+    /// Minimum retention of an idle origin's record. Under a memory budget, the history evicts messages that other
+    /// members still offer, and without the record they would be delivered twice.
     origins_kept_for: Duration,
 }
 
@@ -88,21 +88,21 @@ impl Keeping {
         Self::given(cx, timing::settled_after(cx))
     }
 
-    /// As [`Self::new`], for a caller that knows [`timing::settled_after`].
+    /// Like [`Self::new`], with a precomputed [`timing::settled_after`].
     pub(crate) fn given<P: Peer>(cx: &Cx<'_, P>, settled_after: Duration) -> Self {
         let config = &cx.config.broadcast;
         let history = timing::kept_for_given(cx, settled_after);
-        // In modes that only compare, messages spread in no other way, so even the youngest are compared.
+        // In modes that rely on anti-entropy alone, it must cover even the newest messages.
         let settled_after = if config.mode.compares() { Duration::ZERO } else { settled_after };
         let (history_bytes, max_origins) = (config.history_bytes, config.max_origins);
         let span = MAX_SEQUENCE_GAP.min(cx.budget.sequence_span as u64);
         let origins_kept_for = if cx.budget.is_set() { history } else { Duration::ZERO };
-        // A new message is added before the oldest leaves.
+        // Leave one spare entry, because a new message is inserted before the oldest is evicted.
         let max_messages = cx.budget.rows - 1;
         Self { history, history_bytes, max_messages, settled_after, max_origins, span, origins_kept_for }
     }
 
-    /// The size to which a history has to shrink. It is 0 for as long as the history has too many messages.
+    /// Returns the history's size limit, or 0 to force eviction while it holds too many messages.
     fn max_bytes(&self, history: &History) -> usize {
         if history.len() > self.max_messages { 0 } else { self.history_bytes }
     }
@@ -115,24 +115,24 @@ impl Keeping {
 
 /// Properties of an arriving message.
 pub(crate) struct Incoming {
-    /// Whether the origin is a member. Members always have room.
+    /// Whether the origin is a known member. Members are admitted even if the origin table is full.
     pub(crate) is_from_member: bool,
     /// Short name of the origin.
     pub(crate) origin: u32,
     /// Age in tenths of a second.
     pub(crate) age: u16,
-    /// Whether it comes late, and was sent while this node was a member.
+    /// Whether the message arrived late even though this node was a member when it was published.
     pub(crate) late: bool,
-    /// Earlier messages that have been missing for longer than this are given up.
+    /// Earlier messages that have been missing for longer than this are declared lost.
     pub(crate) give_up_after: Duration,
 }
 
-/// Result of taking in a message.
+/// The result of accepting a message.
 pub(crate) struct Accepted {
     pub(crate) placed: Placed,
-    /// Number of older messages of the origin that were given up after too long a wait.
+    /// Number of earlier messages from the origin that have now timed out.
     pub(crate) given_up: u64,
-    /// Range in which those messages lie. `None` if the origin was not heard of before.
+    /// The sequence range of the timed-out messages, if any. Always `None` for a new origin.
     pub(crate) gap: Option<(u64, u64)>,
 }
 
@@ -164,7 +164,7 @@ impl Log {
         self.origins.get_mut(&id.origin)?.record_mut(id.generation)
     }
 
-    /// Whether a message was received or given up, or belongs to a closed generation of its origin.
+    /// Whether a message was received, was declared lost, or belongs to a closed generation of its origin.
     pub(crate) fn knows(&self, id: MessageId) -> bool {
         let Some(latest) = self.origins.get(&id.origin) else { return false };
         match latest.record(id.generation) {
@@ -173,13 +173,13 @@ impl Log {
         }
     }
 
-    /// Returns when the origin of a message last said that it keeps that message until this node confirms it.
+    /// Returns when the origin last indicated that it is retaining this message until this node confirms it.
     pub(crate) fn kept_by_origin_at(&self, id: MessageId) -> Option<Instant> {
         let progress = self.record(id)?.progress.as_ref()?;
         (id.sequence > progress.released).then_some(progress.asked_at)
     }
 
-    /// Takes in a message. Returns `None` if it is known already, or if there is no room for its origin.
+    /// Records and stores a message. Returns `None` if it is a duplicate or the origin table is full.
     pub(crate) fn accept(
         &mut self,
         now: Instant,
@@ -203,7 +203,7 @@ impl Log {
         origin.begin(sequence);
         let starts_late = origin.note_arrival(now, sequence, late);
         let skips = sequence > origin.top.saturating_add(1).max(origin.from);
-        // Messages from before the origin was first heard of do not count as missed.
+        // Messages that precede the first one seen from this origin do not count as missed.
         origin.set_span(keeping.span);
         let overrun = origin.insert(sequence);
         let last_overrun = sequence.saturating_sub(keeping.span);
@@ -240,8 +240,8 @@ impl Log {
         }
     }
 
-    /// Gives up numbers that their origin has dropped, or that have been missing for longer than messages are kept.
-    /// Returns origins whose digests would show whether they still hold missing messages.
+    /// Declares messages lost if their origin has evicted them or they have been missing for the whole retention
+    /// period. Returns the origins whose digests are needed to find out whether missing messages are still available.
     pub(crate) fn check_holes(&mut self, now: Instant, keeping: &Keeping) -> Vec<Identity> {
         let mut to_ask = Vec::new();
         let overflows =
@@ -259,20 +259,20 @@ impl Log {
         to_ask
     }
 
-    /// Whether a late ordered message lies in a gap that was reported for its origin.
+    /// Whether a late ordered message falls within a gap that has already been reported.
     pub(crate) fn is_in_ordered_gap(&self, id: MessageId) -> bool {
         self.record(id).is_some_and(|origin| (origin.ordered_gap.0..=origin.ordered_gap.1).contains(&id.sequence))
     }
 
-    /// Whether an ordered message comes too late, because a later one of its origin was delivered. That one may be from a
-    /// later generation.
+    /// Whether an ordered message is too late because a later one from its origin, in any generation, has been
+    /// delivered.
     pub(crate) fn is_after_its_successor(&self, id: MessageId) -> bool {
         let Some(latest) = self.origins.get(&id.origin) else { return false };
         latest.record(id.generation).is_some_and(|origin| origin.last_ordered > id.sequence)
             || latest.records_after(id.generation).any(|later| later.last_ordered > 0)
     }
 
-    /// Returns the missing numbers below this one and above the last ordered message that was delivered.
+    /// Returns the missing sequence numbers between the last delivered ordered message and `id`.
     pub(crate) fn missing_before(&self, id: MessageId) -> impl Iterator<Item = u64> + '_ {
         self.record(id).into_iter().flat_map(move |origin| {
             let first = origin.from.max(origin.last_ordered.saturating_add(1));
@@ -280,15 +280,15 @@ impl Log {
         })
     }
 
-    /// Notes that an ordered message is delivered.
+    /// Records the delivery of an ordered message.
     pub(crate) fn note_ordered(&mut self, id: MessageId) {
         if let Some(origin) = self.record_mut(id) {
             origin.last_ordered = origin.last_ordered.max(id.sequence);
         }
     }
 
-    /// Returns the last number before the gap, if `previous` is missing. Messages from before the origin was first
-    /// heard of are no gap.
+    /// If `previous` is missing, records a gap and returns the last sequence number before it. Messages that precede
+    /// the first one seen from the origin do not count as a gap.
     pub(crate) fn ordered_gap(&mut self, id: MessageId, previous: MessageId) -> Option<u64> {
         let is_known = self.knows(previous);
         let origin = self.record_mut(id)?;
@@ -300,13 +300,15 @@ impl Log {
         })
     }
 
-    /// Returns the record of one generation of an origin, unless that is closed or there is no room for it.
+    /// Returns or creates the record for one generation of an origin, unless that generation is closed or the table is
+    /// full.
     pub(crate) fn origin(&mut self, now: Instant, keeping: &Keeping, known: bool, of: Identity) -> Option<&mut Origin> {
         if self.origins.len() >= keeping.max_origins && !self.origins.contains_key(&of.id) {
-            // Members always have room, or their messages would end here. The member table bounds their number.
+            // Always admit members, or their messages would not be forwarded. The member table bounds their number.
             let is_crowded = known && self.origins.len() >= 2 * keeping.max_origins;
             if !known {
-                // A flood of strangers keeps searching at one place, so it does not push all others out.
+                // Non-members always search from the same position, so that a flood of them cannot evict every other
+                // origin.
                 self.checked = self.announced;
             }
             let made_room = self.forget_origin(now, if is_crowded { Duration::ZERO } else { keeping.origins_kept_for });
@@ -323,7 +325,7 @@ impl Log {
         self.origins.get_mut(&of.id).map(Box::as_mut)
     }
 
-    /// Makes room for another origin. Forgets the one silent longest, out of a few that have nothing in the history.
+    /// Evicts the longest-idle origin among a small sample, skipping those with messages in the history.
     fn forget_origin(&mut self, now: Instant, silence: Duration) -> Option<()> {
         let start = self.checked;
         let next = || self.origins.range(start..).chain(self.origins.iter()).take(32);
@@ -342,7 +344,7 @@ impl Log {
                 self.retained.offer(now, &self.history, evicted);
             }
             if let Some(origin) = self.record_mut(id) {
-                // An origin that was forgotten meanwhile counts from 0 again.
+                // The count restarts at 0 if the origin's record was evicted in the meantime.
                 origin.held = origin.held.saturating_sub(1);
                 let next = origin.first_held.max(id.sequence.saturating_add(1));
                 origin.first_held = if origin.held == 0 { u64::MAX } else { next };
@@ -350,7 +352,7 @@ impl Log {
         }
     }
 
-    /// Notes which messages have become old enough to be announced.
+    /// Marks the messages that have become old enough to appear in digests and the fingerprint.
     pub(crate) fn age(&mut self, now: Instant, keeping: &Keeping) {
         let after = keeping.settled_after;
         let young = now.saturating_sub(after) + Duration::from_micros(u64::from(after.is_zero()));
@@ -364,16 +366,16 @@ impl Log {
         }
     }
 
-    /// Returns the fingerprint of the kept messages. Members whose fingerprints stay equal hold the same messages.
+    /// Returns the fingerprint of the history. Members whose fingerprints stay equal hold the same messages.
     pub(crate) fn fingerprint(&mut self, now: Instant, keeping: &Keeping) -> u32 {
         self.forget_old(now, keeping);
         self.age(now, keeping);
         self.history.fingerprint(now, keeping.compared_until())
     }
 
-    /// Whether a member with this fingerprint seems to keep the same messages. A message enters and leaves the
-    /// fingerprint by age, and members receive it at different times. Differences that messages near either age limit
-    /// explain are ignored.
+    /// Whether a member with this fingerprint appears to hold the same messages. Messages enter and leave the
+    /// fingerprint by age, which varies between members, so differences explained by messages near either age limit are
+    /// ignored.
     pub(crate) fn agrees(&mut self, now: Instant, keeping: &Keeping, fingerprint: u32) -> bool {
         let difference = self.fingerprint(now, keeping) ^ fingerprint;
         let skew = timing::skew(keeping.settled_after);
@@ -383,7 +385,7 @@ impl Log {
         difference == 0 || is_sum(difference, changes)
     }
 
-    /// Whether no message is recent, or near the age at which it leaves the fingerprint.
+    /// Whether the fingerprint is stable: no message is recent or close to ageing out of it.
     pub(crate) fn is_steady(&self, now: Instant, keeping: &Keeping) -> bool {
         let recent = (Duration::ZERO, timing::recent_given(keeping.settled_after));
         let leaving = (keeping.compared_until(), keeping.settled_after * 2);
@@ -393,7 +395,7 @@ impl Log {
         })
     }
 
-    /// The ranges held of each generation of each origin, ascending from `start`.
+    /// Returns the stored sequence range of each origin and generation, in ascending order from `start`.
     pub(crate) fn digest_from(&self, start: Option<Identity>) -> impl Iterator<Item = Announcement> {
         let origins = self.origins.range(start.map_or(NodeId::from_bytes([0; 16]), |start| start.id)..);
         let entries = origins.flat_map(|(id, latest)| {
@@ -403,7 +405,7 @@ impl Log {
         entries.filter(move |entry| Some(entry.origin) >= start)
     }
 
-    /// Writes the ranges held of each origin, as many as fit. Begins after the last origin of the previous digest.
+    /// Writes the stored sequence ranges of as many origins as fit, continuing where the previous digest ended.
     pub(crate) fn write_digest(&mut self, tag: u8, packet: &mut Writer<'_>) {
         let last = self.announced;
         let circle = self.origins.range((Bound::Excluded(last), Bound::Unbounded)).chain(self.origins.range(..=last));
@@ -416,16 +418,17 @@ impl Log {
             Ok(true)
         });
         if written == 0 {
-            // An empty digest is sent too: a member without messages has the most to ask for.
+            // Send the digest even if it is empty, since a member without messages has the most to catch up on.
             _ = packet.section(tag, |_| Ok(()));
         }
     }
 }
 
-/// Maximum number of messages that may explain a difference. Any 32 of them explain almost every difference.
+/// Maximum number of messages considered when explaining a fingerprint difference. With 32, almost any difference would
+/// match by chance.
 const MAX_CHANGES: usize = 12;
 
-/// Whether a difference is the XOR of some of these ids. Each is reduced by those before it (Gaussian elimination).
+/// Whether `difference` is the XOR of a subset of `ids`, determined by Gaussian elimination.
 fn is_sum(difference: u32, ids: impl Iterator<Item = ShortId>) -> bool {
     let reduce = |id: u32, basis: &[u32]| basis.iter().fold(id, |id, one| id.min(id ^ one));
     let mut basis: SmallVec<[u32; MAX_CHANGES]> = SmallVec::new();

@@ -1,4 +1,4 @@
-//! Tracks which messages of an origin were received, and which of them are kept.
+//! Tracks which of one publisher's messages have been received, are missing, or are still in the history.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -9,10 +9,10 @@ use crate::time::Instant;
 use crate::window::{MAX_SEQUENCE_GAP, Window};
 use crate::wire::broadcast::Announcement;
 
-/// Maximum time for which the report of a loss waits because the loss may still grow.
+/// Maximum time to delay a gap report while the gap may still grow.
 const MAX_REPORT_DELAY: Duration = Duration::from_secs(20);
 
-/// Numbers that were given up and are not reported yet. In a flood, each new message may add one.
+/// A range of lost messages that has not been reported yet. During a burst, each new message may extend it.
 #[derive(Debug)]
 struct Loss {
     since: Instant,
@@ -21,27 +21,27 @@ struct Loss {
     count: u64,
 }
 
-/// How far this node has come with the messages that their origin keeps for it.
+/// This node's progress through the origin's flow control window.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    /// The origin keeps the messages after this number.
+    /// The origin retains the messages after this sequence number.
     pub(crate) released: u64,
-    /// When the origin last asked.
+    /// When the origin's last progress query arrived.
     pub(crate) asked_at: Instant,
-    /// No kept message up to this number is missing.
+    /// All retained messages up to this sequence number have been received.
     pub(crate) received: u64,
-    /// Since when the next message is known to be missing.
+    /// When the next message was first found to be missing.
     pub(crate) stalled_since: Option<Instant>,
     /// The missing messages up to this number are requested from the origin.
     pub(crate) repair_through: u64,
 }
 
-/// A pass over the missing numbers of one origin.
+/// The progress of one pass of requests over an origin's missing messages.
 #[derive(Debug, Default)]
 pub(crate) struct Pass {
-    /// The last number that was asked for.
+    /// The last sequence number requested.
     pub(super) through: u64,
-    /// When the answers to the last request are due. The next pass does not begin before.
+    /// When the last request times out. The next pass cannot start earlier.
     pub(super) answered_by: Instant,
 }
 
@@ -58,30 +58,32 @@ pub(crate) struct Origin {
     /// `None` until the origin has asked for a confirmation.
     pub(crate) progress: Option<Box<Progress>>,
     loss: Option<Box<Loss>>,
-    /// Lowest number that may still be in the history.
+    /// Lowest sequence number that may still be in the history.
     pub(crate) first_held: u64,
-    /// Highest number that is old enough to be announced.
+    /// Highest sequence number that is old enough to be announced.
     pub(crate) last_aged: u64,
     /// Number of messages in the history.
     pub(crate) held: usize,
-    /// Number of the first message heard of, or 0 if there was none. Earlier messages do not count as missed.
+    /// The first sequence number seen, or 0 if there is none. Earlier messages do not count as missed.
     pub(crate) from: u64,
-    /// The last number that a digest had when this node first heard of the origin. Messages up to it are history.
+    /// The last sequence number in the digest that introduced this origin. Messages up to it are catch-up rather than
+    /// live traffic.
     pub(crate) history: u64,
-    /// Number of the last ordered message that was delivered.
+    /// Sequence number of the last ordered message delivered.
     pub(crate) last_ordered: u64,
-    /// The range from the first to the last ordered message that was reported in a gap.
+    /// The sequence range that covers all gaps reported for ordered messages.
     pub(crate) ordered_gap: (u64, u64),
-    /// Lowest number received, and when that message came, if it came late. It is 0 once the beginning is settled.
+    /// Lowest sequence number received, or 0 once the start of the expected range is known. If that message arrived
+    /// late, `late_start` is its arrival time.
     lowest: u64,
     late_start: Option<Instant>,
-    /// The origin's own history begins after this number, and since when that is known.
+    /// The sequence number up to which the origin has evicted its messages, and when this node learned that.
     dropped: Option<(u64, Instant)>,
-    /// Highest number received.
+    /// Highest sequence number received.
     pub(crate) top: u64,
-    /// Since when messages are missing, and the last number that may be missing.
+    /// When a hole in the sequence was first detected, and the last number that it may include.
     hole: Option<(Instant, u64)>,
-    /// Whether a message was for the application, and not only for the key-value store.
+    /// Whether any message was for the application rather than the key-value store.
     pub(super) has_application_messages: bool,
     /// The records of the origin's earlier generations, ascending. Only the record of the latest generation has them.
     pub(super) former: Vec<Origin>,
@@ -137,7 +139,7 @@ impl Origin {
         self.former.iter().chain([self]).filter(move |record| record.generation > generation)
     }
 
-    /// Drops the record of a former generation for good. Returns its missing numbers, as [`Self::give_up`] does.
+    /// Permanently drops the record of a former generation. Returns its missing range, like [`Self::give_up`].
     pub(super) fn close(&mut self, mut former: Self) -> Option<(u64, u64, u64)> {
         self.first_open_generation = self.first_open_generation.max(former.generation.saturating_add(1));
         if let Some(numbers) = former.give_up(former.top) {
@@ -146,7 +148,7 @@ impl Origin {
         former.loss.map(|loss| (loss.first, loss.last, loss.count))
     }
 
-    /// Adds numbers that were given up to the next report.
+    /// Adds a lost range to the next gap report.
     pub(super) fn add_loss(&mut self, now: Instant, (first, last, count): (u64, u64, u64)) {
         let loss = self.loss.get_or_insert_with(|| Box::new(Loss { since: now, first, last, count: 0 }));
         loss.first = loss.first.min(first);
@@ -158,7 +160,7 @@ impl Origin {
         self.loss.is_some()
     }
 
-    /// Takes the numbers to report, unless the number after them is missing too.
+    /// Takes the lost range to report, unless it is likely to grow because the next message is missing too.
     pub(super) fn take_loss(&mut self, now: Instant) -> Option<(u64, u64, u64)> {
         let floor = self.floor();
         let loss = self
@@ -167,7 +169,7 @@ impl Origin {
         Some((loss.first, loss.last, loss.count))
     }
 
-    /// Notes that the messages from `first` on were meant for this node, even if it heard of the origin only later.
+    /// Records that this node should have received all messages from `first`, even if it discovered the origin later.
     pub(crate) fn expect_from(&mut self, now: Instant, first: u64) {
         self.begin(first);
         if first < self.from.min(self.lowest) {
@@ -177,32 +179,33 @@ impl Origin {
             }
             self.from = first;
         }
-        // The beginning is known now, and need not be guessed.
+        // The start of the expected range is now known, so stop estimating it.
         self.late_start = None;
         self.lowest = 0;
     }
 
-    /// Settles the beginning: exactly the missing numbers from `first` on count as holes.
+    /// Fixes the start of the expected range, so that only missing messages from `first` onwards count as holes.
     pub(super) fn watch_from(&mut self, first: u64) {
         self.from = first;
         self.late_start = None;
         self.lowest = 0;
     }
 
-    /// The range in which messages were received, or count as holes.
+    /// Returns the sequence range in which every message is either received or tracked as a hole.
     pub(super) fn received_range(&self) -> Option<(u64, u64)> {
         let low = if self.lowest == 0 { self.from } else { self.from.min(self.lowest) };
         (1..=self.top).contains(&low).then_some((low, self.top))
     }
 
-    /// The first missing number above `after` that lies between received ones, but counts as no hole. That happens if
-    /// older messages are pulled after the first one.
+    /// Returns the first sequence number above `after` that is missing between received messages but not tracked as a
+    /// hole. This happens when older messages are pulled after the first one arrives.
     pub(super) fn first_unwatched(&self, after: u64) -> Option<u64> {
         let lowest = Some(self.lowest).filter(|lowest| *lowest > 0)?;
         self.missing(lowest.max(after.saturating_add(1)), self.from.saturating_sub(1)).next()
     }
 
-    /// The first number above `after` that is missing between received ones, and was not reported.
+    /// Returns the first sequence number above `after` that is missing between received messages and has not been
+    /// reported.
     #[cfg(feature = "kv")]
     pub(super) fn first_unreported(&self, after: u64) -> Option<u64> {
         let first = after.saturating_add(1);
@@ -210,7 +213,7 @@ impl Origin {
         given_up.or_else(|| self.missing(self.received_range()?.0.max(first), self.top).next())
     }
 
-    /// The number up to which no message after `after` is missing.
+    /// Returns the end of the contiguous run of messages that follows `after`.
     pub(super) fn complete_through(&self, after: u64) -> u64 {
         self.missing(after.saturating_add(1), self.top).next().map_or(self.top, |missing| missing - 1).max(after)
     }
@@ -234,20 +237,20 @@ impl Origin {
         self.window.contains(sequence)
     }
 
-    /// Sets the first number heard of, if there was none yet.
+    /// Sets the first sequence number seen, unless it is already set.
     pub(crate) fn begin(&mut self, first: u64) {
         if self.from == 0 {
             self.from = first;
         }
     }
 
-    /// Every message up to this number was received or given up.
+    /// Returns the sequence number up to which every message has been received or declared lost.
     pub(crate) fn floor(&self) -> u64 {
         self.window.floor()
     }
 
-    /// Looks for messages missing before `sequence`, which has just arrived. Gives up those that have been missing for
-    /// longer than `patience`, and returns the first number, the last number and the count.
+    /// Checks for missing messages before `sequence`. Those missing for longer than `patience` are declared lost and
+    /// returned as `(first, last, count)`.
     pub(crate) fn look_for_holes(
         &mut self,
         now: Instant,
@@ -265,8 +268,8 @@ impl Origin {
         self.give_up(last)
     }
 
-    /// Notes a message that is `late` although this node was a member when it was sent. Returns whether it is the
-    /// lowest one, so that earlier ones may have been missed as well.
+    /// Records an arrival. Returns whether the lowest message so far was `late`, in which case this node may have
+    /// missed earlier ones while it was a member.
     pub(crate) fn note_arrival(&mut self, now: Instant, sequence: u64, late: bool) -> bool {
         if sequence < self.lowest {
             (self.lowest, self.late_start) = (sequence, (late && sequence > 1).then_some(now));
@@ -274,7 +277,7 @@ impl Origin {
         self.late_start.is_some()
     }
 
-    /// Notes the first number that the origin itself still holds.
+    /// Records the first sequence number that the origin still holds.
     pub(crate) fn note_first_kept(&mut self, now: Instant, first: u64) {
         let last = first.saturating_sub(1).min(self.top);
         if self.missing(self.from, last).next().is_some() {
@@ -282,8 +285,10 @@ impl Origin {
         }
     }
 
-    /// Gives up missing numbers that the origin has dropped, once no member has offered any for `patience`. `overflows`
-    /// says that the history is full. After a late start, the numbers before the lowest have probably left it unseen.
+    /// Declares messages lost if the origin has evicted them and no member has offered any for `patience`.
+    ///
+    /// `overflows` indicates that the history is full. If the lowest message also arrived late, its predecessors were
+    /// probably evicted before this node could see them.
     pub(crate) fn give_up_dropped(
         &mut self,
         now: Instant,
@@ -301,17 +306,17 @@ impl Origin {
         self.give_up(last)
     }
 
-    /// Whether a number below the highest one is missing, or may be.
+    /// Whether any message below the highest sequence number may be missing.
     pub(crate) fn has_holes(&self) -> bool {
         self.has_loss() || self.late_start.is_some() || self.missing(self.from, self.top).next().is_some()
     }
 
-    /// Whether a number has been missing since before `before`, and it is not known that the origin has dropped it.
+    /// Whether a hole is older than `before` and the origin is not known to have evicted its messages.
     pub(crate) fn needs_digest(&self, before: Instant) -> bool {
         self.dropped.is_none() && self.hole.is_some_and(|(since, _)| since <= before)
     }
 
-    /// Gives up the missing numbers up to `last`, and returns the first number, the last number and the count.
+    /// Declares the missing messages up to `last` lost, and returns them as `(first, last, count)`.
     pub(crate) fn give_up(&mut self, last: u64) -> Option<(u64, u64, u64)> {
         let mut missing = self.window.missing(self.from, last);
         let first = missing.next()?;
@@ -324,7 +329,7 @@ impl Origin {
         self.window.span = span;
     }
 
-    /// Notes a new number. Returns how many older ones were given up to make room for it.
+    /// Records a sequence number. Returns how many missing messages fell out of the window as a result.
     pub(crate) fn insert(&mut self, sequence: u64) -> u64 {
         self.top = self.top.max(sequence);
         self.window.insert(sequence)

@@ -1,5 +1,6 @@
-//! Asks for missing messages before the history turns over. Members compare their messages only at an age of
-//! `broadcast.announce_after`. Under a flood no member keeps them that long, so here their age counts in messages.
+//! Requests missing messages before a burst evicts them from every history. Anti-entropy covers only messages older
+//! than `broadcast.announce_after`, and during a burst no member retains them that long. This module therefore measures
+//! age in messages instead of time.
 //!
 //! Only senders without flow control need this, such as those up to version 0.1.3.
 
@@ -13,13 +14,13 @@ use crate::protocol::{Cx, Source, Target};
 use crate::window::MAX_SEQUENCE_GAP;
 use crate::wire::broadcast::Wanted;
 
-/// A missing message is overdue once this part of the history has been filled after it.
+/// A missing message is overdue once newer messages fill `1 / OVERDUE_PART` of the history.
 const OVERDUE_PART: u64 = 8;
-/// Number of messages from one request to the next. A request asks for as many, so repairs at most double the traffic.
+/// Number of messages between requests. This is also the maximum request size, so repair at most doubles the traffic.
 const REQUEST_INTERVAL: u64 = MAX_PULLED as u64;
 
 impl<P: Peer> Broadcast<P> {
-    /// Asks the member that has pushed a message for overdue ones of the same origin.
+    /// Requests an origin's overdue messages from the member that just pushed a newer one.
     pub(in crate::broadcast) fn pull_overdue(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, pushed: MessageId) {
         if pushed.sequence % REQUEST_INTERVAL != 0 || !cx.config.broadcast.repair || !from.is_known() {
             return;
@@ -27,7 +28,7 @@ impl<P: Peer> Broadcast<P> {
         let usual_bytes = self.log.history.usual_bytes();
         let capacity = MAX_SEQUENCE_GAP.min((cx.config.broadcast.history_bytes / usual_bytes) as u64);
         let Some(origin) = self.log.origins.get_mut(&pushed.origin) else { return };
-        // A newcomer has time for the messages from before it came, and nobody has those beyond the capacity.
+        // Skip catch-up messages, which are not urgent, and those too old to fit into any history.
         let oldest = origin.from.max(origin.history.saturating_add(1)).max(pushed.sequence.saturating_sub(capacity));
         let newest = pushed.sequence.saturating_sub(capacity / OVERDUE_PART);
         if origin.generation != pushed.generation || origin.floor() >= newest || !self.pull_rate_limit.allows(cx.now) {

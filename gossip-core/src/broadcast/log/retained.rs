@@ -1,4 +1,4 @@
-//! Keeps the messages of this node that a full history drops before all members have confirmed them.
+//! Retains this node's own messages if the history evicts them before all members have confirmed them.
 
 use alloc::boxed::Box;
 
@@ -9,15 +9,15 @@ use crate::wire::broadcast::{Body, Message};
 
 #[derive(Debug, Default)]
 pub(crate) struct Retained {
-    /// The last message of this node that no member needs any more.
+    /// The last message released from the flow control window.
     released: Option<MessageId>,
-    /// The number of the last message of this node that the history has dropped for lack of room.
+    /// Sequence number of this node's last message that was evicted from a full history.
     pub(crate) evicted: u64,
     messages: Option<Box<History>>,
 }
 
 impl Retained {
-    /// Takes a message that `history` has dropped for lack of room.
+    /// Retains a message evicted from `history`, if this node published it and it is still unconfirmed.
     pub(super) fn offer(&mut self, now: Instant, history: &History, message: Evicted) {
         let id = message.held.id();
         let Some(released) = self.released.filter(|released| released.origin() == id.origin()) else { return };
@@ -41,7 +41,7 @@ impl Retained {
         }
     }
 
-    /// Converts a message of this node for sending, wherever it is kept.
+    /// Converts one of this node's messages for sending, whether it is in the history or retained here.
     pub(crate) fn to_wire<'a>(&'a self, now: Instant, history: &'a History, id: MessageId) -> Option<Message<'a>> {
         if let Some(place) = history.find(id) {
             return history.to_wire(now, place, &|_| None);

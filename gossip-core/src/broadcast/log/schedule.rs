@@ -1,4 +1,4 @@
-//! Timers for messages of the history.
+//! A timer queue for the messages in the history.
 
 use alloc::collections::BinaryHeap;
 use core::cmp::Reverse;
@@ -6,7 +6,7 @@ use core::cmp::Reverse;
 use crate::broadcast::message::MessagePlace;
 use crate::time::Instant;
 
-/// Number of entries that a schedule may hold in addition to twice the number of kept messages.
+/// Number of entries allowed beyond twice the length of the history.
 const SLACK: usize = 8;
 
 /// Messages ordered by the time at which they are due.
@@ -24,7 +24,7 @@ impl Schedule {
         if *at < now { self.0.pop().map(|Reverse((_, place))| place) } else { None }
     }
 
-    /// Removes the entries of messages that have left the history, once there are many entries.
+    /// Removes the entries of evicted messages once enough of them have accumulated.
     pub(crate) fn shed(&mut self, front: MessagePlace, kept: usize) {
         if self.0.len() > 2 * kept + SLACK {
             self.0.retain(|Reverse((_, place))| *place >= front);

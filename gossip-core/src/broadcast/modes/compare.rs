@@ -1,4 +1,5 @@
-//! Compares with one member in each round, and gets what is missing.
+//! Pull and push-pull gossip: in each round, a node compares its messages with a random member and fetches the missing
+//! ones.
 
 use gossip_collections::SmallVec;
 
@@ -14,8 +15,8 @@ use crate::wire::List;
 use crate::wire::broadcast::ShortId;
 
 impl<P: Peer> Broadcast<P> {
-    /// Answers a fingerprint that differs from this node's with a digest, so that the member can ask for what it lacks.
-    /// With `push_pull` the digest asks for one in return.
+    /// Responds to a mismatched fingerprint with a digest, so that the member can pull what it is missing. In
+    /// `push_pull` mode, also requests the member's digest.
     pub(super) fn answer_call(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u32) {
         if fingerprint != self.log.fingerprint(cx.now, &Keeping::new(cx)) {
             let wants_answer = cx.config.broadcast.mode == BroadcastMode::PushPull;
@@ -23,8 +24,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Sends a member the recent messages that it did not list. If it listed any that are missing here, it gets this
-    /// node's list as well, unless its own list was already an answer to this node's call.
+    /// Sends a member the recent messages that it did not list. If it listed any that this node is missing, also sends
+    /// this node's list, unless this node initiated the exchange.
     pub(super) fn give_at_once(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -1,11 +1,12 @@
 //! The median-counter algorithm: Karp, Schindelhauer, Shenker, Vöcking, Randomized Rumor Spreading, FOCS 2000, §3.
 //!
-//! In each round every member calls a random one, and both send the rumours that they still spread, with counters. A
-//! counter grows if more partners in a round had the same or a higher counter than had a lower one. A rumour has a few
-//! more rounds once its counter is at the end, a partner is in its last rounds, or it is too old.
+//! In each round, every member calls a random partner, and the two exchange their active rumours and counters. A
+//! counter is incremented if most of the round's partners had an equal or higher counter. A rumour enters its final
+//! rounds when its counter reaches the limit, when a partner is in its final rounds, or when it is too old.
 //!
-//! In the paper a partner that does not know a rumour counts as lower. Here only partners that list the rumour count.
-//! Others may not know it (state A) or no longer spread it (state D), and taking D for A would spread it for too long.
+//! The paper counts a partner that does not know a rumour as having a lower counter. This implementation counts only
+//! partners that list the rumour, because it cannot distinguish those that do not know it (state A) from those that
+//! have stopped spreading it (state D). Mistaking D for A would spread the rumour for too long.
 
 use gossip_collections::SmallVec;
 
@@ -18,10 +19,10 @@ use crate::protocol::{Cx, Source, Target};
 use crate::wire::broadcast::Rumour;
 use crate::wire::{Item as _, List, Writer, tag};
 
-/// Length in bytes of a section's tag and length, and of a rumour.
+/// Size of a section's tag and length prefix, in bytes.
 const HEAD: usize = 3;
 const EACH: usize = 6;
-/// Maximum number of rumours in a packet, so that little room has to be kept for their counters.
+/// Maximum number of rumours in a packet, which limits the space reserved for their counters.
 const MAX_TOGETHER: usize = 16;
 
 /// A rumour in state B or C of the paper. In state A a member does not know it, in D it no longer spreads it.
@@ -30,7 +31,7 @@ pub(super) struct Median {
     phase: Phase,
     /// Age in rounds.
     age: u8,
-    /// Whether the rumour came in this round. Nothing is counted yet.
+    /// Whether the rumour arrived in this round, in which case partners are not counted yet.
     fresh: bool,
     /// Number of partners in this round with the same or a higher counter, and with a lower one.
     higher: u16,
@@ -52,7 +53,7 @@ impl Median {
         Self { phase: Phase::Counting(1), age: 0, fresh: true, higher: 0, lower: 0, ending: false }
     }
 
-    /// Takes in the counter of a partner that sent the rumour.
+    /// Records a partner's counter for this rumour.
     fn meet(&mut self, rumour: &Rumour) {
         self.ending |= rumour.counter == 0;
         if self.fresh {
@@ -86,7 +87,7 @@ impl Median {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Runs one round: counters advance, and a random member is called and gets what is still spread.
+    /// Runs one round: advances the counters, calls a random member and sends it the active rumours.
     pub(super) fn count_rumours(&mut self, cx: &mut Cx<'_, P>) {
         let oldest = oldest(cx.table.live().len());
         let end = cx.config.broadcast.rumour_counter;
@@ -142,7 +143,7 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Returns the age at which a rumour ends in any case: above `2 * log2(n)` rounds.
+/// Returns the maximum age of a rumour, which is just over `2 * log2(n)` rounds.
 fn oldest(members: usize) -> u32 {
     (members as u64).saturating_pow(2).checked_ilog2().unwrap_or(0) + 1
 }

@@ -1,8 +1,8 @@
-//! Textbook algorithms for spreading messages, chosen by `broadcast.mode`. They need no overlay and no tree.
+//! Classic gossip algorithms, selected by `broadcast.mode`. They use neither the overlay nor the tree.
 //!
-//! `push` passes on new messages, a number of times or until enough receivers had them. `compare` asks a member for
-//! missing messages. `median` does both at once, with counters. All turn to random members in rounds. The rounds of a
-//! member are `broadcast.gossip_interval` apart, and begin at a moment that the seed chooses.
+//! `push` forwards each message a fixed number of times, or until enough receivers report it as a duplicate. `compare`
+//! pulls missing messages, and `median` combines push and pull using counters. All of them contact random members once
+//! per `broadcast.gossip_interval`, starting at a random offset.
 
 mod compare;
 mod median;
@@ -24,9 +24,9 @@ use crate::random::Rng;
 use crate::time::Instant;
 use crate::wire::broadcast::Section;
 
-/// Maximum number of messages that are spread at a time. At the limit the oldest is left to repair.
+/// Maximum number of messages being gossiped. At the limit, the oldest is left to anti-entropy.
 const MAX_HOT: usize = 1024;
-/// Age in tenths of a second from which a message is not spread. Members that lack it ask for it.
+/// Messages at least this old, in tenths of a second, are not gossiped. Members must pull them instead.
 const OLD: u16 = 100;
 
 /// State of a member that spreads messages in rounds.
@@ -34,25 +34,25 @@ const OLD: u16 = 100;
 pub(super) struct Gossip {
     /// Start of the next round. `None` in the tree mode.
     next: Option<Instant>,
-    /// Messages that are still spread, in the order of their places.
+    /// Messages that are still being gossiped, ordered by history index.
     hot: VecDeque<Hot>,
-    /// The member that was called in this round.
+    /// The member contacted in this round.
     called: Option<MemberIndex>,
 }
 
-/// A message that is still spread.
+/// A message that is still being gossiped.
 #[derive(Debug)]
 struct Hot {
     place: MessagePlace,
     heat: Heat,
 }
 
-/// Condition that ends the spreading of a message.
+/// When to stop gossiping a message.
 #[derive(Debug)]
 enum Heat {
-    /// This many more copies were sent.
+    /// After sending this many more copies.
     Sends(u16),
-    /// This many more receivers had the message before.
+    /// After this many more receivers report it as a duplicate.
     Doubts(u8),
     Median(Median),
 }
@@ -82,7 +82,7 @@ impl Gossip {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Begins to spread a message that was just taken in. `age` is in tenths of a second.
+    /// Starts gossiping a newly accepted message. `age` is in tenths of a second.
     pub(super) fn keep_spreading(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, age: u16) {
         let config = &cx.config.broadcast;
         let heat = match config.mode {
@@ -105,7 +105,7 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn begin_round(&mut self, cx: &mut Cx<'_, P>) {
         let Some(due) = self.gossip.next.filter(|due| *due <= cx.now) else { return };
         let interval = cx.config.broadcast.gossip_interval;
-        // Missed rounds are not made up for.
+        // Skip any missed rounds.
         self.gossip.next = Some(if due + interval > cx.now { due + interval } else { cx.now + interval });
         match cx.config.broadcast.mode {
             BroadcastMode::Tree => (),
@@ -117,7 +117,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Calls a random member in this round, and sends it the intent.
+    /// Picks this round's random partner and queues the intent for it.
     fn call(&mut self, cx: &mut Cx<'_, P>, intent: Intent) {
         self.gossip.called = cx.table.pick(cx.rng, 1, |_| true).first().copied();
         if let Some(row) = self.gossip.called {

@@ -1,4 +1,5 @@
-//! Pushes new messages to random members, a number of times or until enough receivers had them before.
+//! Push gossip and rumour mongering: sends each message to random members a fixed number of times, or until enough of
+//! them report it as a duplicate.
 
 use super::Heat;
 use crate::broadcast::receipts::to_row;
@@ -38,7 +39,7 @@ impl<P: Peer> Broadcast<P> {
         });
     }
 
-    /// Runs one round of `rumour`: all messages that are still spread go to `fanout` members.
+    /// Runs one round of `rumour`: sends all active rumours to `fanout` members.
     pub(super) fn spread_rumours(&mut self, cx: &mut Cx<'_, P>) {
         for row in self.receivers(cx) {
             let places = self.gossip.hot.iter().map(|hot| hot.place).collect();
@@ -46,7 +47,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles messages that a receiver had before. Few members can be left that lack them.
+    /// Handles a receiver's report of duplicates, which suggests that few members still need those messages.
     pub(super) fn hear_doubts(&mut self, had: List<'_, ShortId>) {
         for id in had.iter() {
             let Some(place) = self.log.history.find_short(id) else { continue };

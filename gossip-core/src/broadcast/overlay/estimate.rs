@@ -1,17 +1,17 @@
-//! Estimates of the paths to neighbours.
+//! Round-trip time (RTT) estimates for the links to broadcast neighbours.
 
 use core::time::Duration;
 
 use crate::path::RoundTrip;
 
-/// Differences below this say nothing about a path: answers may wait for other work.
+/// RTT differences below this are treated as noise from processing delays.
 const GRANULARITY: Duration = Duration::from_millis(10);
 
-/// Estimate of the path to a neighbour.
+/// The RTT estimate for a link.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PathEstimate {
     path: RoundTrip,
-    /// Shortest recent round trip. The tree uses it, because it does not follow every queue on the path.
+    /// Minimum recent RTT. The tree uses this as its metric because it is insensitive to transient queues.
     pub(crate) shortest: Duration,
     guessed: bool,
 }
@@ -30,7 +30,7 @@ impl PathEstimate {
         self.guessed
     }
 
-    /// Takes in the round trip of a short packet.
+    /// Adds an RTT sample from a small packet.
     pub(crate) fn sample(&mut self, rtt: Duration) {
         if self.guessed {
             *self = Self::new(rtt);
@@ -40,48 +40,48 @@ impl PathEstimate {
         self.path.sample(rtt);
     }
 
-    /// Whether answers to messages take much longer than the path. They may have to wait for the messages, which are
-    /// long, or the path has changed.
+    /// Whether acks take much longer than the minimum RTT, either because messages are large or because the path has
+    /// changed.
     pub(crate) fn seems_longer(&self) -> bool {
         self.path.smoothed().is_some_and(|smoothed| smoothed > self.shortest * 2 + GRANULARITY)
     }
 
-    /// Takes in the round trip of a message. It counts for the timeout, but does not make the path longer: a slow link
-    /// takes longer for a message than for the short packets by which paths are compared, and there may be queues.
+    /// Adds an RTT sample from a message. It affects the timeout but never raises the minimum RTT, because it includes
+    /// transmission and queueing delays that the small probes used to compare links do not.
     pub(crate) fn sample_queue(&mut self, rtt: Duration) {
         self.path.sample(rtt);
         self.shortest = self.shortest.min(rtt);
     }
 
-    /// Takes in the round trip of a message that was needlessly repeated.
+    /// Adds an RTT sample from a message that was retransmitted spuriously.
     pub(crate) fn sample_late(&mut self, rtt: Duration) {
         self.path.sample_late(rtt);
     }
 
-    /// Returns how much later than usual an answer came, in microseconds.
+    /// Returns how far `rtt` exceeds the smoothed RTT, in microseconds.
     pub(crate) fn lateness(&self, rtt: Duration) -> i64 {
         let usual = self.path.smoothed().unwrap_or_default().as_micros();
         rtt.as_micros() as i64 - usual as i64
     }
 
-    /// Returns how long to wait before a packet is sent again. Under high loss the full timeout, which covers all jitter,
-    /// would be spent on most hops of a message.
+    /// Returns the retransmission timeout. It is shorter under high loss, where a message would otherwise incur the
+    /// full timeout, including its jitter margin, on most hops.
     pub(crate) fn retry_after(&self, is_lossy: bool) -> Duration {
         if is_lossy { self.path.short_timeout() } else { self.timeout() }
     }
 
-    /// Returns how long to wait for an answer.
+    /// Returns the response timeout.
     pub(crate) fn timeout(&self) -> Duration {
         self.path.timeout()
     }
 }
 
-/// Estimate of the path to a neighbour, for other protocols.
+/// A snapshot of a link's RTT estimate, for use outside the overlay.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Path {
     /// Shortest recent round trip.
     pub(crate) round_trip: Duration,
-    /// Time to wait for an answer.
+    /// The response timeout.
     pub(crate) patience: Duration,
 }
 

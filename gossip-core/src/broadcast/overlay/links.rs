@@ -16,17 +16,17 @@ use crate::membership::MemberIndex;
 use crate::time::Instant;
 use crate::wire::overlay::Advert;
 
-/// Least time between two measurements of a path that seems longer than before.
+/// Minimum interval between RTT probes on a link that appears to have become slower.
 const MEASURED_FOR: Duration = Duration::from_secs(10);
-/// Number of adverts on a new link that say whether this node confirms and streams payloads.
+/// Number of initial adverts on a link that also state whether this node confirms and streams payloads.
 pub(crate) const GREETINGS: u8 = 6;
 
 /// Reason why this node wants a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Choice {
-    /// The path is short.
+    /// The neighbour has a low RTT.
     Near,
-    /// Any member will do. Links between near members alone would not hold the cluster together.
+    /// The neighbour was chosen at random. With only nearby links, the overlay could become disconnected.
     Random,
 }
 
@@ -42,24 +42,25 @@ pub(crate) struct Link<P> {
     pub(crate) theirs: bool,
     pub(crate) path: PathEstimate,
     pub(crate) heard: Instant,
-    /// When the path was last measured by a short packet.
+    /// When the RTT was last measured with a small packet.
     pub(crate) measured: Instant,
-    /// The open question whether the link still exists.
+    /// The liveness check in progress, if any.
     pub(crate) check: Option<Tries>,
-    /// Last advert of the neighbour, and when it came.
+    /// The neighbour's last tree advert, received at `advert_at`.
     pub(crate) advert: Option<Advert>,
     pub(crate) advert_at: Instant,
-    /// Last advert sent to the neighbour. `None`: a new one has to be sent.
+    /// The last advert sent to the neighbour. `None` forces a new one.
     pub(crate) told: Option<Advert>,
     /// Minimum time between adverts to the neighbour.
     pub(crate) adverts: Spacing,
-    /// Number of further adverts that get a greeting.
+    /// Number of remaining adverts that also carry this node's capabilities.
     pub(crate) greetings: u8,
     /// Whether this node is the neighbour's parent in the tree.
     pub(crate) child: bool,
     pub(crate) burden: Burden,
     pub(crate) outbox: Outbox,
-    /// Topics wanted behind the link, and those announced to the neighbour. `None`: nothing announced, which means all.
+    /// Topics subscribed to on the far side of the link. `told_wanted` holds the topics advertised for this side, where
+    /// `None` means that nothing was advertised and implies all topics.
     pub(crate) wanted: Interests,
     pub(crate) told_wanted: Option<Interests>,
 }
@@ -90,7 +91,7 @@ impl<P> Link<P> {
         }
     }
 
-    /// Whether the last messages made the path seem longer than it was when measured.
+    /// Whether recent acks suggest that the RTT has increased and should be measured again.
     pub(crate) fn is_in_doubt(&self, now: Instant, last_message: Instant) -> bool {
         self.path.seems_longer() && last_message > self.measured && now >= self.measured + MEASURED_FOR
     }
@@ -127,7 +128,7 @@ impl<P: Eq> Links<P> {
         self.slots.iter().flatten().count()
     }
 
-    /// Returns the timeout of the slowest neighbour. Waits for news from the neighbours are multiples of it.
+    /// Returns the timeout of the slowest link. Timers that depend on updates from neighbours are multiples of it.
     pub(crate) fn patience(&self) -> Duration {
         self.iter().map(|(_, link)| link.path.timeout()).max().unwrap_or_default()
     }
@@ -140,7 +141,7 @@ impl<P: Eq> Links<P> {
         self.iter().find(|(_, link)| link.row == row).map(|(slot, _)| slot)
     }
 
-    /// Adds a link. Returns `None` if there is no room.
+    /// Adds a link, or returns `None` if all slots are in use.
     pub(crate) fn insert(&mut self, link: Link<P>) -> Option<LinkSlot> {
         let free = self.slots.iter().position(Option::is_none);
         let at = free.unwrap_or(self.slots.len());

@@ -1,5 +1,5 @@
-//! The overlay of neighbours: links to a few near members and a random one. The structure is that of HyParView (Leitão
-//! et al., DSN 2007), with X-BOT's preference for short paths (SRDS 2009).
+//! Maintains the broadcast overlay, in which each node links to a few nearby members and a random one. The structure
+//! follows HyParView (Leitão et al., DSN 2007), with X-BOT's preference for low latency (SRDS 2009).
 
 pub(super) mod estimate;
 pub(super) mod links;
@@ -26,17 +26,18 @@ use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
 use crate::wire::overlay::{LinkKind, LinkSection};
 
-/// Number of nearest measured members that are remembered.
+/// Maximum number of candidate neighbours. Those with the lowest RTT are kept.
 const MAX_CANDIDATES: usize = 16;
-/// Maximum number of open questions.
+/// Maximum number of outstanding RTT probes and link requests.
 pub(crate) const MAX_QUESTIONS: usize = 16;
-/// Time for which packets count as being lost after a repeated check was answered, and extra tries of checks then.
+/// How long the network is considered lossy after a link check needed a retry. Checks get `MORE_TRIES` more attempts
+/// during this time.
 const LOSSY: Duration = Duration::from_secs(5);
 const MORE_TRIES: u32 = 3;
-/// Number of drops that a silent neighbour is sent. If it lives, packets are being lost. A child that misses the drop
-/// would go on waiting for pushes from this node.
+/// Number of `Drop` messages sent to an unresponsive neighbour. If it is alive, the path must be lossy, and a child
+/// that missed the message would keep waiting for pushes from this node.
 const DROP_COPIES: usize = 3;
-/// Number of queued questions and answers from which old ones are dropped.
+/// Length at which the queue of link control messages is checked for staleness.
 const LONG_QUEUE: usize = 16;
 
 /// A measured member that may become a neighbour.
@@ -45,27 +46,27 @@ pub(crate) struct Candidate {
     pub(crate) row: MemberIndex,
     pub(crate) member: Identity,
     pub(crate) rtt: Duration,
-    /// Earliest time of a request to this member.
+    /// The earliest time at which to request a link from this member.
     pub(crate) after: Instant,
 }
 
-/// An open question to a member that is no neighbour.
+/// An outstanding RTT probe or link request to a member that is not a neighbour.
 #[derive(Clone, Debug)]
 pub(crate) struct Question {
     pub(crate) row: MemberIndex,
     pub(crate) member: Identity,
-    /// Reason to ask for a link, or `None` if the question only measures the path.
+    /// The kind of link requested, or `None` for an RTT probe.
     pub(crate) wanted: Option<Choice>,
     tries: Tries,
 }
 
-/// Returns how long to wait for an answer from a member that is no neighbour. The member may never have been measured,
-/// and too short an estimate would make all its answers come too late.
+/// Returns the response timeout for a member that is not a neighbour. It is at least the typical timeout, because the
+/// member's RTT may be unmeasured, and an underestimate would make every request time out.
 fn patience<P: Peer>(table: &Table<P>, row: MemberIndex) -> Duration {
     table.response_timeout(row).max(table.typical_response_timeout())
 }
 
-/// Candidates for new links, and open questions.
+/// Candidate neighbours and outstanding requests.
 #[derive(Debug)]
 pub(crate) struct Overlay {
     /// Nearest first.
@@ -74,23 +75,23 @@ pub(crate) struct Overlay {
     /// Number of members measured so far.
     pub(crate) measured: usize,
     pub(crate) next_upkeep: Instant,
-    /// From this time on, any timer of the node may begin the next upkeep early. That saves a wake-up.
+    /// From this time, maintenance may run early when another timer fires, which saves a wake-up.
     early_upkeep: Instant,
     measured_at: Instant,
     pub(crate) rest: rest::Rest,
-    /// Number of unanswered membership pings at the last look.
+    /// Number of unanswered membership pings when last checked.
     pub(crate) misses: u64,
     /// When a link was last lost.
     pub(crate) lost_link: Option<Instant>,
-    /// When a check was last answered that had to be repeated: packets are lost, not only members.
+    /// When a link check last succeeded after a retry, which indicates packet loss rather than a failed member.
     late_answer: Option<Instant>,
-    /// Since when the queue of questions and answers has not been empty.
+    /// When the queue of link control messages was last empty.
     queued_since: Instant,
-    /// Number of tries in a row that were not answered.
+    /// Number of consecutive attempts that timed out.
     unanswered: u32,
-    /// Number of requests refused since one was accepted or a link was lost.
+    /// Number of requests rejected since one was accepted or a link was lost.
     refused: u32,
-    /// Since when this node has looked for further links.
+    /// When this node started looking for more links.
     seeking_since: Option<Instant>,
 }
 
@@ -122,19 +123,19 @@ impl Overlay {
         self.candidates.truncate(MAX_CANDIDATES);
     }
 
-    /// Takes out the question that a member has answered, and returns it with its round trip.
+    /// Removes the request that matches a response, and returns it with its RTT.
     fn answered(&mut self, now: Instant, token: u16, row: MemberIndex) -> Option<(Question, Duration)> {
         let mut asked = self.questions.iter().enumerate().filter(|(_, question)| question.row == row);
         let (at, rtt) = asked.find_map(|(at, question)| Some((at, question.tries.round_trip(now, token)?)))?;
         Some((self.questions.swap_remove(at), rtt))
     }
 
-    /// Returns the factor by which questions are delayed. It doubles with every 8 unanswered tries, up to 32.
+    /// Returns the backoff factor for all requests. It doubles after every 8 timeouts, up to 32.
     pub(crate) fn restraint(&self) -> u32 {
         1 << (self.unanswered / 8).min(5)
     }
 
-    /// Returns the factor by which requests for links are delayed. It doubles with every 8 refusals, up to 256.
+    /// Returns the additional backoff factor for link requests. It doubles after every 8 rejections, up to 256.
     pub(crate) fn reluctance(&self) -> u32 {
         1 << (self.refused / 8).min(8)
     }
@@ -154,8 +155,8 @@ impl<P: Peer> Broadcast<P> {
         self.link_intents.push(cx.stats, to, Intent::Link(LinkSection { kind, token }));
     }
 
-    /// Empties a long queue that the transport does not work off. Its answers would all come too late, and cause further
-    /// questions. No other packet would ever be sent.
+    /// Clears the link control queue if the transport is not draining it. Its responses would arrive too late and
+    /// trigger more requests, starving all other traffic.
     fn drop_stale_link_intents(&mut self, cx: &mut Cx<'_, P>) {
         let waiting = self.link_intents.waiting();
         if waiting >= LONG_QUEUE && cx.now > self.overlay.queued_since + cx.config.membership.probe_timeout {
@@ -167,12 +168,13 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Takes a question or an answer about a link. It must not wait in this node, or the link would seem long or lost.
+    /// Returns the next link control message. These have priority, because queueing would make links appear slow or
+    /// dead.
     pub(crate) fn poll_urgent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
         self.link_intents.pop(lane)
     }
 
-    /// Asks a member for a link, or measures the path to it if `wanted` is `None`.
+    /// Requests a link from a member, or only probes its RTT if `wanted` is `None`.
     pub(super) fn ask_member(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, wanted: Option<Choice>) {
         let token = cx.rng.u32() as u16;
         let member = cx.table.row(row).member;
@@ -192,7 +194,7 @@ impl<P: Peer> Broadcast<P> {
         self.tell_link(cx, to, kind, token);
     }
 
-    /// Repeats requests for links that were not answered, up to three tries. Other questions are not repeated.
+    /// Retries link requests that have timed out, for up to three attempts in total. RTT probes are not retried.
     pub(super) fn repeat_questions(&mut self, cx: &mut Cx<'_, P>) {
         let mut at = 0;
         while let Some(question) = self.overlay.questions.get_mut(at) {
@@ -230,7 +232,7 @@ impl<P: Peer> Broadcast<P> {
         let slot = self.links.find(row);
         let to = Target { row: Some(row), ..Target::answer(from) };
         if let Some(link) = slot.and_then(|slot| self.links.get_mut(slot)).filter(|_| kind == LinkKind::Check) {
-            // The sender of a check has the link.
+            // A check proves that the sender still has the link.
             link.heard = cx.now;
         }
         let answer = match kind {
@@ -255,16 +257,16 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Whether a member was asked for a link and has not answered. An acceptance may still be on its way.
+    /// Whether a link request to this member is outstanding, so that an acceptance may be in flight.
     pub(super) fn awaits(&self, row: MemberIndex) -> bool {
         self.overlay.questions.iter().any(|question| question.row == row && question.wanted.is_some())
     }
 
-    /// Handles a request for a link. The answer goes out first: until then the member takes nothing from this node.
+    /// Handles a link request. The response is queued first, because the member ignores link traffic until it arrives.
     fn accept(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, to: Target<P>, token: u16, room: usize) {
         let Some(row) = to.row else { return };
         if let Some(link) = self.links.find(row).and_then(|slot| self.links.get_mut(slot)) {
-            // The neighbour may have dropped the link in between.
+            // The neighbour may have dropped its end of the link in the meantime.
             (link.theirs, link.greetings) = (true, GREETINGS);
             self.tell_link(cx, to, LinkKind::Accept, token);
             return;
@@ -274,7 +276,7 @@ impl<P: Peer> Broadcast<P> {
             return;
         }
         self.tell_link(cx, to, LinkKind::Accept, token);
-        // Until the path is measured it counts as a long one, so that the tree does not use it.
+        // Assume a high RTT until it is measured, so that the tree avoids the link.
         let path = PathEstimate::guess(patience(cx.table, row));
         if let Some(slot) = self.connect(cx, row, from.sender, None, path) {
             self.check(cx, slot);
@@ -305,7 +307,7 @@ impl<P: Peer> Broadcast<P> {
             }
         }
         let Some((question, rtt)) = self.overlay.answered(cx.now, token, row) else {
-            // The question was given up before this late answer, so an accepted link is no longer wanted.
+            // The request has already timed out, so drop the link if the member accepted it.
             return (kind == LinkKind::Accept && slot.is_none()).then_some(LinkKind::Drop);
         };
         cx.table.has_answered(row);
@@ -353,7 +355,7 @@ impl<P: Peer> Broadcast<P> {
         let slot = self.links.insert(Link { mine, theirs: mine.is_none(), ..link })?;
         self.tree.dirty = true;
         self.announce_recent(cx, slot);
-        // A member that has just returned should not have to wait until it is drawn.
+        // A returning member should not have to wait until it is randomly selected for this digest.
         self.announce_former_generations(cx, row);
         Some(slot)
     }
@@ -369,7 +371,7 @@ impl<P: Peer> Broadcast<P> {
         Some(LinkKind::Drop)
     }
 
-    /// Handles a drop: the neighbour gave up the link.
+    /// Handles a neighbour's notification that it has closed the link.
     fn drop_link(&mut self, cx: &Cx<'_, P>, slot: Option<LinkSlot>) {
         let Some(slot) = slot else { return };
         if self.links.get(slot).is_some_and(|link| link.mine.is_some()) {
@@ -387,7 +389,7 @@ impl<P: Peer> Broadcast<P> {
         self.bulk.forget_link(slot);
     }
 
-    /// Asks a neighbour whether the link still exists, unless that question is open.
+    /// Starts a liveness check of a link, unless one is in progress.
     pub(super) fn check(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot).filter(|link| link.check.is_none()) else { return };
         let token = cx.rng.u32() as u16;
@@ -396,12 +398,12 @@ impl<P: Peer> Broadcast<P> {
         self.tell_link(cx, to, LinkKind::Check, token);
     }
 
-    /// Checks every link that was silent for longer than its timeout, because something is wrong with the network.
+    /// Checks every link that has been silent for longer than its timeout. Called on signs of network trouble.
     pub(super) fn check_all(&mut self, cx: &mut Cx<'_, P>) {
         self.check_silent_links(cx, Duration::ZERO);
     }
 
-    /// Checks every link that was silent for longer than its timeout and than `time`.
+    /// Checks every link that has been silent for longer than both its timeout and `time`.
     pub(super) fn check_silent_links(&mut self, cx: &mut Cx<'_, P>, time: Duration) {
         for slot in self.links.all().iter() {
             if self.links.get(slot).is_some_and(|link| cx.now.since(link.heard) > link.path.timeout().max(time)) {
@@ -410,11 +412,11 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Repeats checks, and gives up links that do not answer.
+    /// Retries link checks that have timed out, and drops unresponsive links.
     pub(super) fn repeat_checks(&mut self, cx: &mut Cx<'_, P>) {
         let lossy = self.overlay.late_answer.is_some_and(|at| cx.now < at + LOSSY);
         let enough = cx.table.loss.significant_streak() + if lossy { MORE_TRIES } else { 0 };
-        // Answers may wait behind parts in the uplinks. A new link would only add copies to these queues.
+        // Responses may be queued behind large payloads, and replacing the link would only add more traffic.
         let queue = if self.bulk.is_busy() { cx.uplink.backlog.room(cx.now) } else { Duration::ZERO };
         for slot in self.links.all().iter() {
             let Some(link) = self.links.get_mut(slot) else { continue };
@@ -435,7 +437,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Gives up a silent neighbour, sends it a drop in case it lives, and checks the others, which may be gone too.
+    /// Drops an unresponsive neighbour and notifies it in case it is alive. Also checks the other links, which may have
+    /// failed too.
     pub(super) fn drop_silent_link(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         cx.stats.broadcast_links_lost += 1;
         self.overlay.lost_link = Some(cx.now);

@@ -1,12 +1,13 @@
-//! The overlay and the tree *rest* after a minute without a message or a change of members. Their periodic work is then rare.
+//! Slows down overlay and tree maintenance when the cluster is idle, after a minute without messages or membership
+//! changes.
 
 use core::time::Duration;
 
 use crate::time::Instant;
 
-/// Interval between the rounds of the tree, and between measurements of other members.
+/// Interval between tree rounds, and between RTT probes of other members.
 pub(super) const PERIOD: Duration = Duration::from_secs(10);
-/// The same during a rest.
+/// Replaces [`PERIOD`] while the cluster is idle.
 pub(super) const RESTING_PERIOD: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
@@ -24,7 +25,7 @@ impl Rest {
         self.changed_at = self.changed_at.max(last_message.unwrap_or(Instant::ZERO));
     }
 
-    /// When periodic work is due that was last done at this time.
+    /// Returns when a periodic task that last ran at `last` is due again.
     pub(crate) fn next_after(&self, last: Instant) -> Instant {
         last + if last < self.changed_at + RESTING_PERIOD { PERIOD } else { RESTING_PERIOD }
     }

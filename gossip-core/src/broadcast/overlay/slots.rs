@@ -1,9 +1,9 @@
-//! Places for links, and sets of them.
+//! Indices (*slots*) that identify the links to neighbours, and bit sets of them.
 
 /// Maximum number of links of a node.
 pub(crate) const MAX_LINKS: usize = 12;
 
-/// Index of a link. It is used again after the link is gone.
+/// The index of a link, which may be reused after the link is removed.
 pub(crate) type LinkSlot = u8;
 
 /// A set of links, one bit each.

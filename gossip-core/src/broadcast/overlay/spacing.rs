@@ -1,6 +1,6 @@
-//! The minimum time between two messages of one kind to one receiver. It doubles with each message and shrinks with
-//! time, like Trickle's interval (RFC 6206 §4.2). So no input can make a node send more than a few messages at once and
-//! then one every [`SUSTAINED`].
+//! Rate-limits one kind of message to one receiver. The minimum interval doubles with each message and decays over
+//! time, similar to Trickle (RFC 6206 §4.2). Whatever its input, a node sends at most a short burst followed by one
+//! message every [`SUSTAINED`].
 
 use core::time::Duration;
 
@@ -8,7 +8,7 @@ use gossip_collections::backoff;
 
 use crate::time::{Instant, Throttle};
 
-/// Interval between messages when changes never end.
+/// Interval between messages under continuous change.
 const SUSTAINED: Duration = Duration::from_secs(2);
 
 /// Timer for the next message.
@@ -20,13 +20,13 @@ pub(crate) struct Spacing {
 }
 
 impl Spacing {
-    /// Returns when the next message may go, or `None` if it may go now.
+    /// Returns when the next message may be sent, or `None` if it may be sent now.
     pub(crate) fn wait(&self, now: Instant) -> Option<Instant> {
         (self.next > now).then_some(self.next)
     }
 
-    /// Notes that a message was sent. The next one waits for at least `first`, so that it does not overtake this one.
-    /// `counts` is false for messages of a kind that cannot come without end.
+    /// Records a sent message. The next one is delayed by at least `first` to avoid reordering. If `counts` is false,
+    /// the backoff does not grow; use this only for messages whose number is bounded.
     pub(crate) fn sent(&mut self, now: Instant, first: Duration, counts: bool) {
         if !counts {
             self.next = now + first;
@@ -45,7 +45,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns when messages go within a minute if there is always one to send, in milliseconds.
+    /// Returns the send times, in milliseconds, during one minute of continuous demand.
     fn busy(first: Duration) -> Vec<u64> {
         let (mut spacing, mut sent) = (Spacing::default(), Vec::new());
         for ms in 0..60_000 {

@@ -1,5 +1,6 @@
-//! The tries of one question about a link. Each has its own token, so an answer shows which try it belongs to. A late
-//! answer to an earlier try would otherwise make a long path look short, and the tree would prefer it.
+//! Retry state for a link request or check. Each attempt has its own token, so that responses can be matched to
+//! attempts. Otherwise a late response to an earlier attempt would make a slow link appear fast, and the tree would
+//! prefer it.
 
 use core::time::Duration;
 
@@ -7,12 +8,12 @@ use crate::time::Instant;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tries {
-    /// Token of the last try.
+    /// Token of the latest attempt.
     pub(crate) token: u16,
     pub(crate) count: u8,
     first: Instant,
     pub(crate) last: Instant,
-    /// When the last try counts as lost.
+    /// When the latest attempt times out.
     pub(crate) due: Instant,
 }
 
@@ -21,14 +22,14 @@ impl Tries {
         Self { token, count: 1, first: now, last: now, due: now + wait }
     }
 
-    /// Counts another try, and returns its token.
+    /// Records another attempt and returns its token.
     pub(crate) fn repeat(&mut self, now: Instant, wait: Duration) -> u16 {
         *self = Self { token: self.token.wrapping_add(1), count: self.count + 1, last: now, due: now + wait, ..*self };
         self.token
     }
 
-    /// Returns the round trip of an answer, or `None` if no try had its token. All earlier tries count as the first one,
-    /// so the result is never too short.
+    /// Returns the RTT of a response, or `None` if its token is unknown. Responses to earlier attempts are timed from
+    /// the first attempt, so the result is never an underestimate.
     pub(crate) fn round_trip(&self, now: Instant, token: u16) -> Option<Duration> {
         let later = self.token.wrapping_sub(token);
         (later < u16::from(self.count)).then(|| now.since(if later == 0 { self.last } else { self.first }))

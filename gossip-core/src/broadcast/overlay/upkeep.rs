@@ -1,5 +1,5 @@
-//! Regular work on the overlay: measuring members, asking for missing links, exchanging long links for short ones, and
-//! noticing that the network has changed.
+//! Periodic overlay maintenance: probes RTTs, requests missing links, replaces slow links with faster ones, and detects
+//! network changes.
 
 use core::time::Duration;
 
@@ -14,21 +14,21 @@ use crate::protocol::{Cx, Target};
 use crate::time::Instant;
 use crate::wire::overlay::LinkKind;
 
-/// Interval between looks at the links while nothing happens.
+/// Maintenance interval while the overlay is stable.
 const UPKEEP: Duration = Duration::from_secs(1);
-/// Interval between measurements until enough members are measured, and number of members measured at once.
+/// Interval between batches of RTT probes, until enough members have been measured.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(200);
 const MEASURED_AT_ONCE: usize = 4;
-/// Number of measured members from which the nearest one is good enough for the time being.
+/// Number of members to measure before choosing the first nearby neighbours.
 const MIN_MEASURED: usize = 8;
-/// Time after which a node without a path to the root wants one more link, as a multiple of the timeout of its slowest
-/// link. All its neighbours may have lost the path too.
+/// How long a node may have no route to the root before it requests an extra link, in timeouts of its slowest link. All
+/// its current neighbours may have lost their routes too.
 pub(crate) const LOST: u32 = 2;
-/// Time after the loss of a link in which two members are asked for each missing one, because they may be gone as well.
+/// For this long after losing a link, two members are asked per missing link, since they may have failed too.
 const FAST_REPAIR_TIME: Duration = Duration::from_secs(2);
-/// Time after which a node with a place in the tree stops hurrying to find further links.
+/// How long a node that is attached to the tree searches for more links at the full rate.
 const FAST_SEEK_TIME: Duration = Duration::from_secs(20);
-/// Time after which a silent link is checked. Each round of the tree is heard on all links.
+/// How long a link may be silent before it is checked. Every tree round produces traffic on all links.
 const IDLE_CHECK_DELAY: Duration = RESTING_PERIOD.saturating_add(PERIOD);
 
 impl<P: Peer> Broadcast<P> {
@@ -51,7 +51,7 @@ impl<P: Peer> Broadcast<P> {
             (true, _) => MEASURE_INTERVAL * self.overlay.restraint(),
             (false, true) => {
                 let wait = cx.table.typical_response_timeout() * self.overlay.restraint() * self.overlay.reluctance();
-                // There may be nobody to ask for many seconds, as while a member that lags is measured.
+                // Avoid spinning when there is no candidate, which can last for seconds while a slow member is probed.
                 wait.clamp(if has_asked { Duration::ZERO } else { MEASURE_INTERVAL }, PERIOD)
             }
             (false, false) => UPKEEP,
@@ -63,8 +63,9 @@ impl<P: Peer> Broadcast<P> {
         self.overlay.next_upkeep = self.overlay.early_upkeep + slack;
     }
 
-    /// Notes whether links are missing. Returns whether that has long been so, and this node can do without them. The
-    /// remaining members may never answer, for example because their member tables are full.
+    /// Returns whether the search for more links has been failing for long enough to slow it down, provided that this
+    /// node does not depend on them. The remaining members may never respond, for example if their member tables are
+    /// full.
     fn seeks_in_vain(&mut self, now: Instant, is_seeking: bool) -> bool {
         let can_wait = is_seeking && self.links.len() > 0 && self.tree.lost_since().is_none();
         let since = self.overlay.seeking_since.unwrap_or(now).max(self.overlay.lost_link.unwrap_or(Instant::ZERO));
@@ -72,7 +73,7 @@ impl<P: Peer> Broadcast<P> {
         can_wait && now >= since + FAST_SEEK_TIME
     }
 
-    /// Updates the tree, and the topics that are wanted along it, after a change.
+    /// Updates the tree and the topic subscriptions along it after a change.
     pub(in crate::broadcast) fn tend_links(&mut self, cx: &mut Cx<'_, P>) {
         self.topics.changed |= self.tree.dirty;
         self.tend_tree(cx);
@@ -90,7 +91,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     fn drop_the_dead(&mut self, cx: &mut Cx<'_, P>) {
-        // Paths are measured when no messages are in the way.
+        // Measure RTTs only while no message traffic can distort them.
         let last_message = self.flights.last().filter(|at| cx.now >= *at + UPKEEP);
         for slot in self.links.all().iter() {
             let Some(link) = self.links.get(slot) else { continue };
@@ -106,11 +107,11 @@ impl<P: Peer> Broadcast<P> {
         self.overlay.candidates.retain(|candidate| cx.table.is_member(candidate.row, candidate.member));
     }
 
-    /// Measures members that are neither neighbours nor being asked. Returns whether more should be measured soon.
+    /// Probes the RTT to members that have no link or outstanding request. Returns whether more probes are needed soon.
     fn measure(&mut self, cx: &mut Cx<'_, P>, others: usize) -> bool {
         let goal = cx.config.broadcast.candidates.min(others.saturating_sub(self.links.len()));
         let measuring = self.overlay.measured < goal;
-        // Measurements go on after that, because members join and paths change.
+        // Keep probing occasionally after reaching the goal, because members join and paths change.
         if !measuring && cx.now < self.overlay.rest.next_after(self.overlay.measured_at) {
             return false;
         }
@@ -128,7 +129,7 @@ impl<P: Peer> Broadcast<P> {
         self.links.find(row).is_some() || self.overlay.questions.iter().any(|question| question.row == row)
     }
 
-    /// Asks for missing links, and gives up or exchanges others. Returns whether there is more to ask for.
+    /// Requests missing links, and releases or replaces others. Returns whether more links are still needed.
     fn seek(&mut self, cx: &mut Cx<'_, P>, others: usize) -> bool {
         let wanted = |choice| {
             let held = self.links.iter().filter(|(_, link)| link.mine == Some(choice)).count();
@@ -138,7 +139,7 @@ impl<P: Peer> Broadcast<P> {
         let (near, asked_near) = wanted(Choice::Near);
         let (random, asked_random) = wanted(Choice::Random);
         let free = others.saturating_sub(self.links.len());
-        // A node without neighbours asks two random members at once.
+        // A node without neighbours asks two random members concurrently.
         let lost = self.tree.lost_since().is_some_and(|since| cx.now >= since + self.links.patience() * LOST);
         let random_goal =
             if self.links.len() == 0 { 2 } else { cx.config.broadcast.random_neighbours + usize::from(lost) };
@@ -172,22 +173,22 @@ impl<P: Peer> Broadcast<P> {
         self.overlay.candidates.iter().find(free).map(|one| one.row)
     }
 
-    /// Returns the longest link of a kind that is not in `kept`. Links without an advert are new, and the neighbour may be
-    /// about to use them for the tree.
+    /// Returns the slowest link of a kind, excluding `kept`. New links without an advert are also excluded, because the
+    /// neighbour may be about to use them for the tree.
     fn longest(&self, choice: Choice, kept: Slots) -> Option<(LinkSlot, Duration)> {
         let is_old = |link: &Link<P>| link.mine == Some(choice) && link.advert.is_some();
         let chosen = self.links.iter().filter(|(slot, link)| is_old(link) && !kept.contains(*slot));
         chosen.map(|(slot, link)| (slot, link.path.shortest)).max_by_key(|(_, length)| *length)
     }
 
-    /// Gives up the longest surplus link of a kind. Links of the tree stay, or members behind them would be cut off.
+    /// Releases the slowest surplus link of a kind. Tree links are kept, to avoid disconnecting downstream members.
     fn give_up_surplus(&mut self, cx: &mut Cx<'_, P>, choice: Choice, surplus: bool) {
         if let Some((slot, _)) = self.longest(choice, self.tree.branches(&self.links)).filter(|_| surplus) {
             self.give_up(cx, slot);
         }
     }
 
-    /// Asks for a near link that is shorter than the longest near one.
+    /// Requests a link to a candidate that is clearly closer than the farthest nearby neighbour.
     fn exchange(&mut self, cx: &mut Cx<'_, P>) {
         let Some((_, length)) = self.longest(Choice::Near, Slots::default()) else { return };
         let shorter = |one: &&Candidate| one.rtt + MIN_RTT_GAIN < length * 4 / 5;
@@ -196,7 +197,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Ends this node's interest in a link. The link stays while the neighbour wants it.
+    /// Releases this node's claim on a link. The link stays open if the neighbour still wants it.
     fn give_up(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
         link.mine = None;
@@ -210,5 +211,5 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Minimum gain in the round trip that is worth an exchange.
+/// Minimum RTT improvement that justifies replacing a link.
 const MIN_RTT_GAIN: Duration = Duration::from_millis(1);

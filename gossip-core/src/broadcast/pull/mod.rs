@@ -1,7 +1,8 @@
 //! Finds and fetches the messages that this node has missed (anti-entropy: Demers et al., PODC 1987).
 //!
-//! Pings and acks carry the fingerprint of the history. After a mismatch, the two members `walk` through their
-//! *digests*. A digest lists a range of sequence numbers for each origin. Each side pulls the numbers that it lacks.
+//! Pings and acks carry the fingerprint of the history. After a mismatch, the two members page through each other's
+//! *digests*, which list a range of sequence numbers for each origin (see [`walk`]). Each side then pulls the messages
+//! that it is missing.
 //!
 //! Only settled messages are compared. A *full response* has [`MAX_PULLED`] messages, the most that one pull can
 //! return.
@@ -33,9 +34,9 @@ use crate::wire::{Item as _, List, Writer, tag};
 
 /// Maximum number of messages in the response to one pull request.
 pub(crate) const MAX_PULLED: usize = 64;
-/// Maximum number of messages in a response that always goes in datagrams. A larger one may use a stream.
+/// Responses with up to this many messages always use datagrams. Larger ones may use the stream lane.
 const MAX_SMALL_RESPONSE_MESSAGES: usize = 16;
-/// Time after which queued answers show that this node cannot serve all members.
+/// If responses stay queued for this long, this node cannot keep up with the pull requests.
 const STANDING_QUEUE: Duration = Duration::from_secs(1);
 
 impl<P: Peer> Broadcast<P> {
@@ -50,7 +51,7 @@ impl<P: Peer> Broadcast<P> {
         let mut duplicates = SmallVec::new();
         for wire in messages.iter() {
             let id = MessageId::new(wire.origin, wire.sequence);
-            // This node may have only the id of the message, because its topic was filtered out. Then add the content.
+            // If this node has only the message's id because of topic filtering, fill in the content.
             if self.find_left_out(id).is_some_and(|place| self.fill(cx, place, &wire, slot)) {
                 continue;
             }
@@ -103,7 +104,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Writes messages from the history until the packet is full. Returns how many of `places` were written or skipped.
-    /// `leave_out` selects the messages that are written without their content.
+    /// `leave_out` selects the messages whose content is omitted.
     pub(super) fn write_from_history(
         &self,
         cx: &mut Cx<'_, P>,
@@ -182,7 +183,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// While answers queue up, a message is queued for one member only. That member offers it to the others.
+    /// Under overload, skips messages that are already queued for another member, which will offer them to the rest.
     fn leave_out_queued(&mut self, now: Instant, requested: &mut SmallVec<[MessagePlace; 4]>) {
         let queue = self.intents.queue_of(Lane::Datagram, &Intent::Messages(SmallVec::new()));
         let answers =
@@ -195,8 +196,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Drops these messages from the answers that are queued for a member, because it has requested them again. Of
-    /// the others, one full response stays. The member would get the rest from elsewhere before they have left.
+    /// Removes re-requested messages from the responses queued for a member, and truncates the remainder to one full
+    /// response. The member would obtain the rest elsewhere before they could be sent.
     fn withdraw_answers(&mut self, member: &P, requested: &[MessagePlace]) {
         let mut room = MAX_PULLED;
         self.intents.retain(|to, intent| match intent {
@@ -220,8 +221,8 @@ fn target_for<P: Peer>(cx: &mut Cx<'_, P>, addr: &P, messages: usize) -> Target<
     }
 }
 
-/// Whether an origin is this node in its current run or a later one. The messages of its earlier runs are pulled like
-/// those of any other member, because the restart has lost them here.
+/// Whether an origin is this node in its current generation or a later one. Messages from its earlier generations were
+/// lost in the restart, so they are pulled like any others.
 fn is_current_or_later_run<P: Peer>(cx: &Cx<'_, P>, origin: Identity) -> bool {
     origin.id == cx.me.id && origin.generation >= cx.me.generation
 }

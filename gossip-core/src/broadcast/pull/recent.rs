@@ -1,4 +1,4 @@
-//! Lists of the latest messages' ids. The mode `eager_push_pull` sends them, and so do members up to version 0.1.4.
+//! Repair by exchanging lists of recent message ids, as used by the `eager_push_pull` mode and by versions up to 0.1.4.
 
 use gossip_collections::SmallVec;
 
@@ -20,7 +20,7 @@ impl<P: Peer> Broadcast<P> {
         _ = packet.section(tag::MESSAGE_RECENT, |w| recent.try_for_each(|(_, flight)| flight.short.write(w)));
     }
 
-    /// Handles the ids of a member's latest messages. This node sends the member the messages that the list lacks.
+    /// Handles a member's list of recent message ids by sending it the messages that it did not list.
     pub(in crate::broadcast) fn handle_recent(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -1,4 +1,4 @@
-//! Requests the messages that a member's digest lists and this node lacks.
+//! Builds pull requests for the messages that appear in another member's digest but are missing locally.
 
 use gossip_collections::SmallVec;
 
@@ -10,19 +10,20 @@ use crate::protocol::{Cx, Source, Target};
 use crate::wire::broadcast::{Announcement, Wanted};
 use crate::wire::{Item as _, Writer, tag};
 
-/// Width of a range's bitmap. A requested range names one sequence number, and has a bit for each of the next ones.
+/// Width of a range's bitmap. A range consists of one sequence number and a bit for each of the following ones.
 const RANGE_BITMAP_BITS: u64 = 64;
 
 /// A request for at most one full response.
 pub(super) struct Request<P> {
     pub(super) to: Target<P>,
     pub(super) messages: usize,
-    /// The first missing message for which the response has no room.
+    /// The first missing message that did not fit into this request.
     pub(super) rest: Option<MessageId>,
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Queues the request. `resume` is the rest of the last one. Returns `None` if the rate limit allows no request.
+    /// Queues a pull request, continuing from `resume` if the previous one was truncated. Returns `None` if
+    /// rate-limited.
     pub(super) fn request_missing(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -45,7 +46,7 @@ impl<P: Peer> Broadcast<P> {
             let is_member = cx.table.find(origin.id).is_some();
             let Some(record) = self.log.origin(cx.now, &keeping, is_member, origin) else { continue };
             if record.from == 0 {
-                // This node hears of the origin for the first time.
+                // This origin has not been seen before.
                 record.begin(first);
                 record.history = last;
             }
@@ -101,7 +102,7 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Returns the number of ranges that have fitted.
+/// Writes as many ranges as fit, and returns their number.
 pub(in crate::broadcast) fn write_ranges(ranges: &[Wanted], packet: &mut Writer<'_>) -> usize {
     let mut ranges = ranges.iter();
     packet.list(tag::MESSAGE_PULL, |w| ranges.next().map_or(Ok(false), |range| range.write(w).map(|()| true)))

@@ -1,4 +1,5 @@
-//! A node whose fingerprint differs from a member's *walks* through both digests, in the order of the origins.
+//! Paginated comparison of message digests. When its fingerprint differs from a member's, a node *walks* through both
+//! digests in origin order and pulls the messages that it is missing.
 //!
 //! ```text
 //! | MESSAGE_CURSOR, MESSAGE_COMPARE --------> |   this node's page; the member pulls from it
@@ -7,10 +8,10 @@
 //! | <------------ MESSAGES, and the next page |
 //! ```
 //!
-//! Each page follows the messages of the last one on their lane, so the walk runs at the speed of the path. It needs no
-//! timer. After a lost packet, the next member with another fingerprint is asked for the same page.
+//! Each page is sent after the previous page's messages and on the same lane, so the walk is self-clocking and needs no
+//! timer. After packet loss, the same page is requested from the next member whose fingerprint differs.
 //!
-//! Members up to version 0.1.4 ignore the cursor. They answer with the page after the one that they have sent last.
+//! Versions up to 0.1.4 ignore the cursor, and respond with the page after the one that they last sent.
 
 use core::time::Duration;
 
@@ -30,28 +31,28 @@ use crate::wire::broadcast::Announcement;
 use crate::wire::pages::{Cursor, Page};
 use crate::wire::{Item as _, List, Writer, tag};
 
-/// Maximum number of times that the pause between walks doubles while no new message arrives.
+/// Maximum backoff exponent for walks that find no new messages.
 const MAX_DOUBLINGS: u32 = 5;
-/// Number of walks for each doubling. A walk needs four packets, so most walks fail under heavy loss.
+/// Number of walks per backoff step. A walk needs four packets, so most walks fail under heavy loss.
 const WALKS_PER_DOUBLING: u32 = 4;
-/// Age at which a fingerprint mismatch is treated as a new one, in multiples of the age at which a message is settled.
+/// How long until a persistent fingerprint mismatch is treated as a new one, in multiples of [`timing::settled_after`].
 const MISMATCH_LIFETIME_FACTOR: u32 = 25;
-/// Number of full requests without a new message after which the walk skips the rest of an origin. A digest lists a range,
-/// which may have a hole of any length.
+/// The walk skips the rest of an origin after this many full requests return nothing new. A digest lists only a range,
+/// which may contain an arbitrarily large hole.
 const MAX_REQUESTS_IN_VAIN: u8 = 8;
 /// The token of a page that is requested outside of a walk.
 pub(in crate::broadcast) const SINGLE_PAGE: u8 = 0;
 
 #[derive(Debug)]
 pub(in crate::broadcast) struct Walk<P> {
-    /// Since when other members have reported another fingerprint.
+    /// When the current fingerprint mismatch was first seen.
     mismatch_since: Option<Instant>,
-    /// The first message that the walk has not passed. `None` on its first page, and between walks.
+    /// The message at which the walk resumes. `None` on the first page and between walks.
     position: Option<MessageId>,
-    /// The member whose page is awaited, and the token of that page.
+    /// The member from which a page was requested. `token` identifies the request.
     peer: Option<P>,
     token: u8,
-    /// When the page was requested, and when it counts as lost.
+    /// When the page was requested. The request times out at `lost_at`.
     asked_at: Instant,
     lost_at: Instant,
     /// The first origin that did not fit into this node's own page.
@@ -62,7 +63,7 @@ pub(in crate::broadcast) struct Walk<P> {
     requests_in_vain: u8,
     /// Number of walks since the last new message.
     pub(in crate::broadcast) idle_walks: u32,
-    /// Whether the packet that is being handled had a cursor.
+    /// Whether the current packet contained a cursor.
     pub(in crate::broadcast) has_cursor_in_packet: bool,
 }
 
@@ -83,10 +84,11 @@ impl<P: Peer> Walk<P> {
         }
     }
 
-    /// When a mismatch may begin a walk, or go on with one that has stopped.
+    /// Returns the earliest time at which a mismatch may start or resume a walk.
     ///
-    /// Messages in flight cause mismatches too, so each idle page lengthens the pause. That makes the cost independent
-    /// of the number of origins. Other mismatches cannot be repaired, so idle walks back off (Trickle, RFC 6206).
+    /// Messages in flight also cause mismatches, so each page without a missing message extends the delay, which makes
+    /// the cost independent of the number of origins. Some mismatches cannot be repaired at all, so unproductive walks
+    /// back off exponentially (Trickle, RFC 6206).
     fn next_at(&self, cx: &Cx<'_, P>) -> Instant {
         if self.position.is_some() {
             return self.lost_at;
@@ -110,7 +112,8 @@ impl<P: Peer> Broadcast<P> {
         _ = packet.section(tag::MESSAGE_FINGERPRINT, |w| w.u32(fingerprint));
     }
 
-    /// Handles the hash of a member's history. A mismatch begins a walk, but has to last while this node's hash changes.
+    /// Handles a member's fingerprint. A mismatch starts a walk, but if the local fingerprint is changing, the mismatch
+    /// must persist first.
     pub(in crate::broadcast) fn handle_fingerprint(&mut self, cx: &mut Cx<'_, P>, from: &P, fingerprint: u32) {
         if self.log.agrees(cx.now, &Keeping::new(cx), fingerprint) {
             self.walk.mismatch_since = None;
@@ -135,9 +138,9 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Asks for the page at the walk's position. It comes behind this many messages.
+    /// Requests the page at the walk's position. `messages` is the number of messages that will arrive ahead of it.
     fn ask_for_page(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, messages: usize) {
-        // Single datagrams show their progress. A frame does not.
+        // Each datagram extends the timeout, but a frame shows no progress until it is complete.
         let transfer = match to.lane {
             Lane::Stream => cx.table.link_to(to.row).receive_timeout(messages * self.log.history.usual_bytes()),
             Lane::Datagram => Duration::ZERO,
@@ -151,7 +154,7 @@ impl<P: Peer> Broadcast<P> {
         self.intents.push(cx.stats, to, Intent::Compare(cursor));
     }
 
-    /// Notes that a member has sent a new message, whose age is in tenths of a second.
+    /// Records a new message pulled from a member. `age` is in tenths of a second.
     pub(super) fn note_pulled_message(&mut self, cx: &Cx<'_, P>, from: &P, age: u16) {
         if self.walk.peer.as_ref() != Some(from) {
             return;
@@ -161,7 +164,8 @@ impl<P: Peer> Broadcast<P> {
         if self.was_member_at(cx.now.saturating_sub(AGE_UNIT * u32::from(age))) {
             self.walk.lost_at = self.walk.lost_at.max(silent_at);
         } else {
-            // A joiner needs its path for the keys. So it gets one response of older messages for each probe.
+            // A joining node needs its bandwidth for the key-value store, so pull only one batch of older messages per
+            // probe.
             self.walk.peer = None;
             self.walk.lost_at = silent_at;
         }
@@ -185,14 +189,14 @@ impl<P: Peer> Broadcast<P> {
 
     fn handle_page(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: &Page<'_>) {
         if page.token != self.walk.token || self.walk.peer.as_ref() != Some(from.addr) {
-            // A page that comes late still shows missing messages.
+            // A late page can still reveal missing messages.
             return self.handle_announcements(cx, from, &mut page.entries());
         }
         let has_more = page.entries().count() < usize::from(page.remaining);
         let last = page.entries().last().filter(|_| has_more);
         let rest = last.map(|last| after(last.origin));
 
-        // The next page begins where the shorter of the two has ended.
+        // The next page starts where the shorter of the two pages ended.
         let own_rest = self.walk.own_rest;
         let entries = &mut page.entries().take_while(|entry| own_rest.is_none_or(|rest| entry.origin < rest));
         if let Some(request) = self.request_missing(cx, from, entries, self.walk.position) {
@@ -200,7 +204,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles a digest. From the walk's peer it is the answer of an older version.
+    /// Handles an unpaginated digest, which is also how older versions respond to a page request.
     pub(in crate::broadcast) fn handle_digest(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -236,7 +240,8 @@ impl<P: Peer> Broadcast<P> {
         self.intents.push(cx.stats, Target::answer(from), Intent::Digest { wants_answer: false });
     }
 
-    /// Handles entries from outside of this node's walk. If they show many missing messages, there are probably more.
+    /// Handles digest entries received outside a walk. If they reveal many missing messages, starts a walk to find the
+    /// rest.
     fn handle_announcements(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -255,7 +260,7 @@ impl<P: Peer> Broadcast<P> {
         self.ask_for_page(cx, request.to, request.messages);
     }
 
-    /// Goes on at the first message that the request or one of the two pages has left out, if there is one.
+    /// Continues at the first message not covered by the request or by both pages, or ends the walk.
     fn advance_walk(&mut self, cx: &mut Cx<'_, P>, request: Request<P>, rest: Option<Identity>) {
         let walk = &mut self.walk;
         walk.idle_pages = walk.idle_pages.saturating_add(u32::from(request.messages == 0));
@@ -274,7 +279,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Writes a cursor, and this node's page from there on.
+    /// Writes a cursor and the page of this node's digest that starts there.
     pub(in crate::broadcast) fn write_compare(&mut self, cursor: Cursor, packet: &mut Writer<'_>) {
         _ = packet.section(tag::MESSAGE_CURSOR, |w| cursor.write(w));
         let mut entries = self.log.digest_from(cursor.start).take(MAX_PULLED);
@@ -288,7 +293,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Writes the page that a member has asked for, once the messages for that member have left.
+    /// Writes a requested page, or requeues it if messages for that member are still waiting to be sent.
     pub(in crate::broadcast) fn write_page(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -308,7 +313,7 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// The lowest origin above this one.
+/// Returns the next identity in sort order.
 fn after(origin: Identity) -> Identity {
     Identity::new(origin.id, origin.generation.saturating_add(1))
 }
@@ -318,7 +323,7 @@ mod tests {
     use super::*;
     use crate::broadcast::lab::Lab;
 
-    /// Whether the first mismatch begins a walk, if it comes so long after the node's last message.
+    /// Whether the first mismatch starts a walk if it occurs `quiet` after the node's last message.
     fn walks_at_once(quiet: Duration) -> bool {
         let mut lab = Lab::new(2);
         lab.now = lab.now + Duration::from_secs(10);

@@ -1,7 +1,6 @@
-//! The delivery state of each recent message, its flight.
+//! Tracks the *flight* of each recent message: which neighbours have it, and which acks are pending.
 //!
-//! `Slots` is a set of links. See [`crate::broadcast`] for flights, places and slots, and [`push`](super) for the send
-//! window.
+//! `Slots` is a set of links. See [`crate::broadcast`] for the other terms, and [`push`](super) for the send window.
 
 use core::cmp::Reverse;
 use core::time::Duration;
@@ -20,7 +19,7 @@ use crate::stats::Fill;
 use crate::time::{Instant, earliest};
 use crate::wire::broadcast::ShortId;
 
-/// Maximum number of recent messages. Acknowledgements of older ones are no longer awaited.
+/// Maximum number of tracked messages. Beyond this, the node stops waiting for acks of the oldest.
 const MAX_FLIGHTS: usize = 8192;
 /// Acks are delayed, so that several share a packet, while this many messages arrive within [`BUSY_PERIOD`].
 const BUSY_MESSAGE_COUNT: usize = 4;
@@ -47,7 +46,7 @@ pub(crate) struct Flight {
     pub(crate) overdue: Slots,
     /// Whether it has yet to be announced.
     pub(crate) needs_announcement: bool,
-    /// Whether this node got it only on request, when it was old enough to have reached all members.
+    /// Whether the message was pulled when it was already old enough to have reached all members.
     pub(crate) settled: bool,
     /// For each neighbour, the number of transmissions and of queries whether the message arrived.
     pub(crate) attempts: [u8; MAX_LINKS],
@@ -83,7 +82,7 @@ pub(crate) struct AckTimer {
 
 #[derive(Debug)]
 pub(crate) struct Flights {
-    /// One entry for each recent message, in the order of the history. `first` is the position of the oldest there.
+    /// One entry per recent message, in history order. `first` is the history index of the oldest.
     flights: VecDeque<Flight>,
     first: MessagePlace,
     /// The links that have delayed acks, and when those are to be sent.
@@ -94,7 +93,7 @@ pub(crate) struct Flights {
     pub(crate) retransmissions: Retransmissions,
     /// Time for which a message counts as recent, and its acknowledgements are awaited.
     pub(crate) recent_period: Duration,
-    /// Highest number of recent messages.
+    /// Peak number of tracked messages.
     peak: usize,
     max: usize,
 }
@@ -143,7 +142,7 @@ impl Flights {
             self.first = place;
         }
         if self.max < MAX_FLIGHTS && place % (self.max as u64 / 4) == 0 {
-            // In a flood the timers would outlive their flights many times over.
+            // Prune stale timers, which would far outnumber the tracked messages during a burst.
             self.ack_timers.retain(|Reverse(timer)| timer.place >= self.first);
         }
         debug_assert_eq!(place, self.first + self.flights.len() as u64, "places follow each other");
@@ -170,7 +169,7 @@ impl Flights {
         Fill { peak: self.peak, limit: self.max }
     }
 
-    /// Whether messages arrive so fast that acknowledgements should be collected.
+    /// Whether the message rate is high enough to batch acks.
     pub(crate) fn is_busy(&self, now: Instant) -> bool {
         let before = self.flights.len().checked_sub(BUSY_MESSAGE_COUNT);
         before.and_then(|at| self.flights.get(at)).is_some_and(|flight| now < flight.accepted_at + BUSY_PERIOD)
@@ -182,7 +181,7 @@ impl Flights {
         newest.take_while(move |(_, flight)| now < flight.accepted_at + age)
     }
 
-    /// Returns when the last message came.
+    /// Returns when the last message was accepted.
     pub(crate) fn last(&self) -> Option<Instant> {
         self.flights.back().map(|flight| flight.accepted_at)
     }
@@ -197,7 +196,7 @@ impl Flights {
         ToLink { flights: self, now, slot, due, queued }
     }
 
-    /// Takes an acknowledged message out of the window. Returns its round trip, if that was measured.
+    /// Removes an acked message from the send window, and returns its RTT sample if it was timed.
     pub(crate) fn handle_ack(
         &mut self,
         now: Instant,
@@ -222,7 +221,7 @@ impl Flights {
         self.ack_timers.push(Reverse(AckTimer { at, place, slot, bytes_ahead: 0 }));
     }
 
-    /// Stops the next timers if their acks have come, so that they do not wake the node.
+    /// Discards the earliest timers if their acks have arrived, to avoid needless wake-ups.
     pub(crate) fn stop_answered_timers(&mut self) {
         while let Some(Reverse(AckTimer { place, slot, .. })) = self.ack_timers.peek().copied() {
             if self.get_mut(place).is_some_and(|flight| flight.pending.contains(slot)) {
@@ -232,7 +231,7 @@ impl Flights {
         }
     }
 
-    /// Takes a lost copy out of the window, which may shrink.
+    /// Removes a lost copy from the send window, which may shrink as a result.
     pub(crate) fn handle_loss(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot) {
         let flight = self.get_mut(place).filter(|flight| flight.in_flight.contains(slot));
         if let Some((age, bytes)) =
@@ -262,7 +261,7 @@ impl Flights {
         (self.first..self.first + self.flights.len() as u64).rev().zip(self.flights.iter_mut().rev())
     }
 
-    /// Forgets a link, because its slot is used again.
+    /// Clears a link's state so that its slot can be reused.
     pub(crate) fn forget_link(&mut self, slot: LinkSlot) {
         for (place, flight) in (self.first..).zip(&mut self.flights) {
             if flight.in_flight.contains(slot) {
@@ -297,7 +296,7 @@ pub(crate) struct ToLink<'a> {
     now: Instant,
     slot: LinkSlot,
     due: Instant,
-    /// Number of bytes that wait in this node.
+    /// Number of bytes queued on this node's uplink.
     queued: u64,
 }
 
@@ -339,7 +338,8 @@ impl Passage for ToLink<'_> {
         flight.in_flight.insert(slot);
         if !counted {
             self.flights.window.wrote(slot, size_bytes);
-            // The answer to an earlier copy would give a round trip near zero (Karn and Partridge, SIGCOMM 1987).
+            // Time only the first copy, because the ack of an earlier one could yield an RTT near zero (Karn and
+            // Partridge, SIGCOMM 1987).
             if is_first {
                 self.flights.window.time(now, place, slot, self.queued + u64::from(size_bytes));
             }

@@ -1,5 +1,5 @@
-//! Lazy push: messages are announced by their short ids to neighbours that they are not pushed to. A delay makes sure
-//! that mostly only one end of a link announces. A neighbour that lacks the message grafts it after a wait
+//! Lazy push: announces message ids to the neighbours outside the tree. A random delay ensures that usually only one
+//! end of a link announces. If an announced message does not arrive in time, the neighbour requests it with a *graft*
 //! (Plumtree §3.3).
 
 use core::time::Duration;
@@ -17,18 +17,18 @@ use crate::time::{Instant, earliest};
 use crate::wire::broadcast::ShortId;
 use crate::wire::{List, tag};
 
-/// Minimum time between two rounds of announcements while the tree loses nothing. Those of many messages share a packet.
+/// Minimum interval between announcement rounds while there is no loss, so that many ids share a packet.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
-/// Time after a loss for which rounds do not wait for that.
+/// How long [`ROUND_INTERVAL`] is suspended after a loss.
 const LOSS_MEMORY: Duration = Duration::from_secs(5);
-/// Minimum delay of announcements under load, when messages wait in queues for longer than they travel.
+/// Minimum announcement delay under load, when queueing delay exceeds network latency.
 const LOADED_DELAY: Duration = Duration::from_secs(3);
-/// Maximum number of recent messages that a new neighbour is asked about, and the same under load.
+/// Maximum number of recent messages to query a new neighbour about. `MAX_RECENT_LOADED` applies under load.
 const MAX_RECENT: usize = 64;
 const MAX_RECENT_LOADED: usize = 512;
-/// Minimum time that a message may be in transit under load.
+/// Minimum propagation time assumed under load.
 const LOADED_WAY: Duration = Duration::from_secs(1);
-/// Maximum number of announced messages that are awaited, in total and by first announcer.
+/// Maximum number of announced but missing messages to track. `MAX_MISSING_EACH` is the limit per first announcer.
 pub(crate) const MAX_MISSING: usize = 1024;
 const MAX_MISSING_EACH: usize = 256;
 /// Maximum number of announcers that are remembered for one message.
@@ -55,13 +55,13 @@ struct Announcer {
 #[derive(Debug)]
 pub(crate) struct Lazy {
     announce_at: Option<Instant>,
-    /// The end of the pause after the last round, and the time until which there are no such pauses.
+    /// The earliest time for the next round. Rounds before `lossy_until` are not followed by a pause.
     pause_ends: Instant,
     lossy_until: Instant,
     missing: BTreeMap<ShortId, Missing>,
     each: [u16; MAX_LINKS],
     next_graft: Option<Instant>,
-    /// Highest number of missing messages.
+    /// Peak number of missing messages.
     peak: usize,
 }
 
@@ -91,7 +91,7 @@ impl Lazy {
         self.announce_at.map(|at| at.max(self.pause_ends))
     }
 
-    /// Notes that the tree has failed to bring a message to this node or to a neighbour.
+    /// Records that the tree failed to deliver a message to this node or a neighbour.
     pub(crate) fn note_loss(&mut self, now: Instant) {
         self.pause_ends = self.pause_ends.min(now);
         self.lossy_until = now + LOSS_MEMORY;
@@ -138,10 +138,10 @@ impl Missing {
         is_added
     }
 
-    /// Begins a round of grafts, and returns whom to ask: the announcers that were asked least often, nearest first.
-    /// The round lasts until the nearest of them is overdue, so a long link does not hold up a short one.
+    /// Starts a round of grafts and returns the announcers to ask, preferring the least tried and then the nearest. The
+    /// round uses the shortest of their timeouts, so that a slow link does not delay a fast one.
     fn begin_round(&mut self, now: Instant, timeout_of: impl Fn(LinkSlot) -> Duration) -> SmallVec<[LinkSlot; 2]> {
-        // After a request without an answer, two neighbours are asked at a time.
+        // After the first timeout, ask two neighbours at a time.
         let count = if self.rounds == 0 { 1 } else { 2 };
         let mut chosen: SmallVec<[LinkSlot; 2]> = SmallVec::new();
         for _ in 0..count {
@@ -159,7 +159,7 @@ impl Missing {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Makes sure that a new message will be announced.
+    /// Schedules an announcement round, unless one is already scheduled.
     pub(in crate::broadcast) fn announce_later(&mut self, cx: &mut Cx<'_, P>) {
         if self.lazy.announce_at.is_none() {
             // One end of a link should announce well before the other, but under high loss the first must be early.
@@ -169,8 +169,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Returns the minimum age of announced messages. Under load messages wait at the nodes that relay them, and a
-    /// message that comes anyway should not be grafted.
+    /// Returns the minimum age at which a message is announced. It is higher under load, to avoid grafts for messages
+    /// that are merely queued at a relay.
     fn announced_after(&self, cx: &Cx<'_, P>) -> Duration {
         if self.tree.load.is_high() {
             LOADED_DELAY.max(timing::reach(cx.table))
@@ -227,13 +227,13 @@ impl<P: Peer> Broadcast<P> {
         self.note_recent(cx, slot, timing::recent(cx), tag::ASK);
     }
 
-    /// Asks a new child about messages in transit, which it may have missed here and at its former parent.
+    /// Queries a new child about messages in transit, which it may have missed from both its old and its new parent.
     pub(in crate::broadcast) fn ask_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let age = timing::reach(cx.table).max(if self.tree.load.is_high() { LOADED_WAY } else { Duration::ZERO });
         self.note_recent(cx, slot, age, tag::ASK);
     }
 
-    /// Asks the neighbours in the tree whether they have a message. Those that lack it request it at once.
+    /// Asks the tree neighbours whether they have a message. Those that do not will request it immediately.
     pub(in crate::broadcast) fn offer(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, have: Slots) {
         let Some(short) = self.log.history.short(place) else { return };
         for slot in self.tree.branches(&self.links).without(have).iter() {
@@ -252,7 +252,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles messages that a neighbour has announced. If `asks` is set, the neighbour waits for an answer.
+    /// Handles a neighbour's announcements. If `asks` is set, the neighbour expects a response.
     pub(in crate::broadcast) fn handle_announced(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -261,7 +261,7 @@ impl<P: Peer> Broadcast<P> {
         asks: bool,
     ) {
         ids.iter().for_each(|id| self.note_announced(cx, slot, id, asks));
-        // One call for all ids, because it looks at everything that is missing.
+        // Call this once for the whole batch, because it scans all missing messages.
         self.graft(cx);
     }
 
@@ -283,7 +283,7 @@ impl<P: Peer> Broadcast<P> {
         if let Some(missing) = lazy.missing.get_mut(&id) {
             let is_new = missing.add_announcer(slot);
             if let Some(link) = self.links.get(slot).filter(|_| is_new && missing.rounds > 0) {
-                // The backoff was meant for the announcers that have not answered.
+                // The backoff should not apply to a new announcer.
                 missing.due = missing.due.min(cx.now + link.path.timeout());
             }
             if asks && missing.rounds == 0 {
@@ -338,7 +338,7 @@ impl<P: Peer> Broadcast<P> {
 
 /// Returns how long to wait for an announced message before it is grafted.
 fn graft_delay<P: Peer>(cx: &Cx<'_, P>) -> Duration {
-    // Under high loss a late message waits for repeats in the tree, and a graft is faster than those.
+    // Under high loss, a late message is probably awaiting retransmission in the tree, and a graft is faster.
     if super::should_retransmit_early(cx) {
         cx.table.typical_round_trip() * 3 / 5
     } else {

@@ -1,7 +1,6 @@
 //! Pushes new messages to neighbours, and retransmits them (the eager push of Plumtree: Leitão et al., SRDS 2007).
 //!
-//! The links that belong to the spanning tree are its *branches*. Each link has an *outbox*, the queue of what waits to
-//! be sent over it.
+//! The links that belong to the spanning tree are its *branches*. Each link has a send queue, its *outbox*.
 //!
 //! A neighbour acks each message. Without an ack the message is sent once more. After that the neighbour is only asked
 //! whether it has the message, which is cheaper. Each transmission and each such query is an *attempt*. A neighbour
@@ -68,7 +67,7 @@ impl<P: Peer> Broadcast<P> {
         let is_congested = self.flights.window.is_congested();
         self.tree.dirty |= self.tree.load.count(cx.now, no_neighbour_has_it, is_congested, self.links.len());
         let branches = self.tree.branches(&self.links);
-        // The count misses a large payload, and messages that are few but too many for the uplink.
+        // The message count does not reflect large payloads, or a low message rate that still saturates the uplink.
         let is_payload_queued = self.bulk.is_busy() && cx.uplink.backlog.is_nearly_full(cx.now);
         if is_payload_queued || cx.uplink.limit(cx.now).is_some() {
             self.tree.dirty |= self.tree.load.on_uplink_full(cx.now, branches.len());
@@ -225,8 +224,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Drops the messages of normal urgency that are queued for a neighbour which has moved to another parent in the
-    /// tree. That parent pushes them instead. This node still announces their ids.
+    /// Drops the normal-priority messages queued for a neighbour that has switched to another parent, which will push
+    /// them instead. This node still announces their ids.
     pub(super) fn cancel_queued_pushes(&mut self, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
         for place in link.outbox.take_queued(Class::Normal) {
@@ -253,7 +252,7 @@ impl<P: Peer> Broadcast<P> {
         is_queued
     }
 
-    /// Acks a message that a neighbour has pushed. While messages arrive fast, the ack waits up to [`ACK_DELAY`].
+    /// Acks a pushed message. At high message rates, the ack is delayed by up to [`ACK_DELAY`].
     pub(super) fn acknowledge(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, tag: u8, id: ShortId) {
         if !self.flights.is_busy(cx.now) {
             self.send_control(cx, slot, tag, id);
@@ -262,7 +261,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Sends the delayed acks, if their time has come.
+    /// Sends the delayed acks if they are due.
     pub(super) fn flush_delayed_acks(&mut self, cx: &mut Cx<'_, P>) {
         if self.flights.delayed_acks_due.take_if(|at| *at <= cx.now).is_some() {
             for slot in core::mem::take(&mut self.flights.delayed_ack_links).iter() {
@@ -296,8 +295,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Updates the estimates of the link and of this node's uplink with an ack that was pending. Then sends the
-    /// messages for which the ack has made room in the send window.
+    /// Updates the link and uplink estimates from an expected ack, then sends any messages that now fit into the send
+    /// window.
     #[inline]
     fn on_awaited_ack(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace) {
         let Some(link) = self.links.get_mut(slot) else { return };
@@ -325,8 +324,8 @@ impl<P: Peer> Broadcast<P> {
             cx.uplink.backlog.measure(cx.now, queued, late);
         }
 
-        // The send window times some messages from the moment when they leave. Under high load, only those times update
-        // the link's round trip.
+        // The send window times some messages from their actual transmission. Under high load, use only those RTT
+        // samples.
         let window_rtt = window_sample.map(|sample| sample.took);
         let link_rtt =
             if self.tree.load.is_high() { window_rtt } else { unqueued_rtt.or(window_rtt).filter(|_| was_sent_once) };
@@ -403,7 +402,7 @@ impl<P: Peer> Broadcast<P> {
             return self.push_to(cx, slot, class, place);
         }
 
-        // A long message that stays without an ack may exceed the MTU of the path. Request an MTU probe.
+        // A large message that is never acked may exceed the path MTU, so request an MTU probe.
         let may_exceed_mtu = attempts == MAX_TRANSMISSIONS && self.log.history.bytes_of(place) > SHORT;
         if let Some(link) = self.links.get(slot).filter(|_| may_exceed_mtu) {
             cx.table.request_mtu_probe(link.row);

@@ -1,6 +1,6 @@
 //! Handles what neighbours send: pushed messages, acks, announcements and requests.
 //!
-//! See [`crate::broadcast`] for neighbours, slots and places.
+//! See [`crate::broadcast`] for the terms.
 
 use crate::broadcast::accept::Arrival;
 use crate::broadcast::message::MessagePlace;
@@ -80,7 +80,7 @@ impl<P: Peer> Broadcast<P> {
         self.acknowledge(cx, slot, tag, short_id);
     }
 
-    /// Handles a section that only neighbours may send. The sender may wrongly take this node for its neighbour.
+    /// Handles a section that only neighbours may send. The sender may mistakenly believe that it is one.
     pub(in crate::broadcast) fn handle_neighbour(
         &mut self,
         cx: &mut Cx<'_, P>,

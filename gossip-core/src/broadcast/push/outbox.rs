@@ -1,7 +1,7 @@
-//! The outbox of a link: the messages that wait to be sent to one neighbour, and the control entries, such as acks and
-//! requests. They are sent together, so that packets are few and full. Each control entry is the short id of a message.
+//! The send queue (*outbox*) of a link. It holds messages and control entries, such as acks and requests, and coalesces
+//! them into as few packets as possible. Each control entry is the short id of a message.
 //!
-//! A message's *class* is its urgency. See [`crate::broadcast`] for short ids and places.
+//! A message's *class* is its priority. See [`crate::broadcast`] for the other terms.
 
 use alloc::vec::Vec;
 
@@ -26,19 +26,19 @@ pub(crate) const MAX_WAITING: usize = 4096;
 /// Sections of short ids that are written before messages, in this order.
 const CONTROL_TAGS: [u8; 5] = [tag::PUSH_ACK, tag::PRUNE, tag::GRAFT, tag::GRAFT_NAMED, tag::ASK];
 
-/// Decides which messages go to a neighbour, and when.
+/// Controls which messages are sent to a neighbour, and when.
 pub(crate) trait Passage {
-    /// Whether another message may go now.
+    /// Whether the send window allows another message.
     fn has_room(&mut self) -> bool;
-    /// Whether the neighbour still lacks the message, as far as is known. If not, the message is not written.
+    /// Whether the neighbour may still need the message. If not, the message is skipped.
     fn is_needed(&mut self, place: MessagePlace) -> bool;
-    /// Notes that a message was written, or that nothing of it was left to write.
+    /// Records that a message was written, or was dropped because it could not be written.
     fn written(&mut self, place: MessagePlace);
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
-    /// Places and sizes of the queued messages, by class.
+    /// History indices and sizes of the queued messages, by class.
     messages: [VecDeque<(MessagePlace, u32)>; Class::ALL.len()],
     /// Counts, modulo 8, the packets for which several classes competed. It decides which class goes first.
     turn: u8,
@@ -51,7 +51,7 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    /// Queues a message of this size. Returns false if too many wait.
+    /// Queues a message of the given size. Returns false if the queue is full.
     pub(crate) fn push(&mut self, class: Class, place: MessagePlace, bytes: usize, budget: &Budget) -> bool {
         let queue = &mut self.messages[class as usize];
         let room = queue.len() < budget.cap(MAX_WAITING);
@@ -62,7 +62,7 @@ impl Outbox {
         room
     }
 
-    /// Takes out all queued messages of a class.
+    /// Drains the queued messages of a class.
     pub(crate) fn take_queued(&mut self, class: Class) -> impl Iterator<Item = MessagePlace> + use<> {
         let waiting = core::mem::take(&mut self.messages[class as usize]);
         self.weight -= waiting.iter().map(|(_, bytes)| *bytes as usize).sum::<usize>();
@@ -84,7 +84,7 @@ impl Outbox {
         self.messages[class as usize].front().map(|(place, _)| *place)
     }
 
-    /// Queues a short id for the section with this tag. Returns false if too many wait.
+    /// Queues a short id for the section with this tag. Returns false if the queue is full.
     pub(crate) fn push_control(&mut self, tag: u8, id: ShortId, budget: &Budget) -> bool {
         let list = match CONTROL_TAGS.iter().position(|of| *of == tag) {
             Some(at) => &mut self.lists[at],
@@ -106,8 +106,8 @@ impl Outbox {
         self.lists.iter().any(|ids| !ids.is_empty()) || !self.announced.is_empty()
     }
 
-    /// Returns the order of the classes in the next packet. The most urgent class mostly goes first. Out of eight
-    /// packets, one begins with normal and one with bulk messages, so that none starves.
+    /// Returns the order of the classes in the next packet. Urgent messages usually go first, but to prevent
+    /// starvation, normal and bulk messages each lead one packet in eight.
     fn order(&mut self) -> [Class; Class::ALL.len()] {
         let [urgent, normal, bulk] = Class::ALL;
         if self.messages.iter().filter(|waiting| !waiting.is_empty()).count() > 1 {
@@ -120,8 +120,8 @@ impl Outbox {
         }
     }
 
-    /// Writes what fits into an empty packet. A message that does not fit even then is dropped, so that it does not
-    /// hold up the others. `leave_out` says which content the neighbour does not want.
+    /// Fills an empty packet. A message that is too large even for an empty packet is dropped, to avoid blocking the
+    /// queue. `leave_out` selects the messages whose content is omitted.
     pub(crate) fn write(
         &mut self,
         now: Instant,
@@ -200,7 +200,7 @@ impl<P: Peer> Broadcast<P> {
         let mut passage = flights.passage(cx.now, slot, due, cx.uplink.backlog.bytes(cx.now));
         let before = packet.len();
         link.outbox.write(cx.now, &self.log.history, packet, cx.stats, &leave_out, &mut passage);
-        // If not even one id fits into the caller's buffer, the next packet would have no more room.
+        // If not even one id fits into the caller's buffer, another packet would not help.
         let needs_another_packet =
             if link.outbox.has_control_entries() { packet.len() > before } else { link.outbox.has_messages() };
         if needs_another_packet {
@@ -227,7 +227,7 @@ mod tests {
     use crate::wire::ClusterKey;
     use crate::wire::broadcast::Content;
 
-    /// A passage with room for this many messages, all of which the neighbour lacks.
+    /// A gate that admits a fixed number of messages.
     struct Room(usize);
 
     impl Passage for Room {

@@ -1,5 +1,5 @@
-//! Back-pressure: while too much is queued, the application must wait before it publishes more. So its messages are
-//! refused instead of being dropped from a full queue.
+//! Backpressure from the local send queues. While they are too long, publishing fails with `Busy`, so that messages are
+//! not dropped from a full queue.
 
 use core::time::Duration;
 
@@ -11,12 +11,12 @@ use crate::protocol::Cx;
 use crate::stats::{BroadcastQueues, Fill};
 use crate::wire::broadcast::Class;
 
-/// Minimum and maximum time after which the application is asked to try again.
+/// Bounds on the retry delay suggested to the application.
 const MIN_RETRY_AFTER: Duration = Duration::from_millis(10);
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(1);
 
 impl<P: Peer> Broadcast<P> {
-    /// Returns how long the application should wait, if at all: as long as the oldest queued message has waited.
+    /// If the queues are too long, returns a retry delay based on the age of the oldest queued message.
     pub(in crate::broadcast) fn is_busy(&self, cx: &Cx<'_, P>, class: Class) -> Option<Duration> {
         let config = &cx.config.broadcast;
         let max_bytes = config.max_unsent_bytes.min(config.history_bytes / 2);
@@ -24,7 +24,7 @@ impl<P: Peer> Broadcast<P> {
             return Some(MIN_RETRY_AFTER);
         }
         if self.links.len() == 0 {
-            // Without neighbours each queued intent takes packets of its own.
+            // Without neighbours, each queued intent needs at least one packet of its own.
             let packets = max_bytes / cx.config.transport.datagram_mtu;
             return (self.intents.waiting() > packets).then_some(MIN_RETRY_AFTER);
         }

@@ -1,5 +1,5 @@
-//! Limits retransmissions by a budget, and detects spurious ones. A retransmission, or *repeat*, is spurious if the
-//! ack was only late. The link's timeout then grows, so that this happens less often.
+//! Enforces a retransmission budget and detects spurious retransmissions, where the ack was merely late. These increase
+//! the link's timeout so that they become less frequent.
 
 use core::time::Duration;
 
@@ -10,19 +10,19 @@ use crate::broadcast::overlay::estimate::PathEstimate;
 use crate::broadcast::overlay::slots::LinkSlot;
 use crate::time::Instant;
 
-/// Maximum of the budget. Each acknowledged message adds one, and each repeat takes one. So in the long run a message
-/// is sent at most twice on average, whatever the network and the neighbours do.
+/// Each ack adds one to the budget, up to this limit, and each retransmission costs one. In the long run, a message is
+/// therefore sent at most twice on average, regardless of how the network and the neighbours behave.
 const MAX_RETRANSMISSION_BUDGET: u16 = 256;
-/// Maximum number of repeats that are remembered, to learn from needless ones.
+/// Maximum number of retransmissions tracked for detecting spurious ones.
 const MAX_REMEMBERED: usize = 64;
 
-/// The last two attempts to bring a message to a neighbour.
+/// The last two attempts to deliver a message to a neighbour.
 #[derive(Debug)]
 struct Repeat {
     place: MessagePlace,
     slot: LinkSlot,
     tries: [Instant; 2],
-    /// When the first acknowledgement came, if it may belong to either attempt.
+    /// When the first ack arrived, if it could belong to either attempt.
     answered: Option<Instant>,
 }
 
@@ -31,7 +31,7 @@ pub(crate) struct Retransmissions {
     budget: u16,
     /// Newest first.
     last: VecDeque<Repeat>,
-    /// Whether any answer came yet.
+    /// Whether any ack has arrived yet.
     pub(crate) is_measured: bool,
 }
 
@@ -40,20 +40,20 @@ impl Retransmissions {
         Self { budget: MAX_RETRANSMISSION_BUDGET, last: VecDeque::new(), is_measured: false }
     }
 
-    /// Takes one repeat from the budget. Returns false if nothing is left.
+    /// Spends one retransmission from the budget. Returns false if it is exhausted.
     pub(crate) fn try_spend_budget(&mut self) -> bool {
         let left = self.budget.checked_sub(1);
         self.budget = left.unwrap_or(0);
         left.is_some()
     }
 
-    /// Adds one repeat to the budget, for an acknowledged message.
+    /// Credits the budget for an acked message.
     pub(crate) fn earn_retransmission(&mut self) {
         self.budget = (self.budget + 1).min(MAX_RETRANSMISSION_BUDGET);
         self.is_measured = true;
     }
 
-    /// Notes that a message is sent again or asked for. `first` is when it was first sent, if this is the second try.
+    /// Records a retransmission or query. On the second attempt, `first` is the time of the original transmission.
     pub(crate) fn record_attempt(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot, first: Option<Instant>) {
         if let Some(first) = first {
             self.last.truncate(MAX_REMEMBERED - 1);
@@ -63,9 +63,10 @@ impl Retransmissions {
         }
     }
 
-    /// Returns the least time that an acknowledgement can have taken, if it shows that the timeout was too short. An
-    /// answer that comes sooner than the path allows belongs to the attempt before (the Eifel algorithm, RFC 3522, has
-    /// timestamps for that). An answer that comes late after the last attempt has waited in a queue.
+    /// Returns a lower bound on an ack's RTT if it shows that the timeout was too short.
+    ///
+    /// An ack that arrives sooner than the minimum RTT must belong to the previous attempt (the Eifel algorithm, RFC
+    /// 3522, uses timestamps for this). An ack that is late even for the last attempt was delayed in a queue.
     pub(crate) fn detect_spurious_timeout(
         &mut self,
         now: Instant,
@@ -76,7 +77,7 @@ impl Retransmissions {
     ) -> Option<Duration> {
         let at = self.last.iter().position(|repeat| (repeat.place, repeat.slot) == (place, slot))?;
         let [before, last] = self.last[at].tries;
-        // The shortest round trip is only a recent one, so jitter makes many answers come sooner.
+        // The minimum RTT covers only recent samples, so jitter makes many acks arrive sooner.
         let soonest = last + path.shortest.saturating_sub(jitter * 3);
         let took = if now < soonest { now.since(before) } else { now.since(last) };
         if now < soonest || took > path.timeout() {
@@ -87,8 +88,8 @@ impl Retransmissions {
         None
     }
 
-    /// Handles another acknowledgement of the same message. It shows that both copies arrived, as a duplicate SACK does
-    /// (RFC 3708). So the first one was answered later than expected. Returns the least time that this took.
+    /// Handles a duplicate ack. Like a duplicate SACK (RFC 3708), it shows that both copies arrived and the first ack
+    /// was merely late. Returns a lower bound on that ack's RTT.
     pub(crate) fn on_duplicate_ack(&mut self, place: MessagePlace, slot: LinkSlot) -> Option<Duration> {
         let is_this = |repeat: &Repeat| (repeat.place, repeat.slot) == (place, slot) && repeat.answered.is_some();
         let repeat = self.last.iter().position(is_this).and_then(|at| self.last.remove(at))?;

@@ -1,8 +1,8 @@
-//! The window limits how many bytes are on their way to neighbours unacknowledged. It allows a small delay of this
-//! node's uplink (as LEDBAT, RFC 6817 §2.4), so that adverts and probes never wait long behind messages. All other
-//! messages wait in this node, where they can still be dropped.
+//! A delay-based congestion window for messages pushed to neighbours. Like LEDBAT (RFC 6817 §2.4), it targets a small
+//! queueing delay on this node's uplink, so that adverts and probes are never stuck behind messages. Messages beyond
+//! the window wait inside the node, where they can still be dropped.
 //!
-//! Neighbours share no downlink. So each also has a limit of its own, which shrinks if its queue overflows.
+//! Each neighbour has its own downlink, and therefore also its own limit, which shrinks if its queue overflows.
 
 use core::time::Duration;
 
@@ -11,15 +11,15 @@ use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
 use crate::path::congestion::limit::{Limit, QueueSensor};
 use crate::time::Instant;
 
-/// Delay of acknowledgements, compared to an idle path, that the window aims at.
+/// Target queueing delay, measured as the increase in RTT over an idle path.
 const TARGET_DELAY: Duration = Duration::from_millis(25);
-/// Initial, minimum and maximum size in bytes of messages.
+/// Initial window size, in bytes of messages.
 const INITIAL_WINDOW: u32 = 128 << 10;
 const MIN_WINDOW: u32 = 32 << 10;
 const MAX_WINDOW: u32 = 16 << 20;
-/// Interval between adjustments of the size.
+/// Interval between window adjustments.
 const ADJUST_INTERVAL: Duration = Duration::from_millis(25);
-/// Interval in which the shortest round trip is measured. It counts until the end of the next interval.
+/// The base RTT is the minimum over the current and previous intervals of this length.
 const BASE_RTT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Measurements of the path to a neighbour.
@@ -27,7 +27,7 @@ const BASE_RTT_INTERVAL: Duration = Duration::from_secs(10);
 struct LinkPath {
     /// Number of unacknowledged bytes.
     on_way: u32,
-    /// The message whose round trip is being measured, when it was written, and the bytes queued in this node then.
+    /// The message being timed, its send time, and the number of bytes queued on the uplink at that time.
     timed: Option<(MessagePlace, Instant, u64)>,
     /// Shortest round trip in the current interval, and in the previous one.
     base: [Duration; 2],
@@ -42,9 +42,9 @@ const UNKNOWN: LinkPath =
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Measured {
     pub(crate) took: Duration,
-    /// How much longer it took than the shortest one.
+    /// How far the sample exceeds the base RTT.
     pub(crate) late: Duration,
-    /// The number of bytes that left this node before the answer could come.
+    /// Number of bytes that the uplink had to send up to and including the message.
     pub(crate) queued: u64,
 }
 
@@ -53,15 +53,16 @@ pub(crate) struct Window {
     limit: u32,
     on_way: u32,
     ways: [LinkPath; MAX_LINKS],
-    /// Neighbours that have to wait.
+    /// Neighbours that are blocked by the window.
     waiting: Slots,
-    /// Start of the current span, its shortest delay, its highest `on_way`, and whether anything had to wait.
+    /// Start of the current interval. The next three fields hold its minimum delay, its peak bytes in flight, and
+    /// whether the window was ever full.
     span: Instant,
     late: Option<Duration>,
     most: u32,
     was_full: bool,
     base_since: Instant,
-    /// Whether the last span was late.
+    /// Whether the delay exceeded the target in the last interval.
     is_congested: bool,
 }
 
@@ -86,7 +87,7 @@ impl Window {
         self.is_congested
     }
 
-    /// Whether another message may go to a neighbour. If not, the neighbour is noted as waiting.
+    /// Whether another message may be sent to a neighbour. If not, marks the neighbour as blocked.
     pub(crate) fn has_room(&mut self, slot: LinkSlot) -> bool {
         let way = &self.ways[usize::from(slot)];
         if way.on_way as usize >= way.limit.bytes() {
@@ -102,7 +103,7 @@ impl Window {
         room
     }
 
-    /// Takes the neighbours that had to wait, once there is room.
+    /// Takes the set of blocked neighbours, unless the window is still full.
     pub(crate) fn take_waiting(&mut self) -> Slots {
         if self.on_way < self.limit { core::mem::take(&mut self.waiting) } else { Slots::default() }
     }
@@ -113,7 +114,8 @@ impl Window {
         self.ways[usize::from(slot)].on_way += bytes;
     }
 
-    /// Times the round trip of a message, unless another one is timed. `queued` bytes have to leave, its own included.
+    /// Starts timing a message, unless another is being timed on this link. `queued` is the uplink backlog in bytes,
+    /// including the message.
     pub(crate) fn time(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot, queued: u64) {
         self.ways[usize::from(slot)].timed.get_or_insert((place, now, queued));
     }
@@ -129,7 +131,7 @@ impl Window {
         self.ways[usize::from(slot)].timed.take_if(|(timed, ..)| *timed == place);
     }
 
-    /// Notes that the only copy of a message has reached a neighbour.
+    /// Records the delivery of a message that was sent only once.
     pub(crate) fn on_arrival(&mut self, slot: LinkSlot, bytes: u32, took: Duration) {
         let way = &mut self.ways[usize::from(slot)];
         way.sensor.sample(took);
@@ -146,8 +148,8 @@ impl Window {
         self.waiting.remove(slot);
     }
 
-    /// Removes an acknowledged message. Returns its round trip, if measured. `shortest` is the path's shortest so far,
-    /// and an answer that comes later by up to `usual` shows no queue.
+    /// Removes an acked message, and returns its RTT sample if it was timed. `shortest` is the link's minimum RTT so
+    /// far. Additional delay up to `usual` counts as jitter rather than queueing.
     pub(crate) fn acknowledged(
         &mut self,
         now: Instant,
@@ -198,8 +200,8 @@ mod tests {
 
     const IDLE: Duration = Duration::from_millis(20);
 
-    /// Sends messages of 300 bytes along each of `ways` in turn, over an uplink of `rate` bytes per millisecond.
-    /// Returns how many milliseconds its final queue takes. A long way delays only its own acknowledgements.
+    /// Sends 300-byte messages over each of `ways` in turn, through an uplink of `rate` bytes per millisecond. Returns
+    /// the final queueing delay in milliseconds. A slow path delays only its own acks.
     fn settle(window: &mut Window, rate: u64, ways: &[Duration]) -> u64 {
         let (mut free, mut acks) = (0, alloc::collections::BTreeSet::<(u64, MessagePlace, LinkSlot, Duration)>::new());
         let mut place = 0;

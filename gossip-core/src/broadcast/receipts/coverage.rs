@@ -1,6 +1,6 @@
 //! Estimates how many members have a message, from a random sample.
 
-/// Shares are counted in millionths.
+/// Fractions are represented in parts per million.
 const ONE: u128 = 1_000_000;
 /// Quantile of the normal distribution for a confidence of 95 %, and its square, in millionths.
 const Z: u128 = 1_959_964;
@@ -9,19 +9,19 @@ const Z_SQUARED: u128 = 3_841_459;
 const MIN_SURVEYED: usize = 32;
 pub(crate) const MOST: usize = 1024;
 
-/// Result of a survey: how many of the members that were asked have the message.
+/// The result of a survey: how many of the sampled members have the message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// Number of asked members that have the message. A member that did not answer counts as one without it.
+    /// Number of sampled members that confirmed the message. Members that did not respond count as not having it.
     pub have: usize,
-    /// Number of members asked. Members that failed or left before they confirmed the message do not count.
+    /// The sample size, excluding members that failed or left before confirming the message.
     pub asked: usize,
-    /// Number of other live members that this node knows. If there are none, everybody has the message.
+    /// Number of other live members known to this node. If there are none, coverage is complete.
     pub members: usize,
 }
 
 impl Coverage {
-    /// Estimated share of the other members that have the message, from 0 to 1.
+    /// Returns the estimated fraction of the other members that have the message, from 0 to 1.
     pub fn estimate(&self) -> f64 {
         match (self.have, self.asked) {
             (_, 0) if self.members == 0 => 1.0,
@@ -30,8 +30,10 @@ impl Coverage {
         }
     }
 
-    /// Lower bound of that share with a confidence of 95 %: the lower end of the Wilson score interval (Wilson, JASA
-    /// 1927), corrected for the number of members. If all members were asked, it equals the estimate.
+    /// Returns a lower bound on [`Self::estimate`] at 95 % confidence.
+    ///
+    /// This is the lower end of the Wilson score interval (Wilson, JASA 1927) with a finite population correction. It
+    /// equals the estimate if all members were sampled.
     pub fn at_least(&self) -> f64 {
         self.at_least_ppm() as f64 / ONE as f64
     }
@@ -47,7 +49,7 @@ impl Coverage {
         if asked >= members {
             return (have.min(asked) * ONE / asked) as u32;
         }
-        // Members are drawn without replacement, so the sample is worth a larger one drawn with replacement.
+        // Sampling without replacement is equivalent to a larger sample with replacement.
         let [n, k] = [asked, have].map(|count| count * (members - 1) * ONE / (members - asked));
         let root = ((Z_SQUARED + 4 * k * (n - k) / n) * ONE).isqrt();
         ((2 * k + Z_SQUARED).saturating_sub(Z * root / ONE) * ONE / (2 * (n + Z_SQUARED))) as u32
@@ -63,15 +65,17 @@ pub struct Survey {
 }
 
 impl Default for Survey {
-    /// Asks 32 members, or all if there are fewer, until all of them have the message or ten seconds are over.
+    /// Polls up to 32 members until all of them have the message, with a timeout of ten seconds.
     fn default() -> Self {
         Self { sample: MIN_SURVEYED, share_ppm: ONE as u32, within: core::time::Duration::from_secs(10) }
     }
 }
 
 impl Survey {
-    /// Asks until a share of the members, 0 to 1, has the message with a confidence of 95 %. The sample is as large as
-    /// that takes, up to 1024 members. In a larger cluster no share above 0.996 can be shown.
+    /// Polls until at least the fraction `share` (0 to 1) of the members has the message, at 95 % confidence.
+    ///
+    /// The sample is as large as necessary, up to 1024 members. In larger clusters, the highest fraction that can be
+    /// confirmed is therefore 0.996.
     pub fn until(share: f64) -> Self {
         let share = if share.is_nan() { 1.0 } else { share.clamp(0.0, 1.0) };
         let share_ppm = (share * ONE as f64) as u32;
@@ -81,7 +85,7 @@ impl Survey {
         Self { sample: needed.clamp(MIN_SURVEYED, MOST), share_ppm, ..Self::default() }
     }
 
-    /// Sets the maximum duration.
+    /// Sets the survey's timeout.
     pub fn within(self, within: core::time::Duration) -> Self {
         Self { within, ..self }
     }

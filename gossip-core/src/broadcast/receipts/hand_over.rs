@@ -1,4 +1,5 @@
-//! Finds out which heirs have the messages of this node, and sends again what they lack.
+//! Hands off this node's messages before it leaves: asks a few members, the *handoff targets*, which messages they
+//! have, and resends the missing ones.
 
 use alloc::vec::Vec;
 
@@ -15,9 +16,9 @@ use crate::wire::bulk::Have;
 use crate::wire::streamed::{Section, Status};
 use crate::wire::tag;
 
-/// Maximum number of recent messages that the heirs are asked about although a neighbour has acknowledged them.
+/// Maximum number of recent messages to hand off even though a neighbour has already acked them.
 const MAX_ACKNOWLEDGED: usize = 256;
-/// Maximum number of questions to one heir in a round.
+/// Maximum number of queries per target in each round.
 const QUESTIONS_PER_ROUND: usize = 4;
 /// Maximum number of messages that are sent again in a round.
 const RESENDS_PER_ROUND: usize = 256;
@@ -26,7 +27,7 @@ const RESENDS_PER_ROUND: usize = 256;
 struct Pending {
     place: MessagePlace,
     short: ShortId,
-    /// Whether any member has the message. It need not be an heir.
+    /// Whether any member, not necessarily a handoff target, has the message.
     is_acknowledged: bool,
     holders: HeirSet,
 }
@@ -35,22 +36,22 @@ struct Pending {
 #[derive(Debug)]
 struct Payload {
     parts: u32,
-    /// Whether the tree has confirmed it. An heir that has just joined may not be in the tree yet.
+    /// Whether the tree has confirmed the payload. A target that has just joined may not be in the tree yet.
     is_confirmed: bool,
     holders: HeirSet,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct MessageHandOver {
-    /// Each [`MAX_RECEIPT`] of them are one question.
+    /// Each chunk of [`MAX_RECEIPT`] messages forms one query.
     messages: Vec<Pending>,
     payloads: BTreeMap<ShortId, Payload>,
-    /// The first place of the history that was not looked at.
+    /// The first history index that has not been scanned yet.
     next_place: MessagePlace,
-    /// The token of each question.
+    /// The token of each query.
     tokens: Vec<u16>,
     resends_left: usize,
-    /// The live heirs that have answered. Each of them has to get the payloads, because other members only cache these.
+    /// The live targets that have responded. Each must receive the payloads, because other members only cache them.
     answering: HeirSet,
 }
 
@@ -73,7 +74,7 @@ impl MessageHandOver {
             }
             self.messages.push(Pending { place, short, is_acknowledged, holders: 0 });
             if let Some(parts) = broadcast.bulk.parts(short) {
-                // Offers of single blocks save bytes, but a missed one stalls its payload for seconds.
+                // Super-seeding saves bandwidth, but a lost offer would stall the payload for seconds.
                 broadcast.bulk.open(short);
                 self.payloads.insert(short, Payload { parts, is_confirmed: false, holders: 0 });
             }
@@ -124,7 +125,7 @@ impl MessageHandOver {
         }
     }
 
-    /// Takes in the acknowledgements and confirmations of neighbours. A withdrawn message needs none.
+    /// Applies the acks and confirmations from neighbours. Withdrawn messages count as acknowledged.
     fn review<P: Peer>(&mut self, broadcast: &Broadcast<P>) {
         let history = &broadcast.log.history;
         for message in &mut self.messages {
@@ -169,13 +170,14 @@ impl MessageHandOver {
         is_progress
     }
 
-    /// Returns whether the heir has a whole payload that it had not confirmed.
+    /// Handles an availability report. Returns whether it newly confirms that the target has a complete payload.
     pub(crate) fn handle_have(&mut self, heir: HeirSet, have: &Have<'_>) -> bool {
         let is_whole = |payload: &Payload| have.ranges().next() == Some(0..payload.parts);
         self.payloads.get(&have.body).is_some_and(is_whole) && self.note_holder(heir, have.body)
     }
 
-    /// The same for a `BODY_STATUS` section. It also names payloads that the heir has dropped again, or does not want.
+    /// Like [`Self::handle_have`] for a `BODY_STATUS` section, which also lists payloads that the target has since
+    /// evicted or does not need.
     pub(crate) fn handle_status(&mut self, heir: HeirSet, body: &[u8]) -> bool {
         let Ok(Section::Status(Status::Confirmed | Status::Doubtful, ids)) = Section::read(tag::BODY_STATUS, body)
         else {
@@ -184,7 +186,7 @@ impl MessageHandOver {
         ids.iter().filter(|short| self.note_holder(heir, *short)).count() > 0
     }
 
-    /// Returns whether that is new.
+    /// Records that a target has a payload, and returns whether this is new information.
     fn note_holder(&mut self, heir: HeirSet, short: ShortId) -> bool {
         let payload = self.payloads.get_mut(&short).filter(|payload| payload.holders & heir == 0);
         payload.map(|payload| payload.holders |= heir).is_some()
@@ -192,7 +194,7 @@ impl MessageHandOver {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Whether a message still waits for a neighbour, or is too young to have reached all members.
+    /// Whether a message is still queued for a neighbour, or is too recent to have reached all members.
     fn is_on_its_way(&mut self, cx: &Cx<'_, P>, place: MessagePlace) -> bool {
         let spread_time = cx.config.membership.gossip_interval;
         self.flights

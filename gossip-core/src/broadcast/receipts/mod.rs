@@ -1,4 +1,5 @@
-//! Delivery of messages sent here: whether anybody acknowledged them, and surveys of how many members have them.
+//! Delivery tracking: reports published messages that nobody acknowledges, and runs *surveys*, which sample how many
+//! members have a message.
 
 pub(super) mod coverage;
 pub(super) mod hand_over;
@@ -23,20 +24,21 @@ use crate::protocol::{Cx, Source, Target};
 use crate::time::{Instant, earliest};
 use crate::wire::broadcast::{MAX_RECEIPT, Receipt, ShortId};
 
-/// Maximum number of surveys, and of members asked by all of them together.
+/// Maximum number of surveys. `MAX_ASKED` limits the sum of their sample sizes.
 const MAX_SURVEYS: usize = 64;
 const MAX_ASKED: usize = 4096;
-/// Maximum number of members that a survey asks at once, and the time until it asks the next ones.
+/// Maximum number of members that a survey queries per `REQUEST_INTERVAL`.
 const AT_ONCE: usize = 64;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(5);
-/// Receipt requests for a message that was sent without a neighbour, before it is reported as unacknowledged.
+/// Number of receipt requests before a message that was published without any neighbours is reported as unacknowledged.
 const MAX_RECEIPT_REQUESTS: u8 = 3;
 
-/// Spread of a message that this node keeps, from [`super::Broadcasts::delivery`].
+/// The delivery status of a message, returned by [`super::Broadcasts::delivery`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Delivery {
-    /// Number of neighbours it was pushed to, or of random members if there are none. Some copies may be queued.
+    /// Number of neighbours that the message was pushed to, or of random members if the node had no neighbours. Some
+    /// copies may still be queued.
     pub pushed: usize,
     /// Number of members known to have the message.
     pub acknowledged: usize,
@@ -67,14 +69,14 @@ struct Running {
     coverage: Coverage,
 }
 
-/// Surveys, and own messages that wait for an acknowledgement.
+/// Surveys, and published messages that are awaiting their first ack.
 #[derive(Debug, Default)]
 pub(crate) struct Receipts {
     /// Oldest first.
     surveys: Vec<Running>,
-    /// Own messages that nobody has acknowledged: when to look again, the place, and how often members were asked.
+    /// Unacknowledged published messages, as `(next check, history index, requests sent)`.
     watched: BinaryHeap<Reverse<(Instant, MessagePlace, u8)>>,
-    /// The last questions about messages that were sent without a neighbour, each with its token.
+    /// The latest receipt requests for messages that were published without any neighbours, each with its token.
     orphans: Vec<(u16, Vec<MessagePlace>)>,
 }
 
@@ -90,7 +92,7 @@ impl Receipts {
         self.surveys.iter().rev().find(|survey| survey.id == id).map(|survey| survey.coverage)
     }
 
-    /// Drops finished surveys, the oldest first, until `count` more members can be asked. Returns false if they cannot.
+    /// Evicts finished surveys, oldest first, until a sample of `count` members fits. Returns whether it succeeded.
     fn make_room(&mut self, count: usize) -> bool {
         let asked = |surveys: &[Running]| surveys.iter().map(|survey| survey.asked.len()).sum::<usize>();
         while self.surveys.len() >= MAX_SURVEYS || asked(&self.surveys) + count > MAX_ASKED {
@@ -102,7 +104,7 @@ impl Receipts {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Watches whether anybody acknowledges a message that this node sent.
+    /// Starts waiting for the first ack of a message that this node published.
     pub(super) fn watch_for_acks(&mut self, cx: &mut Cx<'_, P>, id: MessageId, place: MessagePlace) {
         if cx.table.live().len() <= 1 {
             self.tell_unacknowledged(cx, id, place);
@@ -135,7 +137,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Reports a message to the application, unless it belongs to an internal protocol.
+    /// Emits [`Event::Unacknowledged`], unless the message belongs to an internal protocol.
     fn tell_unacknowledged(&self, cx: &mut Cx<'_, P>, id: MessageId, place: MessagePlace) {
         if self.log.history.get(place).is_none_or(|message| message.topic().first() != Some(&0)) {
             cx.events.push(Event::Unacknowledged(id));
@@ -174,7 +176,7 @@ impl<P: Peer> Broadcast<P> {
         for chunk in orphans.chunks(MAX_RECEIPT) {
             let token = self.tokens.take();
             self.receipts.orphans.push((token, chunk.to_vec()));
-            // A message that has left the history keeps its position in the question.
+            // Use a placeholder for evicted messages, so that the bits of the response still line up.
             let short = |place: &MessagePlace| self.log.history.short(*place).unwrap_or(ShortId(0));
             let ids: SmallVec<[ShortId; 1]> = chunk.iter().map(short).collect();
             for row in &rows {
@@ -226,7 +228,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Whether this node has a message. Content that was left out is missing only if this node wants the topic.
+    /// Whether this node has a message. Omitted content counts as missing only if this node subscribes to the topic.
     pub(super) fn has_message(&self, id: ShortId) -> bool {
         let wants = |place| self.log.history.left_out(place).is_some_and(|topic| self.topics.may_want(topic));
         self.log.history.find_short(id).is_some_and(|place| !wants(place))
@@ -239,7 +241,7 @@ impl<P: Peer> Broadcast<P> {
             let mut asked = survey.asked.iter_mut().filter(|_| bits[0] & 1 == 1);
             if let Some(asked) = asked.find(|asked| asked.member == from.sender) {
                 asked.has = true;
-                // The share may be reached now, so look at the survey at once.
+                // The target coverage may have been reached, so evaluate the survey immediately.
                 survey.next = cx.now;
             }
         }
@@ -253,7 +255,7 @@ impl<P: Peer> Broadcast<P> {
 }
 
 impl Running {
-    /// Updates the coverage and returns the next few members to ask. Sets when to continue.
+    /// Updates the coverage, schedules the next step, and returns the next batch of members to query.
     fn ask<P: Peer>(&mut self, cx: &Cx<'_, P>) -> SmallVec<[MemberIndex; AT_ONCE]> {
         self.asked.retain(|asked| asked.has || cx.table.is_member(asked.row, asked.member));
         let have = self.asked.iter().filter(|asked| asked.has).count();

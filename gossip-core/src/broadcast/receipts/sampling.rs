@@ -1,5 +1,5 @@
-//! Samples how many members have the messages of the last seconds. While messages are sent, this node asks a random member
-//! about one now and then.
+//! Estimates broadcast coverage continuously. While there is traffic, the node periodically asks a random member
+//! whether it has a recent message.
 
 use core::time::Duration;
 
@@ -12,16 +12,16 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Time between two questions. With their answers they take about 3 bytes a second.
+/// Interval between queries. Including responses, they cost about 3 bytes per second.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
-/// Number of answers that count, and the time after which they do not any more.
+/// Maximum number of responses in the estimate. Each expires after `SAMPLE_LIFETIME`.
 const MAX_SAMPLES: usize = 32;
 const SAMPLE_LIFETIME: Duration = Duration::from_secs(300);
 
-/// The last answers.
+/// The most recent responses.
 #[derive(Debug, Default)]
 pub(crate) struct Samples {
-    /// The token of the question that has no answer yet.
+    /// The token of the outstanding query.
     open: Option<u16>,
     asked: Option<Instant>,
     /// When a member answered, and whether it had the message.
@@ -46,8 +46,8 @@ impl Samples {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Asks a member, if it is time for that. The question is about the oldest recent message, which all members had time to
-    /// get.
+    /// Queries a random member if a sample is due. It uses the oldest recent message, which has had time to reach
+    /// everyone.
     pub(in crate::broadcast) fn sample(&mut self, cx: &mut Cx<'_, P>) {
         if self.samples.asked.is_some_and(|asked| cx.now < asked + SAMPLE_INTERVAL) {
             return;

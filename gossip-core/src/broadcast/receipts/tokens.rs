@@ -1,4 +1,4 @@
-//! The one source of tokens for MESSAGE_RECEIPT, so that no question takes the answer to another.
+//! Allocates the tokens for all `MESSAGE_RECEIPT` queries, so that a response is never matched to the wrong query.
 
 use crate::random::Rng;
 
@@ -8,10 +8,10 @@ pub(crate) struct Tokens {
 }
 
 impl Tokens {
-    /// The token of all questions of flow control. Their answers only show that a member runs.
+    /// The token reserved for flow control, where a response only shows that the member is running.
     pub(crate) const FLOW: u16 = 0;
 
-    /// The first token is random, because answers to an earlier run may still come.
+    /// Starts at a random token, because responses to queries from before a restart may still arrive.
     pub(crate) fn new(rng: &mut Rng) -> Self {
         Self { last: rng.u32() as u16 }
     }

@@ -1,5 +1,7 @@
-//! Fetches content that was left out on the way, but is wanted here: from the neighbour that left it out, which may not
-//! know that it is wanted, then from the origin, which keeps its own messages, or from neighbours that want the topic.
+//! Fetches message content that topic filtering omitted but that this node needs.
+//!
+//! The first request goes to the neighbour that omitted it, which may not have known about the subscription yet.
+//! Retries go to the origin, which stores its own messages, or to neighbours that receive the topic.
 
 use gossip_collections::SmallVec;
 use gossip_collections::map::BTreeMap;
@@ -24,7 +26,7 @@ const TRIES: u8 = 12;
 struct Fetch {
     place: MessagePlace,
     topic: TopicHash,
-    /// The neighbour that left out the content.
+    /// The neighbour that omitted the content.
     slot: Option<LinkSlot>,
     tries: u8,
     due: Instant,
@@ -53,8 +55,8 @@ impl Fetches {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Fetches the content of a new message, if it was left out and is wanted here. If the message was pushed, it is
-    /// enough that a neighbour behind this node wants it.
+    /// Fetches a new message's omitted content if this node subscribes to its topic. For a pushed message, a downstream
+    /// subscriber is also sufficient.
     pub(in crate::broadcast) fn fetch_if_wanted(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -89,7 +91,7 @@ impl<P: Peer> Broadcast<P> {
         let mut pull: Option<(Target<P>, Wanted)> = None;
         for id in due {
             let Some((to, one)) = self.fetch_one(cx, id) else { continue };
-            // Requests to the same member go together.
+            // Combine requests to the same member.
             let joins = pull.as_mut().is_some_and(|(of, wanted)| of.addr == to.addr && add(wanted, &one));
             if !joins {
                 let before = pull.replace((to, one));
@@ -106,8 +108,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Asks for one message. Returns receiver and request, unless it grafts from the neighbour that left out the
-    /// content.
+    /// Makes one attempt to fetch a message. Returns the pull request to send, if any. The first attempt uses a graft
+    /// instead if a neighbour omitted the content.
     fn fetch_one(&mut self, cx: &mut Cx<'_, P>, id: MessageId) -> Option<(Target<P>, Wanted)> {
         let Fetch { place, topic, slot, tries, .. } = *self.fetches.open.get(&id)?;
         let gone = self.log.history.id(place) != Some(id);
@@ -135,7 +137,8 @@ impl<P: Peer> Broadcast<P> {
         Some((to, Wanted { origin: id.origin(), first: id.sequence, more: 0 }))
     }
 
-    /// Chooses the member to ask: the origin, or by turns a neighbour on whose side the topic is wanted, or any member.
+    /// Chooses the member to ask, alternating between the origin and either a neighbour that receives the topic or a
+    /// random member.
     fn whom_to_ask(&self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash, tries: u8) -> Option<Target<P>> {
         let origin = cx.table.find(id.origin).filter(|row| cx.table.is_member(*row, id.origin()));
         let origin = origin.map(|row| cx.table.row(row).addr.clone());
@@ -181,7 +184,8 @@ impl<P: Peer> Broadcast<P> {
         report_gap(cx, id.origin(), id.sequence, id.sequence);
     }
 
-    /// Handles another copy of a message whose content was left out here. Returns false if nothing in it is wanted.
+    /// Fills in omitted content from another copy of the message. Returns false if the copy adds nothing that is
+    /// needed.
     pub(in crate::broadcast) fn fill<O>(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -211,13 +215,13 @@ impl<P: Peer> Broadcast<P> {
         true
     }
 
-    /// Returns the awaited messages of the same generation of an origin before this one.
+    /// Returns the earlier messages from the same origin and generation whose content the application is waiting for.
     pub(in crate::broadcast) fn awaited_before(&self, id: MessageId) -> impl Iterator<Item = MessageId> + '_ {
         let below = self.fetches.open.range(MessageId { sequence: 0, ..id }..id).map(|(id, _)| *id);
         below.filter(|id| self.awaits_content(*id))
     }
 
-    /// Returns the place of a message if its content was left out.
+    /// Returns a message's history index if its content was omitted.
     pub(in crate::broadcast) fn find_left_out(&self, id: MessageId) -> Option<MessagePlace> {
         if !self.log.history.has_left_out() {
             return None;
@@ -231,7 +235,7 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Adds a message to a request for the same origin, if its number is near enough.
+/// Merges `one` into a request for the same origin. Returns false if it is outside the range of the bitmap.
 fn add(wanted: &mut Wanted, one: &Wanted) -> bool {
     let above = one.first.checked_sub(wanted.first).and_then(|above| above.checked_sub(1)).filter(|above| *above < 64);
     let Some(above) = above.filter(|_| one.origin == wanted.origin) else { return false };

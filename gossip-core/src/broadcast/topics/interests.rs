@@ -1,11 +1,11 @@
-//! Sets of wanted topics. A set with too many topics becomes the set of all.
+//! Sets of subscribed topics. A set that exceeds the size limit is widened to all topics.
 
 use alloc::vec::Vec;
 
 use crate::wire::List;
 use crate::wire::broadcast::{MAX_INTERESTS, TopicHash};
 
-/// The topics that are wanted.
+/// A set of subscribed topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Interests {
     All,
@@ -41,7 +41,7 @@ impl Interests {
         }
     }
 
-    /// Takes over the set in a packet. Returns whether it is a new one.
+    /// Replaces the set with one from a packet, and returns whether it changed.
     pub(crate) fn hear(&mut self, told: Option<List<'_, TopicHash>>) -> bool {
         let known = match (&*self, told) {
             (Self::All, None) => true,
@@ -58,7 +58,7 @@ impl Interests {
         told.map_or(Self::All, |told| Self::Some(told.iter().collect()))
     }
 
-    /// Returns the set as it is sent. `None`: all topics.
+    /// Returns the wire representation, in which `None` means all topics.
     pub(crate) fn topics(&self) -> Option<&[TopicHash]> {
         match self {
             Self::All => None,

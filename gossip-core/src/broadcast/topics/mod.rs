@@ -1,6 +1,8 @@
-//! Content goes only where its topic is wanted. Along the tree, each node announces which topics are wanted on its side
-//! of a link. The content of a message takes only the branches where somebody wants it. The others get the bare id, so
-//! that all members hold the same numbers (like Siena, Carzaniga, Rosenblum, Wolf, TOCS 2001).
+//! Topic-based routing, similar to Siena (Carzaniga, Rosenblum and Wolf, TOCS 2001).
+//!
+//! On each tree link, a node advertises the topics that are subscribed to on its side. A message's content follows only
+//! the links that lead to a subscriber. The other links carry just its id, so that all members still see the same
+//! sequence numbers.
 
 pub(super) mod fetch;
 pub(super) mod interests;
@@ -22,22 +24,23 @@ use crate::time::Instant;
 use crate::wire::broadcast::{Class, Interests as Advert, TopicHash};
 use crate::wire::{Writer, tag};
 
-/// Time for which the id of a message waits for others to the same neighbour.
+/// How long an id-only message is delayed for batching.
 const ID_BATCH_DELAY: Duration = Duration::from_millis(20);
 
-/// Topics that are wanted by this node and around it.
+/// This node's subscriptions and topic routing state.
 #[derive(Debug)]
 pub(crate) struct Topics {
-    /// Topics that the application wants. `None`: all.
+    /// The application's subscriptions, or `None` for all topics.
     names: Option<BTreeSet<Box<[u8]>>>,
-    /// The same, as announced to other members, with the topics of internal protocols.
+    /// The hashes of those topics and of the internal ones, as advertised to other members.
     own: Interests,
-    /// Whether this node or a neighbour has ever wanted less than all topics. Before that nothing is announced.
+    /// Whether this node or a neighbour has ever restricted its topics. Until then, no subscriptions are advertised.
     pub(crate) active: bool,
-    /// Whether the announced topics may have changed, and the branches from which they were last collected.
+    /// Whether the advertised topics need to be recomputed. `branches` holds the links that they were last computed
+    /// from.
     pub(crate) changed: bool,
     branches: Slots,
-    /// Topics that the sender of the current packet wants in the answer.
+    /// The topic filter for the response to the current packet.
     asker: Option<(Instant, Option<MemberIndex>, Interests)>,
 }
 
@@ -55,19 +58,19 @@ impl Topics {
         self.names.as_ref()
     }
 
-    /// Whether the application wants messages of this topic, or of another one with the same hash.
+    /// Whether this node subscribes to any topic with this hash.
     pub(crate) fn may_want(&self, topic: TopicHash) -> bool {
         self.own.contains(topic)
     }
 
-    /// Whether the application wants a message.
+    /// Whether this node subscribes to a message's topic.
     pub(crate) fn wants(&self, message: &Message) -> bool {
-        // Messages of internal protocols are always wanted.
+        // Internal topics are always subscribed.
         let reserved = message.topic().first() == Some(&0);
         self.names.as_ref().is_none_or(|names| reserved || names.contains(message.topic()))
     }
 
-    /// Returns the topics that the sender of this packet wants in the answer: all, unless the packet names some.
+    /// Takes the topic filter for the response to the current packet. The default is all topics.
     pub(crate) fn asked(&mut self, now: Instant, by: Option<MemberIndex>) -> Interests {
         let asker = self.asker.take().filter(|(at, of, _)| (*at, *of) == (now, by));
         asker.map_or(Interests::All, |(.., wanted)| wanted)
@@ -91,7 +94,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Restricts the application to these topics. `None`: all.
+    /// Replaces the application's subscriptions. `None` subscribes to all topics.
     pub(super) fn restrict(&mut self, cx: &mut Cx<'_, P>, names: Option<BTreeSet<Box<[u8]>>>) {
         let mut own = if names.is_some() { Interests::none() } else { Interests::All };
         for name in names.iter().flatten() {
@@ -116,13 +119,13 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Notes which topics the sender of a packet wants in the answer.
+    /// Records the topic filter for the response to the current packet.
     pub(super) fn note_asker(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>, told: &Advert<'_>) {
         self.topics.asker = Some((cx.now, from.row, Interests::heard(told.topics)));
     }
 
-    /// Returns the links behind which members depend on this node for messages. A node without a path to the root
-    /// pushes over all links, but only its children depend on it.
+    /// Returns the links to members that depend on this node for messages. A node without a route to the root pushes
+    /// over all links, but only its children depend on it.
     fn behind(&self) -> Slots {
         if self.tree.is_attached() {
             return self.tree.branches(&self.links);
@@ -130,28 +133,28 @@ impl<P: Peer> Broadcast<P> {
         self.links.iter().filter(|(_, link)| link.child).map(|(slot, _)| slot).collect()
     }
 
-    /// Returns the topics that are wanted on this side of a link.
+    /// Returns the topics subscribed to on this side of a link.
     fn wanted_here(&self, but: LinkSlot) -> Interests {
         let mut wanted = self.topics.own.clone();
         for slot in self.behind().iter().filter(|slot| *slot != but) {
             if wanted == Interests::All {
                 break;
             }
-            // Nothing is known yet of a new neighbour.
+            // Skip new neighbours, whose subscriptions are not known yet.
             let link = self.links.get(slot).filter(|link| link.advert.is_some());
             link.into_iter().for_each(|link| wanted.add(&link.wanted));
         }
         wanted
     }
 
-    /// Whether the content of a message is wanted here, or by neighbours that get it from this node.
+    /// Whether this node or a downstream neighbour needs the content of this topic.
     pub(super) fn is_wanted(&self, topic: TopicHash, from: Option<LinkSlot>) -> bool {
         let wants = |link: &Link<P>| link.advert.is_some() && link.wanted.contains(topic);
         let behind = |slot| self.links.get(slot).is_some_and(wants);
         self.topics.may_want(topic) || self.behind().iter().any(|slot| Some(slot) != from && behind(slot))
     }
 
-    /// Collects the topics that are wanted on this side of each link. Returns whether neighbours need an advert.
+    /// Recomputes the subscriptions to advertise on each link. Returns whether any adverts need to be sent.
     pub(super) fn sum_up(&mut self) -> bool {
         let branches = self.behind();
         let moved = core::mem::replace(&mut self.topics.branches, branches) != branches;
@@ -163,7 +166,7 @@ impl<P: Peer> Broadcast<P> {
             let Some(link) = self.links.get_mut(slot) else { continue };
             if link.told_wanted.as_ref().unwrap_or(&Interests::All) != &wanted {
                 link.told_wanted = Some(wanted);
-                // The topics go with an advert, and again with the advert of each round.
+                // Subscriptions are sent with the next advert, and repeated in every round.
                 link.told = None;
                 self.tree.dirty = true;
             }
@@ -171,7 +174,7 @@ impl<P: Peer> Broadcast<P> {
         self.tree.dirty
     }
 
-    /// Announces the wanted topics to a neighbour again, because it left out wanted content.
+    /// Advertises the subscriptions again to a neighbour that omitted content which this node needs.
     pub(super) fn tell_wanted_again(&mut self, slot: LinkSlot) {
         if self.links.get(slot).is_none_or(|link| link.told.is_none()) {
             // The next advert is due already.
@@ -185,31 +188,32 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Writes the topics wanted on this side of a link, before an advert. Nothing is written if all topics always were.
+    /// Writes the subscriptions for this side of a link, ahead of an advert. Writes nothing if they have never been
+    /// restricted.
     pub(super) fn write_wanted(&self, to: &Target<P>, packet: &mut Writer<'_>) {
         let link = to.row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get(slot));
         link.into_iter().for_each(|link| link.write_wanted(packet));
     }
 
-    /// Writes the topics wanted in the answer to a request, unless all are.
+    /// Writes the topic filter for a request, unless this node subscribes to all topics.
     pub(super) fn write_asked(&self, packet: &mut Writer<'_>) {
         if self.topics.own != Interests::All {
             _ = packet.section(tag::INTERESTS, |w| Advert::tell(true, self.topics.own.topics(), w));
         }
     }
 
-    /// Returns the topic of a message, or `None` if topics make no difference.
+    /// Returns a message's topic hash, or `None` if topic filtering does not apply.
     pub(super) fn topic_of(&self, cx: &Cx<'_, P>, place: MessagePlace) -> Option<TopicHash> {
         let left_out = self.log.history.left_out(place);
         let content = || self.log.history.get(place).map(|message| cx.hashes.topic(message.topic()));
         left_out.or_else(|| if self.topics.active { content() } else { None })
     }
 
-    /// Pushes a message without its content along the tree, to a neighbour that does not want the topic.
+    /// Pushes a message without its content to a tree neighbour that does not need the topic.
     pub(super) fn push_named(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, place: MessagePlace) {
         let own = self.log.history.id(place).is_some_and(|id| id.origin == cx.me.id);
         if self.enqueue(cx, slot, class, place) {
-            // The first acknowledgement of an own message should come soon.
+            // Do not delay this node's own messages, which are waiting for their first ack.
             if own {
                 self.flush(cx, slot);
             } else {
@@ -218,7 +222,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Sends messages to a member, without the content of those that it does not want.
+    /// Sends messages to a member, omitting the content of topics that it does not subscribe to.
     pub(super) fn send_places(
         &mut self,
         cx: &mut Cx<'_, P>,

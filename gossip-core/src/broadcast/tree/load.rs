@@ -1,7 +1,8 @@
-//! Load in the metric of the tree. A node that relays much for a while wants few children, so that no uplink carries
-//! many times what others do. It advertises longer distances to all others (a link's cost may be anything, RFC 8966
-//! §3.5.2), and asks for a new round, in which children are free to leave. Load does not change the tree while little
-//! is sent.
+//! Load balancing in the broadcast tree.
+//!
+//! A node under sustained load limits its number of children, so that no uplink carries far more than the others. It
+//! adds a *penalty* to the distance that it advertises to the other neighbours (link costs are arbitrary: RFC 8966
+//! §3.5.2), and requests a new round in which they can switch parents. Light traffic does not affect the tree.
 
 use core::time::Duration;
 
@@ -15,38 +16,39 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::{Instant, earliest};
 
-/// Length of a span in which relayed messages are counted.
+/// Interval over which relayed messages are counted.
 const LOAD_INTERVAL: Duration = Duration::from_millis(50);
-/// Number of messages that make a span busy.
+/// Number of messages that makes an interval busy.
 const BUSY_MESSAGES: u16 = 10;
-/// Number of busy spans in a row that make a load. If all members broadcast at once, that is over sooner.
+/// Number of consecutive busy intervals that counts as high load. A single simultaneous broadcast from all members ends
+/// sooner.
 const BUSY_INTERVALS: u8 = 4;
-/// Time without a busy span after which the load is over.
+/// High load ends after this long without a busy interval.
 const LOAD_COOLDOWN: Duration = Duration::from_secs(5);
 /// Number of copies of each message that a node under load sends, if others can carry the rest.
 const COPIES: usize = 3;
-/// Number of bytes queued for neighbours from which a node under load sends one copy less.
+/// If more bytes than this are queued for neighbours, a node under load sheds one more child.
 const BACKLOG: usize = 128 << 10;
-/// Step of the extra distance from one unwanted child to the next. The last wanted child gets a quarter of it.
+/// Penalty increment for each excess child. The last child within the limit gets a quarter of it.
 const BURDEN: u32 = (20_000 / UNIT) as u32;
-/// Time until other nodes see the load as well.
+/// Delay before the first request for a round, so that other nodes can detect the load too.
 const SEEN_BY_ALL: Duration = Duration::from_millis(20);
-/// First and longest time between requests for a round in which children may leave.
+/// Bounds on the interval between requests for a rebalancing round.
 const MIN_ROUND_WAIT: Duration = Duration::from_millis(300);
 const MAX_ROUND_WAIT: Duration = Duration::from_secs(8);
 
 /// Recent load of a node.
 #[derive(Debug, Default)]
 pub(crate) struct Load {
-    /// Start of the current span, its number of messages, and the number of those that came over no link.
+    /// Start of the current interval. It has seen `count` messages, of which `begun` did not arrive over a link.
     span: Instant,
     count: u16,
     begun: u16,
-    /// Number of busy spans in a row before the current one.
+    /// Number of consecutive busy intervals before the current one.
     spans: u8,
-    /// Whether most messages came over no link, so that they go out along all branches.
+    /// Whether most messages enter the tree at this node, and are therefore sent over all its tree links.
     is_origin: bool,
-    /// End of the load, if there is one.
+    /// When the current period of high load ends, if there is one.
     until: Option<Instant>,
     pub(crate) uplink: Uplink,
     /// When to ask for the next round, and how long to wait after that.
@@ -57,16 +59,17 @@ pub(crate) struct Load {
 /// Extra distance that is advertised to a neighbour.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Burden {
-    /// In units of the distance.
+    /// The penalty in distance units.
     pub(crate) way: u32,
     /// Rank among the children in the last round.
     rank: Option<u8>,
-    /// Whether the neighbour stayed a child although it was not wanted.
+    /// Whether the neighbour remained a child despite the penalty.
     stays: bool,
 }
 
 impl Load {
-    /// Counts a relayed message, and returns whether a load begins with it. `is_behind`: the uplink cannot keep up.
+    /// Counts a relayed message, and returns whether it starts a period of high load. `is_behind` indicates a congested
+    /// uplink.
     pub(crate) fn count(&mut self, now: Instant, begins_here: bool, is_behind: bool, neighbours: usize) -> bool {
         self.uplink.count(now);
         if now >= self.span + LOAD_INTERVAL {
@@ -83,12 +86,13 @@ impl Load {
         is_much && self.prolong(now)
     }
 
-    /// Notes that the uplink is full. Returns whether a load begins, which it does if there are branches to give away.
+    /// Handles a saturated uplink, which counts as high load if there are children to shed. Returns whether high load
+    /// starts now.
     pub(crate) fn on_uplink_full(&mut self, now: Instant, branches: usize) -> bool {
         branches > COPIES + 1 && self.prolong(now)
     }
 
-    /// Makes the load last for a while from now. Returns whether it begins.
+    /// Starts or extends a period of high load, and returns whether it is new.
     fn prolong(&mut self, now: Instant) -> bool {
         let begins = self.until.replace(now + LOAD_COOLDOWN).is_none();
         if begins {
@@ -106,17 +110,17 @@ impl Load {
         earliest([self.until, self.shift_at])
     }
 
-    /// Returns how many children are wanted, or `None` without a load.
+    /// Returns the target number of children, or `None` if the load is not high.
     fn room(&mut self, now: Instant, has_parent: bool) -> Option<usize> {
         if self.until.take_if(|until| *until <= now).is_some() {
             (self.spans, self.shift_at) = (0, None);
         }
-        // A message goes out along all branches except the one that it came by.
+        // A message is sent over every tree link except the one on which it arrived.
         let branches = COPIES + usize::from(!self.is_origin);
         self.until.map(|_| branches - usize::from(has_parent))
     }
 
-    /// Whether to ask for a round now. The node asks often while too much is queued.
+    /// Whether to request a rebalancing round now. Requests do not back off while the send queues are too long.
     fn is_shift_due(&mut self, now: Instant, is_behind: bool) -> bool {
         if is_behind {
             self.wait = MIN_ROUND_WAIT;
@@ -131,7 +135,7 @@ impl Load {
     }
 }
 
-/// Returns the extra distance for the child of a rank, if `room` children are wanted.
+/// Returns the penalty for the child with this rank, given a target of `room` children.
 fn way_of(rank: usize, room: usize) -> u32 {
     match (rank + 1).checked_sub(room) {
         None => 0,
@@ -146,7 +150,7 @@ impl<P: Peer> Broadcast<P> {
         self.links.iter().map(|(_, link)| link.outbox.weight()).sum::<usize>() > BACKLOG
     }
 
-    /// Returns how many children are wanted under load: one less while too much is queued.
+    /// Returns the target number of children under load, reduced by one while the send queues are too long.
     fn room(&mut self, now: Instant) -> Option<usize> {
         let room = self.tree.load.room(now, self.tree.has_parent())?;
         Some(if self.is_behind() { room.saturating_sub(1).max(1) } else { room })
@@ -162,10 +166,11 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Sets the extra distance that is advertised to neighbours under load. It changes only with a new round. Otherwise
-    /// each child that comes or goes would change the distance for all others and move more of them, and within a round
-    /// a child could not leave for the parent that it prefers. A child that stays in spite of the extra distance has no
-    /// other parent, so from then on this node prefers it to others.
+    /// Updates the penalties advertised to neighbours under load.
+    ///
+    /// Penalties change only with a new round. Otherwise every child that joined or left would change the others'
+    /// distances and cause more churn, and within a round a child could not switch to its preferred parent anyway. A
+    /// child that stays despite its penalty has no alternative, so it is ranked ahead of the others from then on.
     pub(in crate::broadcast) fn burden_children(&mut self, now: Instant, is_new_round: bool) {
         let Some(room) = self.room(now) else {
             self.links.iter_mut().for_each(|(_, link)| link.burden = Burden::default());
@@ -233,7 +238,7 @@ mod tests {
         assert_eq!((load.room(start, true), load.room(start, false)), (Some(2), Some(3)));
     }
 
-    /// Creates a hub that is near to all other nodes, which also form a circle of longer links.
+    /// Creates a hub with fast links to all other nodes, which also form a ring of slower links.
     fn wheel() -> Lab {
         let mut lab = Lab::new(11);
         let hub = lab.lowest();

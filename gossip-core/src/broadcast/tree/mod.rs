@@ -1,19 +1,20 @@
-//! One tree for all senders: the shortest paths to a root that all members agree on. Messages flow along its links in
-//! both directions. The protocol is distance-vector routing with rounds and a feasibility condition, so that paths
-//! never loop (Babel, RFC 8966 §2.4 to §2.6 and §3.5; DSDV, Perkins and Bhagwat, SIGCOMM 1994).
+//! Builds the spanning tree that all publishers share: a shortest-path tree to an elected root, whose links carry
+//! messages in both directions. Neighbours exchange their distances in *adverts*. This is distance-vector routing, kept
+//! loop-free by numbered *rounds* and a feasibility condition (Babel, RFC 8966 §2.4 to §2.6 and §3.5; DSDV, Perkins and
+//! Bhagwat, SIGCOMM 1994).
 //!
-//! The root is the live member with the lowest short name. Now and then it begins a round, which spreads along the
-//! shortest paths. A node that loses its parent takes a neighbour that is surely not below it. If there is none, it
-//! asks the root for a new round, and pushes to all neighbours until that comes. A node under load advertises longer
-//! distances (see `load`).
+//! The root is the live member with the lowest short name. It periodically starts a round, which propagates along the
+//! shortest paths. A node that loses its parent switches to a neighbour that cannot be its descendant. If there is
+//! none, it requests a new round from the root and floods to all neighbours until the round arrives. An overloaded node
+//! advertises greater distances (see `load`).
 //!
-//! Adverts cannot storm. An advert may change the state of its receiver, which then has news for all its neighbours, so
-//! without a limit adverts could multiply for ever. The limit is [`Spacing`]: on each link the wait doubles from one
-//! advert to the next, and only the newest state is sent. That holds for any input and any order of packets. Only
-//! rounds reach all members. The root spaces them in the same way, and the surcharge of `load` changes only with them.
+//! One advert can trigger updates to all of its receiver's neighbours, so adverts could multiply without bound.
+//! [`Spacing`] prevents such storms for any input and packet order: the interval between adverts on a link doubles each
+//! time, and only the latest state is sent. Only rounds reach all members. The root rate-limits them in the same way,
+//! and load penalties change only with a new round.
 //!
-//! Only a new parent is told without a wait, because it pushes nothing until then. An advert causes at most one such
-//! advert, so they cannot multiply.
+//! The advert to a new parent bypasses the limit, because the parent pushes nothing until it arrives. Each received
+//! advert triggers at most one of these, so they cannot multiply.
 
 pub(super) mod load;
 
@@ -34,21 +35,22 @@ use crate::protocol::{Cx, Target};
 use crate::time::Instant;
 use crate::wire::overlay::Advert;
 
-/// Minimum time between rounds that somebody asks for. It doubles from one to the next. This and the following two
-/// times are multiples of the timeout of the slowest link, so that they follow the network.
+/// Initial interval between requested rounds, which then backs off exponentially. This and the next two constants are
+/// multiples of the slowest link's timeout, so that they adapt to the network.
 const MIN_ROUND_INTERVAL: u32 = 2;
-/// Time after which a node with neighbours claims to be the root if it hears of no lower one.
+/// How long a node with neighbours waits to hear of a lower root before claiming to be the root itself.
 const ROOT_CLAIM_DELAY: u32 = 4;
-/// Time for which neighbours may know of a newer round than the parent.
+/// How long the parent may lag behind the newest round known to other neighbours.
 const STALE_PARENT_TIMEOUT: u32 = 16;
-/// Maximum number of rounds that an advert can be ahead. No honest root begins more while others miss them all.
+/// Maximum number of rounds by which an advert may be ahead. A node never misses this many rounds from an honest root.
 const MAX_ROUNDS_AHEAD: u16 = 1 << 14;
-/// Time after which a node without a path forgets what it knew of the root. Neither a forged round (compare the expiry
-/// in RFC 8966 §3.7.3) nor a root that has left the overlay may keep the node out of the tree for ever.
+/// How long a node without a route remembers its root. This prevents a forged round (compare the expiry in RFC 8966
+/// §3.7.3) or a root that has left the overlay from excluding the node from the tree permanently.
 const ROOT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Cost of a hop besides its length, in units of the distance.
+/// Fixed cost added to each hop's latency, in distance units.
 const HOP_COST: u32 = 4;
-/// Number of members from which it pays to save hops. Two more copies of a message are then at most 2 % of all.
+/// Cluster size from which reducing the hop count pays off. Two extra copies of a message then add at most 2 % to its
+/// traffic.
 pub(crate) const MANY_MEMBERS: usize = 100;
 /// Unit of distances, in microseconds.
 pub(crate) const UNIT: u128 = 64;
@@ -58,7 +60,7 @@ pub(crate) const UNIT: u128 = 64;
 struct Route {
     root: u32,
     round: u16,
-    /// `None`: no path is known.
+    /// The distance to the root, or `None` if it is unreachable.
     distance: Option<u32>,
     parent: Option<LinkSlot>,
 }
@@ -66,32 +68,34 @@ struct Route {
 #[derive(Debug)]
 pub(crate) struct Tree {
     route: Option<Route>,
-    /// Newest round followed, and this node's shortest distance in it. A neighbour with a shorter one is not below.
+    /// The newest round followed, and this node's minimum distance in it (Babel's feasibility distance). A neighbour
+    /// with a smaller distance cannot be a descendant.
     feasible: (u16, u32),
-    /// Last round that this node began as the root, when that was, and when the next one begins.
+    /// The last round that this node started as the root. It started at `last_round`, and the next is due at
+    /// `next_round`.
     own_round: u16,
     last_round: Instant,
     next_round: Instant,
-    /// Since when neighbours have known of a newer round than the parent.
+    /// When the parent fell behind the newest round known to other neighbours.
     stale_since: Option<Instant>,
-    /// Since when no path is known.
+    /// When the route to the root was lost.
     lost_since: Option<Instant>,
-    /// Minimum time between requests for a round, or, at the root, between rounds that were requested.
+    /// Rate-limits requests for a new round or, at the root, the rounds started on request.
     hurries: Spacing,
-    /// When to repeat a request that came too soon.
+    /// When to retry a rate-limited request for a round.
     hurry_at: Option<Instant>,
-    /// When to repeat the adoption advert, because the parent has not confirmed it.
+    /// When to resend the advert to a new parent that has not confirmed this node as its child.
     adopt_at: Option<(LinkSlot, Instant)>,
-    /// Whether the parent has yet to hear that somebody waits for a new round.
+    /// Whether a request for a new round still has to be forwarded to the parent.
     hurry: bool,
-    /// Time of the next advert that is held back by its link's spacing.
+    /// When the next rate-limited advert may be sent.
     tell_at: Option<Instant>,
     /// Time from which this node may claim to be the root. `None` while it has no neighbours.
     claim_at: Option<Instant>,
-    /// Timeout of the slowest link when the tree was last looked at.
+    /// Timeout of the slowest link at the last tree update.
     patience: Duration,
     pub(crate) load: Load,
-    /// Whether something has changed that the route depends on.
+    /// Whether the route needs to be recomputed.
     pub(crate) dirty: bool,
 }
 
@@ -103,10 +107,10 @@ fn is_ahead(a: u16, b: u16) -> bool {
     a != b && a.wrapping_sub(b) <= MAX_ROUNDS_AHEAD
 }
 
-/// Returns the length of a link. A link between zones counts twice, because its traffic is often paid for.
+/// Returns the cost of a link. It is doubled between zones, because cross-zone traffic is often billed.
 fn length<P: Peer>(table: &Table<P>, link: &Link<P>) -> u32 {
-    // Jitter delays a message at each hop, so it counts as in a timeout (RFC 6298 §2). A small cluster has few hops to
-    // save, and each change of a parent delays messages.
+    // Jitter delays a message at every hop, so weight it as in a retransmission timeout (RFC 6298 §2). Ignore it in
+    // small clusters, where there are few hops to save and every change of parent delays messages.
     let jitter = if table.live().len() >= MANY_MEMBERS { table.variation() } else { Duration::ZERO };
     let round_trip = link.path.shortest + jitter * 4;
     let way = u32::try_from(round_trip.as_micros() / 2 / UNIT).unwrap_or(u32::MAX / 4).saturating_add(HOP_COST);
@@ -135,7 +139,7 @@ impl Tree {
         }
     }
 
-    /// Brings the next round forward if the rest is over.
+    /// Brings the next round forward if the cluster is no longer idle.
     pub(crate) fn schedule_round(&mut self, now: Instant, rest: &Rest) {
         self.next_round = self.next_round.min(rest.next_after(self.last_round).max(now));
     }
@@ -145,7 +149,8 @@ impl Tree {
         self.route.is_some_and(|route| route.distance.is_some())
     }
 
-    /// Returns the links of the tree and those to neighbours without a path to the root, or all if this node has none.
+    /// Returns the links to push over: tree links, and links to neighbours without a route. If this node has no route
+    /// itself, returns all links.
     pub(crate) fn branches<P: Eq>(&self, links: &Links<P>) -> Slots {
         if !self.is_attached() {
             return links.all();
@@ -196,25 +201,27 @@ impl Tree {
         table.find_live_short(advert.root)?;
         let (round, shortest) = self.feasible;
         let follows = shortest < u32::MAX && self.route.is_some_and(|route| route.root == root);
-        // The parent's path may become longer, because it does not lead through this node (RFC 8966 §3.5.3).
+        // The current parent stays feasible even if its distance grows, because it does not route through this node
+        // (RFC 8966 §3.5.3).
         let stays = self.route.is_some_and(|route| route.parent == Some(slot));
         let feasible =
             !follows || is_ahead(advert.round, round) || advert.round == round && (stays || distance < shortest);
         feasible.then(|| distance.saturating_add(length(table, link)))
     }
 
-    /// Elects the lowest live root that this node follows or a neighbour has a path to, or this node itself.
+    /// Elects the root: the lowest short name among the current root, the live roots that neighbours can reach, and
+    /// this node.
     fn elect<P: Peer>(&self, table: &Table<P>, me: u32, links: &Links<P>, now: Instant) -> Option<u32> {
         let known = links.iter().filter_map(|(_, link)| link.advert.filter(|advert| advert.distance.is_some()));
         let live = known.map(|advert| advert.root).filter(|root| *root != me && table.find_live_short(*root).is_some());
-        // This node goes on following its root while no neighbour has a path to it.
+        // Keep the current root as a candidate even while no neighbour has a route to it.
         let followed = self.route.map(|route| route.root).filter(|root| table.find_live_short(*root).is_some());
         let best = live.chain(followed).min();
         let claims = self.claim_at.is_some_and(|at| at <= now);
         if claims && best.is_none_or(|best| me <= best) { Some(me) } else { best }
     }
 
-    /// Chooses the route again after something has changed.
+    /// Recomputes the route.
     fn choose<P: Peer>(&mut self, table: &Table<P>, me: u32, links: &Links<P>, now: Instant) -> Option<Route> {
         let since = self.stale_since.take();
         let root = self.elect(table, me, links, now)?;
@@ -240,14 +247,14 @@ impl Tree {
         self.stale_since = behind.then(|| since.unwrap_or(now));
         let stale = self.stale_since.take_if(|since| now >= *since + self.patience * STALE_PARENT_TIMEOUT).is_some();
         let (distance, slot) = match current {
-            // A path must be shorter by a twentieth to be worth a change.
+            // Switch parents only for an improvement of more than 5 %.
             Some((distance, slot)) if !stale && best >= distance - distance / 20 => (distance, slot),
             _ => (best, through),
         };
         Some(Route { root, round: round(slot), distance: Some(distance), parent: Some(slot) })
     }
 
-    /// Returns the next round of this root. It is newer than all that neighbours know of, even forged ones.
+    /// Returns this root's next round number, which is newer than any that its neighbours know of, even a forged one.
     fn next_round<P: Eq>(&self, me: u32, links: &Links<P>) -> u16 {
         let told = links.iter().filter_map(|(_, link)| link.advert).filter(|advert| advert.root == me);
         let newest = told.fold(self.own_round, |round, advert| {
@@ -256,12 +263,12 @@ impl Tree {
         newest.wrapping_add(1)
     }
 
-    /// Returns since when no path to the root is known.
+    /// Returns when the route to the root was lost.
     pub(crate) fn lost_since(&self) -> Option<Instant> {
         self.lost_since
     }
 
-    /// Forgets a root to which there has been no path for too long.
+    /// Forgets a root that has been unreachable for too long.
     fn forget_lost(&mut self, now: Instant) {
         if self.lost_since.is_some_and(|since| now >= since + ROOT_TIMEOUT) {
             self.lost_since = None;
@@ -272,7 +279,7 @@ impl Tree {
     fn follow(&mut self, now: Instant, route: Route) {
         self.lost_since = if route.distance.is_some() { None } else { self.lost_since.or(Some(now)) };
         if self.route.is_some_and(|before| before.round != route.round) {
-            // The round that was asked for has come.
+            // The requested round has arrived.
             self.hurry_at = None;
         }
         if let Some(distance) = route.distance {
@@ -294,7 +301,7 @@ impl<P: Peer> Broadcast<P> {
         link.advert_at = cx.now;
         let adopted = advert.parent && !link.child;
         if link.child && !advert.parent {
-            // A later advert may have overtaken this one, so the neighbour hears that it is no child now.
+            // This advert may be stale because of reordering, so tell the neighbour that it is no longer a child.
             link.told = None;
         }
         if link.advert.replace(advert) == Some(advert) && advert.parent {
@@ -305,14 +312,14 @@ impl<P: Peer> Broadcast<P> {
         link.child = advert.parent;
         let me = cx.table.local_short_name(*cx.me);
         let route = self.tree.route;
-        // A neighbour that is behind, or takes the link for something else, has missed an advert.
+        // A neighbour that is in an old round or disagrees about the link's role has missed an advert.
         let parent = route.and_then(|route| route.parent) == Some(slot);
         let behind = route.is_some_and(|route| route.root == advert.root && is_newer(route.round, advert.round));
         if advert.child != parent || (behind && advert.parent) {
             link.told = None;
         }
-        // A round that this root never began is forged. The next one does not begin at once each time, or rounds would
-        // be faster than they spread.
+        // A round that this root never started must be forged. Supersede it at a limited rate, or rounds could start
+        // faster than they propagate.
         let invented = Some(advert.root) == me && is_ahead(advert.round, self.tree.own_round);
         if invented || advert.hurry {
             self.hurry(cx);
@@ -326,7 +333,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Asks the root for a new round, or begins it if this node is the root. A request that comes too soon is delayed.
+    /// Requests a new round, or starts one if this node is the root. Requests over the rate limit are delayed.
     pub(super) fn hurry(&mut self, cx: &mut Cx<'_, P>) {
         self.tree.hurry_at = self.tree.hurries.wait(cx.now);
         if self.tree.hurry_at.is_some() {
@@ -383,7 +390,8 @@ impl<P: Peer> Broadcast<P> {
         self.tell_neighbours(cx, route, has_new_parent);
     }
 
-    /// Repeats the adoption advert until the parent confirms it. If it were lost, the parent would never push to us.
+    /// Resends the advert to a new parent until it is confirmed. If it were lost, the parent would never push to this
+    /// node.
     fn adopt_parent(&mut self, now: Instant, route: Route) {
         let before = self.tree.adopt_at.take();
         let Some(slot) = route.parent else { return };
@@ -394,7 +402,7 @@ impl<P: Peer> Broadcast<P> {
         if at <= now {
             link.told = None;
         }
-        // No advert can leave before the link's pause is over.
+        // Allow for the link's rate limit on adverts.
         let next = link.adverts.wait(now).unwrap_or(now) + link.path.timeout();
         self.tree.adopt_at = Some((slot, if at <= now { next } else { at }));
     }
@@ -421,7 +429,7 @@ impl<P: Peer> Broadcast<P> {
                 self.tree.tell_at = Some(self.tree.tell_at.map_or(at, |first| first.min(at)));
                 continue;
             }
-            // A lower root is news only once for each member until the root is lost, so the wait does not grow.
+            // Do not back off for a lower root, since that can happen only once per member until the root is lost.
             let lower = link.told.is_some_and(|told| advert.root < told.root);
             link.adverts.sent(cx.now, link.path.timeout(), !lower);
             self.tree.hurry &= !advert.hurry;
@@ -435,14 +443,14 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Whether an advert was overtaken by a later one of the same neighbour, which shows because rounds never go back.
+/// Whether an advert arrived out of order, which is detectable because a neighbour's round never decreases.
 fn is_overtaken<P>(link: &Link<P>, advert: Advert, now: Instant) -> bool {
     let newer = |last: Advert| last.root == advert.root && is_newer(last.round, advert.round);
     now < link.advert_at + link.path.timeout() && link.advert.is_some_and(newer)
 }
 
-/// Whether a neighbour must get this advert soon. The neighbour knows itself that it is no child any more, and a
-/// distance that changed by less than a twentieth can wait for the next round.
+/// Whether an advert differs enough from the last one to be sent promptly. A former child already knows that it has
+/// left, and a distance change of up to 5 % can wait for the next round.
 fn is_news(told: Advert, advert: Advert) -> bool {
     let apart = match (told.distance, advert.distance) {
         (Some(told), Some(now)) => told.abs_diff(now) > told / 20,
@@ -546,7 +554,7 @@ mod tests {
         }
     }
 
-    /// Lets a node relay so much that it is under load.
+    /// Relays enough messages through a node to put it under load.
     fn relay(lab: &mut Lab, at: usize) {
         let (broadcast, cx) = lab.parts(at);
         let start = cx.now;
@@ -627,7 +635,7 @@ mod tests {
 
     #[test]
     fn who_has_lost_its_way_gets_a_new_one_without_waiting_for_the_next_round() {
-        // In a circle, the neighbour that is left to the node is farther from the root than the node was itself.
+        // In a ring, the node's remaining neighbour is farther from the root than the node itself was.
         let count = 8;
         let links: Vec<_> = (0..count).map(|at| (at, (at + 1) % count, Duration::from_millis(10))).collect();
         let mut lab = linked(&links, count);

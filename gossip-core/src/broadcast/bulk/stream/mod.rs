@@ -1,9 +1,10 @@
-//! Near neighbours with a stream lane pass payloads along the tree in frames. A member orders the parts from the
-//! neighbour that sent the manifest, which sends them as soon as it has them. That costs far less processor time than a
-//! datagram for each part.
+//! Streams large payloads along the tree between nearby neighbours, which uses far less CPU than one datagram per part.
 //!
-//! A tree needs fast uplinks, because a member sends a copy to each child. So a link has to prove its speed. Payloads
-//! that are refused, stall, or come too slowly are fetched from partners instead, and the parts that came are kept.
+//! A member sends an *order*, a request for a range of parts, to the neighbour that sent it the manifest. That
+//! neighbour responds on the stream lane with *spans* of consecutive parts as soon as it has them.
+//!
+//! Each member uploads a copy to every child, so streaming is used only on links that prove fast enough. If a transfer
+//! is rejected, stalls or is too slow, the remaining parts are downloaded from partners instead.
 //!
 //! `orders` is the receiver's side, and `supply` the sender's.
 
@@ -17,17 +18,17 @@ pub(super) use self::supply::Supply;
 use crate::config::Config;
 use crate::wire::streamed::Status;
 
-/// Maximum number of open orders on a link.
+/// Maximum number of outstanding orders on a link.
 const MAX_ORDERS: usize = 1024;
-/// Payloads of a few parts are streamed, not pushed, while the last order is more recent than this.
+/// For this long after an order, even payloads that are small enough to push are streamed.
 const STREAMING_FOR: Duration = Duration::from_secs(1);
 
-/// Whether a node orders and supplies payloads. With a limit on its rate it has no fast uplink.
+/// Whether this node streams payloads. A configured rate limit implies that its uplink is too slow.
 fn streams(config: &Config) -> bool {
     config.transport.stream.is_some() && config.max_bytes_per_second == 0
 }
 
-/// Returns the status that a node tells its neighbours.
+/// Returns the capability that this node advertises to its neighbours.
 pub(super) fn greeting(config: &Config) -> Status {
     if streams(config) { Status::Supplies } else { Status::Confirms }
 }

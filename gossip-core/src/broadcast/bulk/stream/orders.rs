@@ -1,4 +1,5 @@
-//! Orders payloads from a neighbour, and takes the spans that it sends.
+//! The receiving side of payload streaming: requests ranges of parts (*orders*) from a neighbour and stores the
+//! responses.
 
 use core::time::Duration;
 
@@ -20,38 +21,38 @@ use crate::wire::broadcast::ShortId;
 use crate::wire::streamed::{Order, Span};
 use crate::wire::{Item as _, Writer, tag};
 
-/// Longest round trip of a link that streams. On longer paths partners are faster, and TCP suffers more from loss.
+/// Maximum RTT for streaming. On longer paths, downloading from partners is faster and TCP suffers more from loss.
 const NEAR: Duration = Duration::from_millis(10);
-/// Initial and maximum number of ordered bytes that have not come. Transports queue 1 MiB for a peer.
+/// Initial limit on outstanding bytes. `MAX_WINDOW` stays below the 1 MiB that transports queue per peer.
 const INITIAL_WINDOW: usize = 16 << 10;
 const MAX_WINDOW: usize = 768 << 10;
-/// An order that is filled within this time shows that the link carries all bytes that were open. The window grows to
-/// `GROWTH` times as many. So a link with the maximum window has carried about 4 MB/s, and counts as fast.
+/// If an order completes within this time, the window grows to `GROWTH` times the bytes that were outstanding. A link
+/// that reaches the maximum window has therefore carried about 4 MB/s, and is considered fast.
 const PROMPT: Duration = Duration::from_millis(50);
 const GROWTH: usize = 4;
-/// Number of late orders without any growth after which a link that is not known to be fast counts as slow.
+/// A link below the maximum window is considered slow after this many late orders without window growth.
 const MAX_LATE: u8 = 4;
-/// Time without a frame after which the orders are given up, in units of [`patience`]: before the first frame, and later.
+/// Timeout for the first frame, in multiples of [`patience`]. `STALL_WAITS` applies to subsequent frames.
 const FIRST_WAITS: u32 = 5;
 const STALL_WAITS: u32 = 20;
 
-/// An order that is not filled yet.
+/// An outstanding order.
 #[derive(Clone, Copy, Debug)]
 struct Open {
-    /// The parts that are still to come, and their length.
+    /// The remaining parts, whose total size is `bytes`.
     rest: Order,
     bytes: usize,
     at: Instant,
-    /// Number of bytes that were open when it was placed, its own included.
+    /// Bytes outstanding when the order was sent, including its own.
     depth: usize,
 }
 
 /// This node's orders to a neighbour.
 #[derive(Debug)]
 pub(in crate::broadcast::bulk) struct Orders {
-    /// Whether the neighbour takes orders.
+    /// Whether the neighbour accepts orders.
     pub(in crate::broadcast::bulk) are_taken: bool,
-    /// Whether any round trip was short. Later ones may include queues.
+    /// Whether a short RTT was ever measured. This is never reset, because later samples may include queueing delay.
     is_near: bool,
     /// Payloads to order, each with its next part.
     wanted: VecDeque<(ShortId, u32)>,
@@ -60,7 +61,7 @@ pub(in crate::broadcast::bulk) struct Orders {
     window: usize,
     late: u8,
     last: Option<Instant>,
-    /// Whether any frame came, and since when the next one is awaited.
+    /// Whether any frame has arrived. The timeout for the next one runs from `waits_since`.
     has_flowed: bool,
     waits_since: Instant,
 }
@@ -86,22 +87,22 @@ impl Orders {
         self.open.iter().map(|open| open.rest.body).chain(self.wanted.iter().map(|(short, _)| *short))
     }
 
-    /// Notes that a frame came over this stream lane.
+    /// Records that a frame arrived from the neighbour.
     pub(in crate::broadcast::bulk) fn hear(&mut self, now: Instant, stream: &mut Stream) {
         if !self.has_flowed || self.window == MAX_WINDOW {
-            // The lane was slow to open, or a process was held up.
+            // Any earlier silence was due to a slow connection setup or a paused process.
             stream.handle_heard();
         }
         self.has_flowed = true;
         self.waits_since = now;
     }
 
-    /// Whether enough of the window is free for a frame with orders.
+    /// Whether enough of the window is free to justify sending more orders.
     fn are_due(&self) -> bool {
         !self.wanted.is_empty() && self.open_bytes <= self.window / 4 * 3 && self.open.len() < MAX_ORDERS
     }
 
-    /// Learns from an order that was filled. Returns whether the link is too slow for large payloads.
+    /// Updates the window after an order completes. Returns whether the link is too slow for large payloads.
     fn judge(&mut self, now: Instant, filled: &Open) -> bool {
         let grown = (filled.depth * GROWTH).min(MAX_WINDOW);
         if now > filled.at + PROMPT {
@@ -117,8 +118,8 @@ impl Orders {
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Whether to order a payload from the neighbour that sent its manifest. One of a few parts comes sooner if it is
-    /// pushed, so it is only ordered while many messages come.
+    /// Whether to stream a payload from the neighbour that sent its manifest. Pushing has lower latency for small
+    /// payloads, so those are streamed only at high message rates.
     pub(in crate::broadcast::bulk) fn prefers_stream(
         &mut self,
         cx: &Cx<'_, P>,
@@ -135,12 +136,12 @@ impl<P: Peer> Bulk<P> {
             let Orders { are_taken, is_near, .. } = neighbour.orders;
             let has_lane = streams(cx.config) && cx.table.takes_frames(neighbour.row, cx.now);
             let is_fit = cx.table.stream(neighbour.row).is_none_or(|stream| stream.is_fit_for_payloads(cx.now));
-            // TCP takes loss for congestion, and partners do not.
+            // Avoid lossy paths, where TCP mistakes random loss for congestion and downloads from partners do not.
             are_taken && is_near && has_lane && is_fit && !cx.table.loss.is_high()
         })
     }
 
-    /// Adds a payload to the store, and orders it when the window has room.
+    /// Adds a payload to the store, and orders it as soon as the window allows.
     pub(in crate::broadcast::bulk) fn order(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -162,7 +163,7 @@ impl<P: Peer> Bulk<P> {
         self.neighbours.review_by(cx.now + patience(cx));
     }
 
-    /// Writes as many orders as the window has room for. Returns whether some did not fit into the frame.
+    /// Writes as many orders as the window allows. Returns whether some did not fit into the frame.
     pub(in crate::broadcast::bulk) fn write_orders(
         &mut self,
         cx: &Cx<'_, P>,
@@ -195,7 +196,8 @@ impl<P: Peer> Bulk<P> {
             Ok(false)
         });
         if written == 0 && orders.wanted.is_empty() {
-            // Pushed parts have come before the order could leave. The neighbour still has to stop pushing.
+            // The parts were pushed before the order could be sent. An empty order still tells the neighbour to stop
+            // pushing.
             _ = packet.section(tag::BODY_ORDER, |_| Ok(()));
         }
         orders.are_due()
@@ -211,7 +213,7 @@ impl<P: Peer> Bulk<P> {
         let open = &mut orders.open[at];
         let body = self.bodies.get_mut(short).filter(|body| body.is_ordered);
         let count = body.as_ref().and_then(|body| body.count(first, bytes)).filter(|_| bytes.len() <= open.bytes);
-        // A refusal ends the order, and so does a span that is wrong or no longer needed.
+        // A rejection ends the order, as does a span that is invalid or no longer needed.
         let filled = if count.is_some() { bytes.len() } else { open.bytes };
         open.bytes -= filled;
         open.rest.first += count.unwrap_or(0);
@@ -237,7 +239,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Gives up orders that are overdue. Returns whether others are left.
+    /// Abandons orders that have timed out. Returns whether the link still needs to be monitored.
     pub(in crate::broadcast::bulk) fn review_orders(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) -> bool {
         let Some(neighbour) = self.neighbours.get_mut(slot) else { return false };
         let (has_lane, orders) = (cx.table.takes_frames(neighbour.row, cx.now), &mut neighbour.orders);
@@ -265,7 +267,7 @@ impl<P: Peer> Bulk<P> {
         true
     }
 
-    /// Fetches the payloads from partners whose orders were given up.
+    /// Falls back to downloading from partners for payloads whose orders were abandoned.
     pub(in crate::broadcast::bulk) fn adopt_orphans(&mut self, cx: &mut Cx<'_, P>) {
         let mut origin = None;
         for short in core::mem::take(&mut self.orphans) {

@@ -1,4 +1,4 @@
-//! Fills the orders of a neighbour with spans.
+//! The sending side of payload streaming: serves a neighbour's requests (*orders*) with runs of parts (*spans*).
 
 use core::time::Duration;
 
@@ -17,14 +17,14 @@ use crate::time::Instant;
 use crate::wire::streamed::{Order, Span};
 use crate::wire::{List, Writer};
 
-/// Time after its last order for which a neighbour is expected to order again when many messages come.
+/// At high message rates, a neighbour is expected to keep streaming for this long after its last order.
 const REMEMBERED: Duration = Duration::from_secs(30);
-/// Time after which a neighbour whose orders wait gets an empty frame, in units of [`patience`].
+/// Keepalive interval for a neighbour with pending orders, in multiples of [`patience`].
 const KEEP_ALIVE_WAITS: u32 = 2;
-/// Time without any received part after which orders for the backlog are refused, in units of [`patience`]. Neighbours
-/// with full stores could otherwise wait for each other.
+/// Orders for deferred payloads are rejected if no part arrives for this long, in multiples of [`patience`]. Neighbours
+/// with full stores could otherwise deadlock.
 const BACKLOG_WAITS: u32 = 5;
-/// Maximum number of copies of a payload that are streamed, so that nobody can make this node send for ever.
+/// Maximum number of streamed copies of a payload, so that peers cannot make this node upload indefinitely.
 const MAX_COPIES: u32 = 2 * MAX_LINKS as u32;
 
 /// A neighbour's orders to this node.
@@ -36,17 +36,17 @@ pub(in crate::broadcast::bulk) struct Supply {
     last_frame: Instant,
 }
 
-/// The next step with an order.
+/// What to do next with an order.
 enum Step<'a> {
     Send(&'a [u8], u32),
-    /// Its next part is still to come.
+    /// The next part has not arrived yet.
     Wait,
-    /// The frame has no room for its next part.
+    /// The next part does not fit into the frame.
     Full,
     Refuse,
 }
 
-/// Decides on an order for a payload in the store. `room` is the number of bytes left in the frame.
+/// Decides how to serve an order for a stored payload. `room` is the number of bytes left in the frame.
 fn step<'a>(body: &'a Body, order: &Order, room: usize) -> Step<'a> {
     let end = order.first + order.count;
     if order.count == 0 || end > body.parts() || body.streamed > body.parts() * MAX_COPIES {
@@ -58,7 +58,7 @@ fn step<'a>(body: &'a Body, order: &Order, room: usize) -> Step<'a> {
     match body.bytes(order.first, count) {
         Some(bytes) if count > 0 => Step::Send(bytes, count),
         _ if body.have.contains(order.first) => Step::Full,
-        // Parts from partners come in any order. The neighbour is better off as a partner, too.
+        // Parts from partners arrive out of order, so in that case the neighbour should use partners too.
         _ if body.is_ordered || is_pushed(&body.manifest) => Step::Wait,
         _ => Step::Refuse,
     }
@@ -91,14 +91,14 @@ impl<P: Peer> Bulk<P> {
         self.neighbours.review_by(cx.now + patience(cx));
     }
 
-    /// Goes on with the orders that waited for parts.
+    /// Resumes the orders that were waiting for parts.
     pub(in crate::broadcast::bulk) fn resume_supply(&mut self, cx: &mut Cx<'_, P>) {
         let waiting = self.neighbours.iter().filter(|(_, neighbour)| !neighbour.supply.open.is_empty());
         let waiting: Slots = waiting.map(|(slot, _)| slot).collect();
         waiting.iter().for_each(|slot| self.flush(cx, slot, Lane::Stream));
     }
 
-    /// Drops orders that the neighbour has given up, and looks at the others again. Returns whether any are left.
+    /// Drops orders that have timed out and retries the rest. Returns whether any remain.
     pub(in crate::broadcast::bulk) fn review_supply(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) -> bool {
         let Some(supply) = self.neighbours.get_mut(slot).map(|neighbour| &mut neighbour.supply) else { return false };
         supply.open.retain(|(_, at)| cx.now < *at + IDLE);
@@ -109,7 +109,7 @@ impl<P: Peer> Bulk<P> {
         is_open
     }
 
-    /// Fills a frame, which is empty at the length `header`. Returns whether more spans are ready.
+    /// Fills a frame with spans, and returns whether more are ready. `header` is the length of an empty frame.
     pub(in crate::broadcast::bulk) fn write_spans(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -134,7 +134,7 @@ impl<P: Peer> Bulk<P> {
                     continue;
                 }
                 Step::Full if packet.len() > header => break,
-                // A part that fits no frame comes from a member with very long datagrams.
+                // A part can exceed even an empty frame if its origin has a very large MTU.
                 Step::Full | Step::Refuse => (&[][..], 0),
             };
             if (Span { body: short, first: order.first, bytes }).write(packet).is_err() {

@@ -1,5 +1,7 @@
-//! Anti-entropy of the heads. Now and then a probe carries their fingerprint. A member with another one sends the hashes
-//! of its buckets, and gets the heads of those that differ. A lost packet costs one more round.
+//! Anti-entropy for the heads, which record each publisher's first and last sequence numbers.
+//!
+//! Probes periodically carry a fingerprint of all heads. A member whose fingerprint differs sends its per-bucket
+//! hashes, and receives the heads in the buckets that differ. A lost packet only delays this by one round.
 
 use core::time::Duration;
 
@@ -15,30 +17,31 @@ use crate::wire::{Item as _, Writer, tag};
 
 /// Time between two fingerprints.
 const INTERVAL: Duration = Duration::from_secs(30);
-/// Probes follow a fixed rhythm. A due fingerprint goes with one of about this many, or some members would never get one.
+/// A due fingerprint is attached to a random one in this many probes. Probes follow a fixed schedule, so some members
+/// would otherwise never receive one.
 const PROBES_PER_DRAW: u32 = 4;
 /// Minimum time between two comparisons of fingerprints, each of which reads all heads.
 const COMPARISON_PAUSE: Duration = Duration::from_secs(1);
-/// Maximum number of times that the pause between requests doubles while they change nothing.
+/// Maximum backoff exponent for requests that do not resolve the difference.
 const MAX_DOUBLINGS: u32 = 5;
 
 #[derive(Debug, Default)]
 pub(crate) struct Exchange {
     announce_at: Instant,
-    /// The last pseudo-random number that chose a probe.
+    /// State of the pseudo-random sequence that selects probes.
     draw: u32,
-    /// Whether the last fingerprint has not led to a response yet. Each allows one.
+    /// Whether a request may be served. Each fingerprint sent permits one response.
     may_respond: bool,
     compare_at: Instant,
-    /// The member that has got the last request.
+    /// The member to which the last request was sent.
     asked: Option<Identity>,
-    /// The difference of fingerprints that caused the last request, how often it has, and when it may again.
+    /// The fingerprint difference that caused the last request. `repeats` and `repeat_at` track its backoff.
     difference: u32,
     repeats: u32,
     repeat_at: Instant,
 }
 
-/// The unsent rest of a response.
+/// The unsent remainder of a response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Response {
     /// A bit for each bucket that differs.
@@ -71,7 +74,7 @@ impl Exchange {
         }
         self.compare_at = now + COMPARISON_PAUSE;
 
-        // A difference may last, as with a member that keeps fewer heads.
+        // A difference can be permanent, for example if the member stores fewer heads.
         let difference = heads.fingerprint() ^ fingerprint;
         let is_repeated = difference == self.difference;
         if difference == 0 || is_repeated && now < self.repeat_at {
@@ -95,7 +98,7 @@ impl Exchange {
         let mine = heads.bucket_hashes();
         let buckets = (0..BUCKETS).filter(|at| mine[*at] != theirs[*at]).fold(0, |bits, at| bits | 1 << at);
 
-        // A short queue drops the end of a long response. So each one begins at another head.
+        // Start at a random head, because a small queue would always drop the end of a long response.
         let left = heads.in_buckets(Instant::ZERO, buckets).count();
         (left > 0).then(|| Response { buckets, next: rng.below(left), left })
     }

@@ -1,4 +1,4 @@
-//! The heads on disk. All times are Unix milliseconds.
+//! The on-disk format of the heads (each publisher's first and last sequence numbers). Times are in Unix milliseconds.
 //!
 //! ```text
 //! owed since 8 | count 4 | heads
@@ -18,7 +18,7 @@ use crate::snapshot::{Reader, list};
 use crate::time::Instant;
 use crate::wire::ClusterKey;
 
-/// The Unix time at which this node's clock began, from a reading of both.
+/// Returns the Unix time of `Instant::ZERO`, given simultaneous readings of both clocks.
 fn epoch((at, unix_ms): (Instant, u64)) -> Millis {
     (-clock(at)).saturating_add_unsigned(unix_ms)
 }
@@ -28,7 +28,7 @@ impl Heads {
         self.revision
     }
 
-    /// Writes the heads. A member that was always alone writes nothing.
+    /// Serialises the heads. Writes nothing if this node has never seen another member.
     pub(crate) fn put(&self, wall: (Instant, u64), records: &BTreeMap<NodeId, Box<Origin>>, out: &mut Vec<u8>) {
         if self.owed_since == Millis::MAX {
             return;
@@ -48,7 +48,7 @@ impl Heads {
         });
     }
 
-    /// The number up to which each owed message was received or reported.
+    /// Returns the sequence number up to which every expected message has been received or reported as lost.
     fn accounted_through(&self, head: &Head, record: Option<&Origin>) -> u64 {
         let owed_after = head.owed_after(self.owed_since).unwrap_or(head.first.number);
         let Some((_, high)) = head.covered.filter(|_| head.missing_start(self.owed_since).is_none()) else {
@@ -58,13 +58,13 @@ impl Heads {
         first_missing.map_or(high, |first| first - 1).max(owed_after)
     }
 
-    /// Replaces the heads by those that [`Self::put`] has written. Returns `None` if the bytes are damaged.
+    /// Replaces the heads with those written by [`Self::put`]. Returns `None` if the data is corrupt.
     pub(crate) fn restore(&mut self, wall: (Instant, u64), key: &ClusterKey, bytes: &[u8]) -> Option<()> {
         if bytes.is_empty() {
             return Some(());
         }
         let reader = &mut Reader::new(bytes);
-        // The date may have been set back since.
+        // Clamp to the present, because the wall clock may have moved backwards.
         let time = |date| Millis::from_be_bytes(date).saturating_sub(epoch(wall)).min(clock(wall.0));
         let number = |reader: &mut Reader<'_>| reader.array().map(u64::from_be_bytes);
         self.owed_since = time(reader.array()?);

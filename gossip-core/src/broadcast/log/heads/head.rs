@@ -1,4 +1,5 @@
-//! The messages that one generation of an origin has published, and those of them that this node has accounted for.
+//! The range of messages published by one generation of an origin, and how much of it this node has received or
+//! reported as lost.
 
 use core::time::Duration;
 
@@ -15,7 +16,7 @@ pub(super) fn clock(now: Instant) -> Millis {
     millis(now.since(Instant::ZERO))
 }
 
-/// A message for applications.
+/// The sequence number and publication time of an application message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Published {
     pub(super) number: u64,
@@ -27,13 +28,15 @@ pub(super) struct Head {
     pub(super) short_name: u32,
     pub(super) first: Published,
     pub(super) last: Published,
-    /// The numbers after the last message up to this one are not for applications.
+    /// The messages after `last`, up to this sequence number, are not application messages.
     pub(super) quiet_through: u64,
-    /// The messages up to this number are not owed: they are older than this member, or an earlier run has had them.
+    /// Messages up to this sequence number are not expected, because they predate this member or were received before
+    /// it restarted.
     pub(super) baseline: Option<u64>,
-    /// The lowest and the highest number that this run has received or reported. The log finds the holes between them.
+    /// The lowest and highest sequence numbers received or reported as lost since startup. The log tracks holes between
+    /// them.
     pub(super) covered: Option<(u64, u64)>,
-    /// When the missing messages up to a number are reported.
+    /// When to report missing messages as lost, and up to which sequence number.
     pub(super) deadline: Option<(Millis, u64)>,
 }
 
@@ -50,7 +53,7 @@ impl Head {
         }
     }
 
-    /// Adds a message that is the last one as far as its source knows. This node is owed those from `owed_since` on.
+    /// Merges the latest message known to some source. This node expects the messages published since `owed_since`.
     pub(super) fn add(&mut self, message: Published, quiet_through: u64, owed_since: Millis) {
         self.add_first(message);
         if message.number > self.last.number {
@@ -75,19 +78,20 @@ impl Head {
         self.covered = Some((low.min(first), high.max(last)));
     }
 
-    /// The number after which messages are owed. `None` if this node has joined at an unknown point between them.
+    /// Returns the sequence number after which messages are expected, or `None` if this node joined at an unknown point
+    /// in the sequence.
     pub(super) fn owed_after(&self, owed_since: Millis) -> Option<u64> {
         self.baseline.or((self.first.at >= owed_since).then(|| self.first.number - 1))
     }
 
-    /// The owed numbers below the covered ones.
+    /// Returns the expected range below the covered one.
     pub(super) fn missing_start(&self, owed_since: Millis) -> Option<(u64, u64)> {
         let after = self.owed_after(owed_since)?;
         let last = self.covered?.0.saturating_sub(1);
         (after < last.min(self.last.number)).then(|| (after + 1, last))
     }
 
-    /// The owed numbers above the covered ones, up to `last`.
+    /// Returns the expected range above the covered one, up to `last`.
     pub(super) fn missing_end(&self, owed_since: Millis, last: u64) -> Option<(u64, u64)> {
         let owed_after = self.owed_after(owed_since).unwrap_or(self.first.number);
         let after = owed_after.max(self.covered.map_or(0, |(_, high)| high));

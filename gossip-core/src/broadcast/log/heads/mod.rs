@@ -1,8 +1,8 @@
-//! Finds lost messages that leave no hole between received ones: the first and the last ones of an origin.
+//! Detects the loss of a publisher's first or last messages, which leaves no hole in the received sequence numbers.
 //!
-//! A *head* names the first and the last message that one generation of an origin has published for applications. Heads
-//! outlast the history, spread by anti-entropy, and are saved with the member record. So one member that has heard of a
-//! message is enough for all others to learn whether they have missed it.
+//! A *head* is a pair of watermarks: the first and last application messages published by one generation of an origin.
+//! Heads outlive the history, spread by anti-entropy, and are persisted with the member record. As long as one member
+//! has seen a message, all others can therefore learn whether they missed it.
 
 pub(crate) mod exchange;
 #[cfg(feature = "kv")]

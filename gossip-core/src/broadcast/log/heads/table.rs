@@ -1,4 +1,5 @@
-//! The heads of all members, and of the ended runs that have published last.
+//! The heads (first and last sequence numbers) of all current members, and of the ended generations that published most
+//! recently.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -13,11 +14,11 @@ use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::heads::{BUCKETS, Head as WireHead};
 
-/// Number of heads that are kept of runs that have ended. Between two reviews there may be twice as many.
+/// Number of heads retained for ended generations. Up to twice as many may accumulate between cleanups.
 const MAX_ENDED: usize = 512;
-/// Members differ by less than this in the age of a message.
+/// Upper bound on how much members disagree about a message's age.
 const AGE_TOLERANCE: Millis = 1_000;
-/// Time for which a missing message may still arrive after it is too old for this node's history.
+/// Grace period for a missing message to arrive after it has become too old for this node's history.
 const ARRIVAL_TIME: Millis = 10_000;
 
 #[derive(Debug)]
@@ -26,9 +27,9 @@ pub(crate) struct Heads {
     pub(super) capacity: usize,
     /// Maximum number of members, whose heads do not count against the capacity.
     pub(crate) members: usize,
-    /// This member is owed the messages that were sent from then on. It is `Millis::MAX` until the member has joined.
+    /// This member expects all messages published since this time. It is `Millis::MAX` until the member joins.
     pub(super) owed_since: Millis,
-    /// Grows with each change that the disk should get.
+    /// Incremented on every change that needs to be persisted.
     pub(super) revision: u64,
 }
 
@@ -59,7 +60,7 @@ impl Heads {
         self.revision += 1;
     }
 
-    /// Notes a message that its origin's `record` has just got.
+    /// Updates the origin's head with a message that was just added to `record`.
     pub(crate) fn note_message(&mut self, now: Instant, seen: &Sighting, record: &Origin) {
         let owed_since = self.owed_since;
         let message = Published { number: seen.number, at: clock(now) - millis(seen.age) };
@@ -74,7 +75,7 @@ impl Heads {
             head.add(message, seen.number, owed_since);
         }
         if seen.number < record.top || !seen.is_for_subscribers {
-            // Each received message after the last one is of another kind.
+            // Any message received after `head.last` cannot be an application message.
             head.add(head.last, record.complete_through(head.quiet_through), owed_since);
         }
         self.revision += 1;
@@ -114,12 +115,13 @@ impl Heads {
         Some(self.heads.entry(origin).or_insert(Head { covered, ..Head::new(short_name, last) }))
     }
 
-    /// A head that is not kept may come again from another member. Its messages must not look lost then.
+    /// Stops expecting messages published up to `time`. Otherwise, if another member sent a discarded head again, its
+    /// messages would appear to be lost.
     fn waive_until(&mut self, time: Millis) {
         self.owed_since = self.owed_since.max(time.saturating_add(AGE_TOLERANCE));
     }
 
-    /// Notes numbers that were reported as lost.
+    /// Records a range that was reported as lost.
     pub(crate) fn note_gap(&mut self, origin: Identity, first: u64, last: u64) {
         if let Some(head) = self.heads.get_mut(&origin) {
             head.cover(first, last);
@@ -127,7 +129,7 @@ impl Heads {
         }
     }
 
-    /// Makes the log's record of an origin. It goes on after the numbers that this run has received or reported.
+    /// Creates the log's record for an origin, resuming after the messages already received or reported since startup.
     pub(crate) fn new_record(&self, now: Instant, origin: Identity) -> Origin {
         let mut record = Origin::new(origin.generation, now);
         if let Some((_, high)) = self.heads.get(&origin).and_then(|head| head.covered) {
@@ -136,13 +138,13 @@ impl Heads {
         record
     }
 
-    /// Whether a message is known to be meant for this member, and no earlier run has had it.
+    /// Whether this member is known to expect a message, and did not already receive it before a restart.
     pub(crate) fn is_owed(&self, origin: Identity, number: u64) -> bool {
         self.heads.get(&origin).and_then(|head| head.owed_after(self.owed_since)).is_some_and(|after| number > after)
     }
 
-    /// Reports the missing messages that no history holds any more: the first number, the last one and their count.
-    /// Returns whether a record has got new holes.
+    /// Reports missing messages that have expired from every history, as `(first, last, count)`. Returns whether any
+    /// record has new holes.
     pub(crate) fn review(
         &mut self,
         now: Instant,
@@ -186,7 +188,7 @@ impl Heads {
         has_new_holes
     }
 
-    /// Forgets the heads of ended runs beyond the capacity, except for those with a loss to report.
+    /// Evicts the oldest heads of ended generations that exceed the capacity, unless they have a loss to report.
     pub(crate) fn forget_oldest(&mut self, has_ended: &dyn Fn(Identity) -> bool) {
         if self.heads.len() <= self.capacity {
             return;
@@ -267,7 +269,7 @@ mod tests {
         for minute in 1..=100 {
             let now = Instant::ZERO + Duration::from_secs(60 * minute);
             heads.merge(now, &head(minute, 0), 0, None);
-            // Another member still has a head that is forgotten here.
+            // Another member still has a head that this node has evicted.
             heads.merge(now, &head(1, 60_000 * (minute - 1)), 0, None);
             let report = |origin: Identity, _| reported.push(origin.generation);
             heads.review(now, NodeId::from_name("me"), Duration::ZERO, &mut BTreeMap::new(), report);
