@@ -1,4 +1,4 @@
-//! Contributions of this node, and their renewal.
+//! Writes and periodically renews this node's contributions to aggregates.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,7 +11,7 @@ use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Lifetime of a contribution. A member that never comes back leaves no keys behind.
+/// TTL of a contribution, so that a member that never returns leaves no keys behind.
 const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Interval at which a node renews contributions that have not changed.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(8 * 3600);
@@ -28,9 +28,11 @@ impl<'a, P: Peer> AggregatesMut<'a, P> {
         Self { node, now }
     }
 
-    /// Contributes a value, which replaces the former one of this node. It stands until it is withdrawn, also while the
-    /// node restarts from a snapshot. Each call sends one write to all members, except for changed numbers in a cluster
-    /// of more than `kv.exact_aggregates` members. Those are averaged.
+    /// Contributes a value, replacing this node's previous one. It remains until you withdraw it, and survives a
+    /// restart from a snapshot.
+    ///
+    /// Each call replicates one write to all members. In clusters larger than `kv.exact_aggregates`, updates to a
+    /// number spread by pairwise averaging instead.
     ///
     /// # Errors
     /// See [`AggregateError`].
@@ -64,7 +66,8 @@ impl<'a, P: Peer> AggregatesMut<'a, P> {
     /// Withdraws this node's contribution.
     ///
     /// # Errors
-    /// [`AggregateError::Unknown`] if there is none, and the errors of the store.
+    /// [`AggregateError::Unknown`] if this node has no such contribution, or [`AggregateError::Kv`] if the store
+    /// rejects the delete.
     pub fn withdraw(&mut self, name: &str) -> Result<(), AggregateError> {
         check_name(name)?;
         let (key, own) = ([PREFIX, name].concat(), Scope::Own(self.node.identity().id));
@@ -77,12 +80,12 @@ impl<'a, P: Peer> AggregatesMut<'a, P> {
     }
 }
 
-/// When this node renews its contributions. None: it has made or restored none.
+/// When to renew this node's contributions, or `None` if it has not made or restored any.
 #[derive(Debug, Default)]
 pub(crate) struct Renewal(Option<Instant>);
 
 impl Renewal {
-    /// Plans the next renewal, unless one is planned.
+    /// Schedules the next renewal, unless one is already scheduled.
     pub(crate) fn plan(&mut self, now: Instant) {
         self.0 = self.0.or(Some(now + RENEWAL_INTERVAL));
     }
@@ -107,18 +110,18 @@ pub(crate) fn renew_if_due<P: Peer>(node: &mut Node<P>, now: Instant) {
     }
     for (key, value) in old {
         let options = WriteOptions { expires: Some(LIFETIME), expect: None };
-        // A node that leaves needs no renewal, and a full map still has room for a key that it holds.
+        // Errors can be ignored: a leaving node needs no renewal, and a full store still accepts existing keys.
         _ = node.kv_mut(now).set_with(own, &key, &value, &options);
     }
 }
 
-/// Writes numbers to the store that it did not get at once.
+/// Writes deferred numeric contributions to the store.
 pub(crate) fn write_newer<P: Peer>(node: &mut Node<P>, now: Instant, numbers: &[(String, f64)]) {
     let own = Scope::Own(node.identity().id);
     for (name, number) in numbers {
         let Ok(bytes) = Contribution::Number(*number).encode() else { continue };
         let options = WriteOptions { expires: Some(LIFETIME), expect: None };
-        // If the store refuses it, the number is averaged on, and comes again.
+        // If the write fails, the number continues to be averaged and is retried later.
         if node.kv_mut(now).set_with(own, [PREFIX, name].concat().as_bytes(), &bytes, &options).is_ok() {
             node.averages_mut().drop_newer(name);
         }

@@ -1,4 +1,4 @@
-//! The value that one member contributes, and its form in the key-value store.
+//! A member's contribution to an aggregate, and its encoding in the key-value store.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -8,7 +8,7 @@ use super::AggregateError;
 
 /// Maximum length of a name in bytes.
 pub const MAX_NAME: usize = 128;
-/// Maximum length of a text in bytes.
+/// Maximum length of a text value in bytes.
 pub const MAX_TEXT: usize = 256;
 /// Maximum absolute value of a number. The squares of a million such numbers still have a finite sum.
 pub const MAX_NUMBER: f64 = 1e150;
@@ -18,7 +18,7 @@ pub const MAX_NUMBER: f64 = 1e150;
 pub enum Contribution {
     /// A number between -[`MAX_NUMBER`] and [`MAX_NUMBER`].
     Number(f64),
-    /// A text of at most [`MAX_TEXT`] bytes without control characters.
+    /// A string of at most [`MAX_TEXT`] bytes, without control characters.
     Text(String),
 }
 
@@ -28,7 +28,7 @@ impl Contribution {
         core::mem::discriminant(self) == core::mem::discriminant(other)
     }
 
-    /// Returns the bytes that the store holds: a number in decimal digits, or a text in quotes.
+    /// Encodes the value for the store, as a decimal number or a quoted string.
     pub(super) fn encode(&self) -> Result<Vec<u8>, AggregateError> {
         match self {
             Self::Number(number) if !is_number(*number) => Err(AggregateError::InvalidNumber),
@@ -43,7 +43,7 @@ impl Contribution {
         }
     }
 
-    /// Reads what another member contributes. None if it is not valid.
+    /// Decodes a stored contribution, or returns `None` if it is invalid.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let value = core::str::from_utf8(bytes).ok()?;
         if let Some(quoted) = value.strip_prefix('"') {
@@ -54,7 +54,7 @@ impl Contribution {
     }
 }
 
-/// NaN is no number, and fails this comparison.
+/// Whether a number is within the allowed range. This also rejects NaN.
 fn is_number(number: f64) -> bool {
     (-MAX_NUMBER..=MAX_NUMBER).contains(&number)
 }

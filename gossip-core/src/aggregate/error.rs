@@ -1,11 +1,11 @@
-//! Errors of aggregates.
+//! Errors returned by the aggregate API.
 
 use core::fmt;
 
 use super::contribution::{MAX_NAME, MAX_NUMBER, MAX_TEXT};
 use crate::kv::KvError;
 
-/// Why a command or a question about an aggregate was refused. Nothing has changed.
+/// An error from updating or querying an aggregate. The failed call has no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AggregateError {
@@ -19,7 +19,7 @@ pub enum AggregateError {
     OtherType,
     /// No live member contributes a valid value under this name.
     Unknown,
-    /// The store refused the value.
+    /// The key-value store rejected the write.
     Kv(KvError),
 }
 

@@ -1,13 +1,13 @@
-//! Aggregates over the cluster: each member contributes one value under a name, and every member computes the count, the
-//! mean, quantiles and so on by itself.
+//! Cluster-wide statistics. Each member contributes one value under a name, and any member can compute the count, mean,
+//! quantiles and more locally.
 //!
-//! Contributions are keys of the key-value store, owned by their member: `aggregate/load` holds `0.25`. So the
-//! key-value store carries, repairs and stores them, and no message is sent for an answer. Only live members count. A
-//! member that fails or leaves takes its contribution with it.
+//! Contributions are member-owned keys in the key-value store; for example, `aggregate/load` might hold `0.25`. The
+//! store replicates, repairs and persists them, so a query needs no network traffic. Only live members are included: a
+//! contribution stops counting when its member fails or leaves.
 //!
-//! In a cluster of more than `kv.exact_aggregates` members, the key-value store gets changed numbers only now and then.
-//! Members average the present ones in pairs, so that sums, quantiles and so on follow within a minute or two, each
-//! with its error in [`Quality`]. Texts and groups are still computed from the key-value store.
+//! In clusters larger than `kv.exact_aggregates`, changed numbers are written to the store only occasionally. Members
+//! instead estimate the statistics by pairwise averaging, which reflects changes within a minute or two. [`Quality`]
+//! reports the estimation error. Text values and grouped queries always use the store.
 //!
 //! ```
 //! use gossip_core::aggregate::{Contribution, Values};
@@ -54,23 +54,23 @@ const PREFIX: &str = crate::reserved::key::AGGREGATES;
 /// The contributions under one name.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Aggregate {
-    /// The values, with the functions that sum them up.
+    /// The contributed values and their statistics.
     pub values: Values,
-    /// How far the answer can be trusted.
+    /// The accuracy and completeness of the result.
     pub quality: Quality,
 }
 
 /// The values of an aggregate. All of them have one type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Values {
-    /// Numbers.
+    /// Numeric values.
     Numbers(Numbers),
-    /// Texts, such as versions.
+    /// Text values, such as version strings.
     Texts(Texts),
 }
 
 impl Values {
-    /// The numbers, unless the values are texts.
+    /// Returns the numeric values, or `None` for a text aggregate.
     pub fn numbers(&self) -> Option<&Numbers> {
         match self {
             Self::Numbers(numbers) => Some(numbers),
@@ -79,22 +79,22 @@ impl Values {
     }
 }
 
-/// How far an answer can be trusted.
+/// The accuracy and completeness of an [`Aggregate`].
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Quality {
-    /// Expected relative error of sum, mean and deviation. It is 0 if they are computed from the values themselves.
+    /// Expected relative error of the sum, mean and standard deviation. It is 0 if they were computed exactly.
     pub error: f64,
     /// Maximum relative error of quantiles and of the edges of a histogram.
     pub quantile_error: f64,
-    /// Standard error of the number of different values, relative to it.
+    /// Relative standard error of the distinct count.
     pub distinct_error: f64,
-    /// Number of live members whose value is in the answer.
+    /// Number of live members whose values are included.
     pub covered: usize,
     /// Number of live members.
     pub known: usize,
-    /// Number of live members whose value was refused: it has another type than most, or is not valid at all.
+    /// Number of live members whose values were excluded because they are invalid or differ in type from the majority.
     pub refused: usize,
-    /// Time since the oldest value was contributed, by the clocks of both members.
+    /// Age of the oldest value. It is subject to clock skew between its contributor and this node.
     pub oldest: Duration,
 }
 
@@ -104,7 +104,7 @@ pub struct Aggregates<'a, P: Peer> {
     node: &'a Node<P>,
 }
 
-/// The contribution of one member. None: it was refused.
+/// One member's contribution. `value` is `None` if it is invalid.
 struct Found {
     of: NodeId,
     value: Option<Contribution>,
@@ -147,8 +147,9 @@ impl<'a, P: Peer> Aggregates<'a, P> {
         Ok(aggregate)
     }
 
-    /// Returns an aggregate for each group of live members. `group` names the group of a member, such as its zone. The
-    /// type of the values is the same in all groups. The values are those of the store, also in a large cluster.
+    /// Returns one aggregate per group of live members. `group` maps a member to its group key, such as its zone.
+    ///
+    /// All groups have the same value type. The values always come from the store, even in a large cluster.
     ///
     /// # Errors
     /// [`AggregateError::Unknown`] if no live member contributes a valid value.
@@ -179,7 +180,7 @@ impl<'a, P: Peer> Aggregates<'a, P> {
         self.node.members().iter().filter(|member| member.status.is_live())
     }
 
-    /// Whether another live member contributes a value that has not the type of this one.
+    /// Whether another live member contributes a value of a different type.
     fn has_other_type(&self, me: NodeId, key: &str, value: &Contribution) -> bool {
         let others = self.live().filter(|member| member.id != me);
         others.filter_map(|other| self.find(other.id, key)?.value).any(|other| !other.is_like(value))
@@ -189,7 +190,7 @@ impl<'a, P: Peer> Aggregates<'a, P> {
         find(&self.node.kv(), self.node.unix_ms(), of, key)
     }
 
-    /// Replaces numbers of the store by the average of the present ones.
+    /// Replaces the statistics computed from the store with the more recent estimates from pairwise averaging.
     fn use_average(&self, averaged: &Averaged, aggregate: &mut Aggregate) {
         let Values::Numbers(numbers) = &mut aggregate.values else { return };
         *numbers = Numbers::averaged(numbers.count(), averaged);

@@ -1,5 +1,5 @@
-//! Functions of the numbers that members contribute. They are exact up to the rounding of `f64`. All members with the
-//! same contributions get the same result, because they add the numbers in the same order.
+//! Statistics over numeric contributions. When computed from the individual values, they are exact apart from `f64`
+//! rounding. Members with the same contributions get identical results, because they sum in the same order.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -7,16 +7,16 @@ use alloc::vec::Vec;
 use super::average::{Averaged, Extremes};
 use crate::identity::NodeId;
 
-/// The numbers that members contribute to an aggregate. In a large cluster their functions are estimates:
-/// [`super::Quality`] has their errors.
+/// The numeric values of an aggregate. In a large cluster the statistics are estimates, and [`super::Quality`] reports
+/// their errors.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Numbers(Source);
 
 #[derive(Clone, Debug, PartialEq)]
 enum Source {
-    /// All numbers, ascending, then by member.
+    /// All contributions, sorted by value and then by member.
     Sorted(Vec<(f64, NodeId)>),
-    /// Averages over all members, and what they are the averages of.
+    /// Estimates from pairwise averaging.
     Averaged(Box<Estimates>),
 }
 
@@ -26,14 +26,14 @@ struct Estimates {
     averaged: Averaged,
 }
 
-/// A part of a histogram.
+/// A histogram bin.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Bin {
-    /// The lowest number that belongs to the bin.
+    /// The inclusive lower bound.
     pub from: f64,
-    /// The end of the bin. It belongs to the next one, except for the last bin.
+    /// The upper bound, which is exclusive except in the last bin.
     pub to: f64,
-    /// How many numbers are in the bin.
+    /// Number of values in the bin.
     pub count: usize,
 }
 
@@ -51,12 +51,12 @@ impl Numbers {
         Self(Source::Sorted(numbers))
     }
 
-    /// The numbers of `count` members, by the average that they found.
+    /// Creates statistics for `count` members from the result of pairwise averaging.
     pub(super) fn averaged(count: usize, averaged: &Averaged) -> Self {
         Self(Source::Averaged(Box::new(Estimates { count, averaged: averaged.clone() })))
     }
 
-    /// How many members contribute.
+    /// The number of contributing members.
     pub fn count(&self) -> usize {
         match &self.0 {
             Source::Sorted(numbers) => numbers.len(),
@@ -72,7 +72,7 @@ impl Numbers {
         }
     }
 
-    /// The arithmetic mean. None without numbers.
+    /// The arithmetic mean, or `None` if there are no values.
     pub fn mean(&self) -> Option<f64> {
         (self.count() > 0).then(|| self.sum() / self.count() as f64)
     }
@@ -90,7 +90,7 @@ impl Numbers {
         self.top(1).next().map(|(_, number)| number)
     }
 
-    /// The standard deviation of all members, not an estimate from a sample.
+    /// The population standard deviation.
     pub fn deviation(&self) -> Option<f64> {
         let mean = self.mean()?;
         Some(square_root(match &self.0 {
@@ -101,7 +101,7 @@ impl Numbers {
         }))
     }
 
-    /// The lowest number that at least this share of the numbers does not exceed: 0.5 gives the median.
+    /// The nearest-rank quantile for a `share` between 0 and 1. For example, 0.5 gives the median.
     pub fn quantile(&self, share: f64) -> Option<f64> {
         let count = self.count();
         let rank = (1..count).find(|rank| *rank as f64 >= share * count as f64).unwrap_or(count);
@@ -111,8 +111,8 @@ impl Numbers {
         }
     }
 
-    /// Divides the range of the numbers into `bins` parts of the same width, and counts the numbers in each. There is one
-    /// bin if all numbers are equal, and none without numbers.
+    /// Returns a histogram with `bins` bins of equal width. It has one bin if all values are equal, and none if there
+    /// are no values.
     pub fn histogram(&self, bins: usize) -> Vec<Bin> {
         let (Some(min), Some(max)) = (self.min(), self.max()) else { return Vec::new() };
         let bins = if min < max { bins.max(1) } else { 1 };
@@ -127,7 +127,8 @@ impl Numbers {
         (0..bins).map(|at| Bin { from: edge(at), to: edge(at + 1), count: end(at) - below(at) }).collect()
     }
 
-    /// The members with the highest numbers, at most `count`, the highest first. A large cluster knows ten of them.
+    /// Returns up to `count` members with the highest values, in descending order. Estimates for large clusters track
+    /// only the top ten.
     pub fn top(&self, count: usize) -> impl Iterator<Item = (NodeId, f64)> + '_ {
         let (sorted, top) = match &self.0 {
             Source::Sorted(numbers) => (&numbers[..], &[][..]),
@@ -136,7 +137,7 @@ impl Numbers {
         sorted.iter().rev().chain(top).take(count).map(|(number, of)| (*of, *number))
     }
 
-    /// How many different numbers there are.
+    /// The number of distinct values.
     pub fn distinct(&self) -> usize {
         match &self.0 {
             Source::Sorted(numbers) => numbers.chunk_by(|(a, _), (b, _)| a == b).count(),
@@ -146,20 +147,20 @@ impl Numbers {
 }
 
 impl Estimates {
-    /// The numbers in the middle of the buckets, ascending, each with the rank of the last number in its bucket.
+    /// Returns the bucket midpoints in ascending order, each with the rank of the last value in its bucket.
     fn ranked(&self) -> impl Iterator<Item = (f64, usize)> + '_ {
         let Extremes { lowest, top, .. } = &self.averaged.extremes;
         let highest = top.first().map_or(f64::INFINITY, |(number, _)| *number);
         self.averaged.sums.shares().scan((0.0, 0), move |(sum, rank), (number, share)| {
             *sum += share;
-            // A share may be negative, but ranks never fall.
+            // A bucket's estimated weight can be negative, but ranks must not decrease.
             *rank = (*rank).max((*sum * self.count as f64 + 0.5).clamp(0.0, self.count as f64) as usize);
             Some((number.clamp(*lowest, highest.max(*lowest)), *rank))
         })
     }
 }
 
-/// Adds numbers without losing the small ones (Neumaier, 1974).
+/// Compensated summation, which preserves small terms (Neumaier, 1974).
 fn sum(numbers: impl Iterator<Item = f64>) -> f64 {
     let (sum, lost) = numbers.fold((0.0_f64, 0.0), |(sum, lost), number| {
         let next = sum + number;

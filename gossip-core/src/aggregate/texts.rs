@@ -1,4 +1,4 @@
-//! Functions of the texts that members contribute, such as their versions.
+//! Statistics over text contributions, such as version strings.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -6,7 +6,7 @@ use core::cmp::Reverse;
 
 use gossip_collections::BTreeMap;
 
-/// The texts that members contribute to an aggregate.
+/// The text values of an aggregate.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Texts {
     counts: BTreeMap<String, usize>,
@@ -17,17 +17,18 @@ impl Texts {
         *self.counts.entry(text).or_default() += 1;
     }
 
-    /// How many members contribute.
+    /// The number of contributing members.
     pub fn count(&self) -> usize {
         self.counts.values().sum()
     }
 
-    /// How many different texts there are.
+    /// The number of distinct values.
     pub fn distinct(&self) -> usize {
         self.counts.len()
     }
 
-    /// The most frequent texts with the number of their members, at most `count`. Equally frequent ones ascend.
+    /// Returns up to `count` of the most frequent values, each with its number of members. Ties are in lexicographic
+    /// order.
     pub fn top(&self, count: usize) -> Vec<(&str, usize)> {
         let mut all: Vec<_> = self.counts.iter().map(|(text, count)| (text.as_str(), *count)).collect();
         all.sort_by_key(|(_, count)| Reverse(*count));

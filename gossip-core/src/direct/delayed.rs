@@ -1,4 +1,5 @@
-//! Acknowledgements that wait a moment for a message in their direction, to share its packet (RFC 9293 §3.8.6.3).
+//! Delayed acks, which wait briefly so that they can be piggybacked on a message in the same direction (RFC 9293
+//! §3.8.6.3).
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -11,17 +12,17 @@ use crate::time::Instant;
 use crate::wire::direct::Answer;
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
-/// Maximum number of senders whose acknowledgements wait.
+/// Maximum number of senders with delayed acks.
 const MAX_SENDERS: usize = 16;
-/// Maximum number of answers to one sender in one packet.
+/// Maximum number of acks in one packet.
 pub(super) const MAX_WAITING: usize = 8;
 
-/// The longest wait of an acknowledgement: an eighth of the least time after which the sender repeats its message.
+/// Returns the maximum ack delay, which is an eighth of the minimum retransmission timeout.
 pub(super) fn delay(config: &Config) -> Duration {
     config.membership.probe_timeout / 16
 }
 
-/// Answers to one sender, which share a packet.
+/// Acks to one sender that share a packet.
 #[derive(Clone, Debug)]
 pub(crate) struct Batch {
     /// The sender's short name.
@@ -44,9 +45,9 @@ impl Batch {
 
 #[derive(Debug)]
 pub(super) struct Delayed<P> {
-    /// The port whose acknowledgements wait.
+    /// The port that uses delayed acks.
     pub(super) port: Option<u8>,
-    /// Ascending by the time at which they leave alone.
+    /// Ordered by the deadline at which each batch is sent in a packet of its own.
     waiting: Vec<(Instant, Target<P>, Batch)>,
 }
 
@@ -55,7 +56,7 @@ impl<P: PartialEq> Delayed<P> {
         Self { port: None, waiting: Vec::new() }
     }
 
-    /// Adds an answer. Returns answers that must not wait any longer.
+    /// Adds an ack. Returns a batch if it must be sent immediately.
     pub(super) fn add(
         &mut self,
         now: Instant,
@@ -70,12 +71,12 @@ impl<P: PartialEq> Delayed<P> {
             None => self.waiting.push((now + delay(config), target, new)),
         }
 
-        // Most of the sender's window has to stay free.
+        // Delayed acks must not tie up more than a fraction of the sender's window.
         let max_answers = MAX_WAITING.min(config.direct.max_pending_per_peer / 8);
         (index == MAX_SENDERS || self.waiting[index].2.answers.len() >= max_answers).then(|| self.remove(index))
     }
 
-    /// Writes the answers for an address, if they fit.
+    /// Writes the delayed acks for an address, if they fit.
     pub(super) fn write(&mut self, addr: &P, packet: &mut Writer<'_>) {
         self.waiting.retain(|(_, target, batch)| target.addr != *addr || batch.write(packet).is_err());
     }

@@ -1,4 +1,4 @@
-//! Direct messages as the application sees them.
+//! The public, read-only view of pending direct messages.
 
 use super::message::DirectId;
 use super::outbox::Outbox;
@@ -23,7 +23,7 @@ impl<'a, P: Peer> Directs<'a, P> {
         self.outbox.len() + self.unsaved.own().count()
     }
 
-    /// Whether this message is in flight. If so, its [`crate::Event::Sent`] is still to come.
+    /// Whether this message is in flight, in which case its [`crate::Event::Sent`] has not been emitted yet.
     pub fn is_pending(&self, id: DirectId) -> bool {
         self.outbox.contains(id) || self.unsaved.own().any(|(me, sequence)| id == DirectId { to: me.id, sequence })
     }

@@ -1,4 +1,4 @@
-//! Received messages. Each one is accepted once, and only if the application has room for it.
+//! Receives direct messages. Discards duplicates, and rejects messages when the application has no capacity for them.
 
 use core::ops::Bound;
 
@@ -17,11 +17,11 @@ use crate::wire::direct::{Message, PORTS};
 #[derive(Debug)]
 pub(super) struct Inbox {
     senders: BTreeMap<NodeId, Sender>,
-    /// Number of messages that the application still accepts at each port. `usize::MAX` leaves it to the event queue.
+    /// Remaining capacity of each port, in messages. With `usize::MAX`, only the event queue's limit applies.
     rooms: [usize; PORTS as usize],
-    /// Ports that accept nothing, whatever their room.
+    /// Ports that reject all messages, regardless of capacity.
     closed: [bool; PORTS as usize],
-    /// The sender that was checked last for its silence. The next search continues after it.
+    /// The last sender considered for eviction. The next search resumes after it.
     checked: NodeId,
     pub(super) unsaved: Unsaved,
 }
@@ -72,7 +72,8 @@ impl Inbox {
             *sender = Sender::new(from.generation, cx.now);
         }
         sender.heard = cx.now;
-        // A number below the window is not in flight any more, because senders keep fewer messages open than it spans.
+        // A sequence number below the window cannot still be pending, because senders limit their outstanding range to
+        // the window size.
         if sender.window.contains(message.sequence) {
             cx.stats.direct_duplicates += 1;
             return Some(true);
@@ -85,7 +86,7 @@ impl Inbox {
         Some(taken)
     }
 
-    /// Passes a message to the application, if there is room. Returns whether there was.
+    /// Delivers a message to the application. Returns false if the port is full or closed.
     pub(super) fn take<P>(&mut self, cx: &mut Cx<'_, P>, from: Identity, port: u8, data: &[u8]) -> bool {
         let room = &mut self.rooms[usize::from(port)];
         let is_refusing = self.closed[usize::from(port)] || self.unsaved.refuses(port);
@@ -108,7 +109,7 @@ impl Inbox {
         Some(self.senders.entry(from.id).or_insert_with(|| Sender::new(from.generation, cx.now)))
     }
 
-    /// Makes room for another sender. It forgets the first of the next few that was silent too long to repeat anything.
+    /// Checks the next few senders, and evicts the first that has been idle for too long to retransmit anything.
     fn forget_one<P>(&mut self, cx: &Cx<'_, P>) -> Option<()> {
         let silence = cx.config.direct.timeout * 2;
         let after = (Bound::Excluded(self.checked), Bound::Unbounded);

@@ -1,9 +1,10 @@
-//! Watches the stream lane to one receiver while it carries frames. TCP repeats their bytes, so no timer does.
+//! Detects stalls and lost frames on the stream lane to one member. Frames have no retransmission timer, because TCP
+//! already retransmits.
 //!
-//! If an ack is late, a ping follows the frames. The stream keeps its order, so an answer to the ping shows that they
-//! are not on their way any more. If nothing is answered in the time that the link needs, the lane has stalled.
+//! If an ack is late, a ping is sent after the frames. The stream preserves order, so a response to the ping shows that
+//! the frames are no longer in flight. If no response arrives within the expected transfer time, the lane has stalled.
 //!
-//! On a lane that has never worked, a ping also goes ahead. That tells a blocked lane from a slow one without a long wait.
+//! On an untested lane, a ping is also sent ahead of the frames, to quickly distinguish a blocked lane from a slow one.
 
 use core::time::Duration;
 
@@ -16,7 +17,8 @@ use crate::time::Instant;
 
 #[derive(Debug)]
 pub(super) struct LaneWatch {
-    /// Since when an ack is awaited, and how long the frames of other protocols take that are ahead.
+    /// When the wait for an ack started. `ahead` is the transfer time of other protocols' frames that were queued
+    /// first.
     since: Instant,
     ahead: Duration,
     pub(super) stalls_at: Instant,
@@ -32,7 +34,8 @@ impl LaneWatch {
         Self { since, ahead: busy_until.since(since), stalls_at: never, report_at: never, ping_at: never, pings: 0 }
     }
 
-    /// Sets the times for these bytes in flight, and returns their deadline. More bytes do not prolong a wait that has ended.
+    /// Sets the timers for `bytes` in flight, and returns their delivery deadline. Sending more does not clear an
+    /// existing stall.
     pub(super) fn expect(
         &mut self,
         now: Instant,
@@ -42,7 +45,7 @@ impl LaneWatch {
         is_proven: bool,
     ) -> Instant {
         let bytes = bytes.min(config.transport.stream.unwrap_or(TransportConfig::FRAME));
-        // After twice the timeout a receiver may have forgotten this sender, and would deliver a repeat again.
+        // After twice the timeout, the receiver may have evicted this sender's state and would deliver a duplicate.
         let after = |wait: Duration| self.since + (self.ahead + wait).min(config.direct.timeout * 2);
         let deadline = after(link.send_timeout(bytes) * 2);
         if now < self.stalls_at {
@@ -58,16 +61,16 @@ impl LaneWatch {
         deadline
     }
 
-    /// Ends the wait for the connection. That for the bytes takes its place.
+    /// Clears the connection timeout, so that the transfer timeout applies instead.
     pub(super) fn on_connected(&mut self, now: Instant) {
-        // The first ping went ahead of the frames. Only a new one shows whether the stall has lost them.
+        // The first ping preceded the frames, so another is needed to find out whether they survived the stall.
         if self.stalls_at <= now {
             self.ping_at = now;
         }
         self.stalls_at = Instant::FAR_FUTURE;
     }
 
-    /// Ends the wait, because the connection has broken.
+    /// Marks the lane as stalled because the connection has failed.
     pub(super) fn stall(&mut self, now: Instant) {
         if now < self.stalls_at {
             self.stalls_at = now;
@@ -86,7 +89,8 @@ impl LaneWatch {
         is_due
     }
 
-    /// Returns whether a stall has to be reported. That recurs, because the frames may be lost as pieces too.
+    /// Returns whether to report a stall now. Reports repeat, because the fallback to fragmented datagrams can lose
+    /// frames too.
     pub(super) fn take_stall(&mut self, now: Instant, link: &Link) -> bool {
         let is_due = self.report_at <= now;
         if is_due {

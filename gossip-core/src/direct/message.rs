@@ -1,4 +1,4 @@
-//! Direct messages, their ids, and the reasons why one was given up.
+//! Direct messages, their ids, and delivery errors.
 
 use alloc::sync::Arc;
 use core::fmt;
@@ -7,19 +7,19 @@ use bytes::Bytes;
 
 use crate::identity::{Identity, NodeId};
 
-/// A message that arrived. It is delivered once, and cheap to clone.
+/// A received direct message. It is delivered once and is cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Direct {
     /// Identity of the sender.
     pub from: Identity,
-    /// The receiver's inbox that the message is for.
+    /// The destination port.
     pub port: u8,
-    /// Content of the message.
+    /// The payload.
     pub data: Arc<[u8]>,
 }
 
 impl Direct {
-    /// The content as [`Bytes`], which share the memory of this message.
+    /// Returns the payload as [`Bytes`] without copying it.
     pub fn data_bytes(&self) -> Bytes {
         Bytes::from_owner(Arc::clone(&self.data))
     }
@@ -30,24 +30,26 @@ impl Direct {
 pub struct DirectId {
     /// The receiver.
     pub to: NodeId,
-    /// Number of the message among those to the receiver.
+    /// The sequence number among the messages to this receiver.
     pub sequence: u64,
 }
 
-/// Why a message was given up. It may have arrived nevertheless if only the acknowledgement was lost. After
-/// [`Self::InboxFull`] that is very unlikely.
+/// The reason why a direct message was not acknowledged.
+///
+/// The message may still have been delivered if only its acknowledgement was lost, although that is very unlikely after
+/// [`Self::InboxFull`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Undelivered {
-    /// The receiver failed, or was forgotten.
+    /// The receiver was declared down or removed from the member table.
     Down,
-    /// The receiver left.
+    /// The receiver left the cluster.
     Left,
-    /// The receiver or this node has a new generation. The message was for, or from, the generation before.
+    /// The generation of the receiver or of this node changed after the message was sent.
     Restarted,
-    /// The receiver did not answer within `direct.timeout`.
+    /// The receiver did not respond within `direct.timeout`.
     NoAnswer,
-    /// The receiver answered the last try: its inbox is full, or nobody reads it.
+    /// The receiver rejected the last attempt because its inbox is full or has no reader.
     InboxFull,
     /// The receiver has the message in memory, but its disk has failed or was too slow. A crash may lose it.
     NotSaved,

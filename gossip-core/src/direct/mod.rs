@@ -1,5 +1,8 @@
-//! Direct messages to one member, repeated until they are acknowledged or given up. The receiver recognises repetitions
-//! by their number within one generation of the sender, as in RFC 9293 §3.4, but messages have no order.
+//! Reliable, unordered messages to a single member.
+//!
+//! Send a message with [`Node::send_to`](crate::Node::send_to). It is retransmitted until it is acknowledged or
+//! delivery fails, and [`Event::Sent`] reports the outcome. The receiver gets an [`Event::Direct`]. It discards
+//! duplicates by their sequence number within the sender's generation, as in RFC 9293 §3.4.
 
 mod delayed;
 mod facade;
@@ -36,9 +39,9 @@ use crate::wire::{List, Writer, tag};
 /// Number of ports for direct messages. Ports are numbered from 0.
 pub const PORTS: u8 = crate::wire::direct::PORTS;
 
-/// Maximum number of queued packets with answers. A message without an answer is sent again.
+/// Maximum number of queued ack packets. If an ack is dropped, the sender retransmits its message.
 const MAX_ANSWERS: usize = 4096;
-/// Maximum length of a packet without its payload: header, section, and fields of the message.
+/// Maximum packet overhead: the packet header, the section header and the message's fields.
 const OVERHEAD: usize = 64;
 
 /// A packet to send. Its content is written when it is polled.
@@ -47,10 +50,10 @@ pub(crate) enum Intent {
     Message {
         to: NodeId,
         sequence: u64,
-        /// Whether it passes the other messages that wait for the transport.
+        /// Whether the message takes priority over others in the send queue.
         is_urgent: bool,
     },
-    /// A test of the stream lane.
+    /// A liveness probe on the stream lane.
     Ping(NodeId),
     Answers(Batch),
     Held(Held),
@@ -65,12 +68,12 @@ impl Urgency for Intent {
 /// State of the protocol for direct messages.
 #[derive(Debug)]
 pub(crate) struct DirectState<P> {
-    /// Answers are sent first, because a sender without an answer repeats its message.
+    /// Acks are sent before messages, because delaying them causes retransmissions.
     answers: Intents<P, Intent>,
     delayed: Delayed<P>,
     outbox: Outbox<P>,
     inbox: Inbox,
-    /// Whether the present packet has caused a `DIRECT_HELD`. One packet must not cause many.
+    /// Whether the current packet has already triggered a `DIRECT_HELD`. Allowing only one prevents amplification.
     has_sent_held: bool,
 }
 
@@ -115,7 +118,7 @@ impl<P: Peer> DirectState<P> {
         self.delayed.port = Some(port);
     }
 
-    /// Acknowledges the oldest messages that have waited for the disk.
+    /// Acknowledges the oldest `count` messages that were waiting to be persisted.
     pub(crate) fn acknowledge_saved(&mut self, cx: &mut Cx<'_, P>, count: usize) {
         for _ in 0..count {
             let Some((sender, sequence)) = self.inbox.unsaved.pop_saved() else { continue };
@@ -128,7 +131,7 @@ impl<P: Peer> DirectState<P> {
         }
     }
 
-    /// Repeats the messages to a member at once.
+    /// Retransmits the pending messages to a member immediately.
     pub(crate) fn repeat_now(&mut self, now: Instant, to: NodeId) {
         self.outbox.repeat_now(now, to);
     }
@@ -189,7 +192,7 @@ impl<P: Peer> DirectState<P> {
         } else if !self.inbox.unsaved.contains((from.sender, sequence)) {
             self.queue_answer(cx, Target::answer(from), to, Answer { sequence, taken });
         } else if !core::mem::replace(&mut self.has_sent_held, true) {
-            // Without a response, the sender would blame the path for a slow disk.
+            // Without a response, the sender would mistake a slow disk for a network failure.
             self.answers.push(cx.stats, Target::answer(from), Intent::Held(Held { to, sequence }));
         }
     }
@@ -204,7 +207,7 @@ impl<P: Peer> DirectState<P> {
     }
 
     fn queue_answer(&mut self, cx: &mut Cx<'_, P>, target: Target<P>, to: u32, answer: Answer) {
-        // Answers to a burst of messages share one packet.
+        // Acks for a burst of messages share one packet.
         if let Some((queued, Intent::Answers(Batch { to: same, answers }))) = self.answers.last_mut() {
             if *same == to && queued.addr == target.addr && answers.len() < MAX_WAITING {
                 answers.push(answer);
@@ -226,7 +229,8 @@ impl<P: Peer> Protocol<P> for DirectState<P> {
     type Section<'a> = Section<'a>;
     type Intent = Intent;
 
-    /// Handles sections from known addresses and generations only, if they name this node's present identity.
+    /// Handles a section if it comes from a known address and generation, and is addressed to this node's current
+    /// identity.
     fn handle(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_>) {
         let known = from.is_known() && from.row.is_some_and(|row| cx.table.row(row).member == from.sender);
         let to = match section {
@@ -272,14 +276,14 @@ impl<P: Peer> Protocol<P> for DirectState<P> {
         match intent {
             Intent::Message { to, sequence, .. } => {
                 self.outbox.write(cx, to, sequence, packet);
-                // Frames and long datagrams may fail where short datagrams pass.
+                // Piggyback acks only on small datagrams, which can get through where frames and large datagrams fail.
                 if target.lane == Lane::Datagram && packet.len() < SHORT {
                     self.delayed.write(&target.addr, packet);
                 }
             }
             Intent::Ping(to) => self.outbox.write_ping(cx, to, packet),
             Intent::Held(held) => _ = packet.section(tag::DIRECT_HELD, |w| held.write(w)),
-            // Answers that do not fit are left out, and the messages come again.
+            // Acks that do not fit are dropped, and the sender retransmits.
             Intent::Answers(batch) => _ = batch.write(packet),
         }
     }
@@ -290,7 +294,7 @@ fn max_len(config: &Config, lane: Lane) -> usize {
     config.longest(lane).saturating_sub(OVERHEAD).min(config.direct.max_payload)
 }
 
-/// Reports what became of a message of this node.
+/// Reports the final outcome of a sent message.
 fn settle<P>(cx: &mut Cx<'_, P>, id: DirectId, result: Result<(), Undelivered>) {
     match result {
         Ok(()) => cx.stats.direct_delivered += 1,

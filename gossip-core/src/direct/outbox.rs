@@ -1,4 +1,5 @@
-//! The messages without an outcome, by receiver. Each stays until it is acknowledged or overdue, or its receiver is gone.
+//! Pending direct messages, grouped by receiver. A message stays here until it is acknowledged, it times out, or its
+//! receiver departs.
 
 use gossip_collections::{BTreeMap, VecDeque};
 
@@ -24,12 +25,12 @@ pub(super) struct Outbox<P> {
     queue: SendQueue<P>,
     receivers: BTreeMap<NodeId, Receiver>,
     total: Total,
-    /// Highest number given to any message.
+    /// Highest sequence number assigned so far, across all receivers.
     last: u64,
     timer: Option<Instant>,
 }
 
-/// The number of messages to all receivers, and their memory.
+/// The count and memory usage of all pending messages.
 #[derive(Debug, Default)]
 struct Total {
     len: usize,
@@ -37,7 +38,7 @@ struct Total {
 }
 
 impl Total {
-    /// Takes a message out, and reports its outcome.
+    /// Removes a message and reports its outcome.
     fn settle<P: Peer>(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -48,7 +49,7 @@ impl Total {
         let Some(message) = receiver.remove(at) else { return };
         self.len -= 1;
         self.bytes -= message.memory();
-        // A member that is gone or busy says nothing about its lane.
+        // Only a timeout suggests a faulty stream lane; a departed or busy member does not.
         if message.lane == Lane::Stream && message.transmissions > 0 && result == Err(Undelivered::NoAnswer) {
             cx.table.find(receiver.to.id).into_iter().for_each(|row| cx.table.stream_mut(row).handle_lost(cx.now));
         }
@@ -92,7 +93,8 @@ impl<P: Peer> Outbox<P> {
         let config = &cx.config.direct;
         let receiver = self.receivers.get(&to);
         let waiting = receiver.map_or(0, |receiver| receiver.messages.iter().flatten().count());
-        // A repetition must not fall behind the receiver's window, however many later messages are settled.
+        // Limit the range of outstanding sequence numbers, so that a retransmission cannot fall below the receiver's
+        // deduplication window.
         let spread = receiver.map_or(0, |receiver| receiver.messages.len());
         for (max, len) in [
             (config.max_pending, self.total.len),
@@ -123,13 +125,13 @@ impl<P: Peer> Outbox<P> {
         let Some(receiver) = self.receivers.get_mut(&to) else { return };
         receiver.advance(cx, &mut self.queue);
         if cx.budget.is_set() && receiver.messages.is_empty() {
-            // Otherwise each idle receiver would keep the memory of its last burst.
+            // Free the buffer, or each idle receiver would retain the capacity from its last burst.
             receiver.messages = VecDeque::new();
         }
         self.timer = earliest([self.timer, receiver.timer]);
     }
 
-    /// Handles the receiver's answer to a message. After an error the message is tried again until its deadline.
+    /// Handles the receiver's response to a message. After an error, the message is retried until its deadline.
     pub(super) fn answered(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -164,7 +166,8 @@ impl<P: Peer> Outbox<P> {
         let Some(at) = receiver.find(sequence) else { return };
         let Some(message) = receiver.messages[at].as_ref().filter(|it| it.stage == Stage::Queued) else { return };
         let wire = Message { to: cx.hashes.short(receiver.to), port: message.port, sequence, payload: &message.data };
-        // Under a new generation of this node it would be another message. The next timeout gives it up.
+        // After a generation change, the receiver would treat this as a new message. Skip it; the next timeout fails
+        // it.
         if receiver.from == cx.me.generation && packet.section(tag::DIRECT, |w| wire.write(w)).is_ok() {
             let is_repeated = message.transmissions > 0;
             let counter = if is_repeated { &mut cx.stats.direct_repeated } else { &mut cx.stats.direct_sent };
@@ -206,14 +209,14 @@ impl<P: Peer> Outbox<P> {
         });
     }
 
-    /// Repeats the messages to a member at once, because there is a new way to it.
+    /// Retransmits the messages to a member immediately, because a new route to it is available.
     pub(super) fn repeat_now(&mut self, now: Instant, to: NodeId) {
         let Some(receiver) = self.receivers.get_mut(&to) else { return };
         receiver.repeat_now(now);
         self.timer = earliest([self.timer, receiver.timer]);
     }
 
-    /// Gives up all messages to a member.
+    /// Fails all pending messages to a member.
     fn give_up(&mut self, cx: &mut Cx<'_, P>, to: NodeId, reason: Undelivered) {
         let Some(mut receiver) = self.receivers.remove(&to) else { return };
         for at in 0..receiver.messages.len() {

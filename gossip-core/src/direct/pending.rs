@@ -1,4 +1,4 @@
-//! One direct message without an outcome.
+//! The transmission state of one unacknowledged direct message.
 
 use core::time::Duration;
 
@@ -10,20 +10,20 @@ use crate::config::Config;
 use crate::lane::Lane;
 use crate::time::Instant;
 
-/// Memory of a message besides its payload: its slot, its intent, and a part of its receiver.
+/// Memory overhead of a message: its slot, its intent, and a share of the per-receiver state.
 pub(super) const PENDING_BYTES: usize = 384;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// It waits for room under the receiver's limit.
+    /// Blocked by the limit on bytes in flight to the receiver.
     Waiting,
-    /// It waits for the transport.
+    /// In the send queue, waiting for the transport.
     Queued,
-    /// It is on its way. A datagram counts as lost after this much silence.
+    /// In flight. A datagram is declared lost after this long without progress.
     Sent(Duration),
-    /// Something that was sent later has arrived. It counts as lost at this time.
+    /// A later transmission has been acked. This one is declared lost at the given time.
     Overtaken(Instant),
-    /// The receiver or the transport has not taken it. It is sent again at this time.
+    /// Rejected by the receiver or the transport. It is retried at the given time.
     Paused(Instant),
 }
 
@@ -32,19 +32,19 @@ pub(super) struct Pending {
     pub(super) port: u8,
     pub(super) data: Bytes,
     pub(super) lane: Lane,
-    /// Whether it passes the limit on the bytes in flight.
+    /// Whether the message bypasses the limit on bytes in flight.
     pub(super) is_exempt: bool,
-    /// Whether it only waits behind other messages. Their progress then postpones its deadline.
+    /// Whether the message is only waiting behind others, in which case their progress extends its deadline.
     pub(super) is_in_line: bool,
     pub(super) deadline: Instant,
     pub(super) stage: Stage,
     pub(super) transmissions: u8,
-    /// The time of its last transmission, and the number of that among all to the receiver.
+    /// Time of the last transmission. `order` is its position among all transmissions to this receiver.
     pub(super) sent_at: Instant,
     pub(super) order: u64,
-    /// The number of bytes that had reached the receiver by then.
+    /// Total bytes delivered to the receiver at that time, for estimating the delivery rate.
     pub(super) delivered_before: usize,
-    /// The reason that the receiver has given since the last transmission for not acknowledging the message.
+    /// The receiver's reason for not acknowledging the last transmission, if it gave one.
     pub(super) obstacle: Option<Undelivered>,
 }
 
@@ -81,9 +81,11 @@ impl Pending {
     }
 }
 
-/// The wait after a transmission whose ack is expected within `expected`. It doubles with each earlier one.
+/// Returns the retransmission timeout for an ack that is due within `expected`, doubled for each `earlier`
+/// transmission.
 ///
-/// Its least value allows for a delayed ack. Its highest leaves room for a repeat, whatever was measured.
+/// The lower bound allows for a delayed ack. The upper bound leaves time for a retransmission, whatever the measured
+/// RTT.
 pub(super) fn retransmit_timeout(config: &Config, expected: Duration, earlier: u8) -> Duration {
     let first = expected.min(config.direct.timeout / 2).max(config.membership.probe_timeout / 2);
     backoff(first, earlier, 8_u8).min(config.membership.probe_interval).max(first)

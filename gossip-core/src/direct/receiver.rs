@@ -1,7 +1,8 @@
-//! The messages from one generation of this node to one generation of a member: which may leave, and which are lost.
+//! Congestion control and loss detection for the direct messages to one member. The state is valid for one generation
+//! of each side.
 //!
-//! Each lane has a limit of bytes in flight, which a few short messages pass. A message is lost once a later one on its
-//! lane has arrived (RACK, RFC 8985). A datagram is also lost after a silence of the measured round trip.
+//! Each lane limits its bytes in flight, although a few small messages are exempt. A message is considered lost once a
+//! later one on the same lane has been acked (RACK, RFC 8985). Datagrams also have an RTT-based retransmission timeout.
 
 use core::time::Duration;
 
@@ -22,24 +23,25 @@ use crate::protocol::{Cx, Target};
 use crate::relay::{SMALL, Signal};
 use crate::time::{Instant, earliest};
 
-/// Number of short messages that pass the limit at a time, such as votes and renewals.
+/// Maximum number of small messages, such as votes and lease renewals, that may bypass the limit at a time.
 const MAX_EXEMPT: usize = 16;
-/// Bytes of datagrams that may be in flight at first, and at any rate. Only losses beside a queue lower the limit further.
+/// Initial congestion window for datagrams. A low measured rate never reduces the window below this; only loss
+/// accompanied by queueing delay does.
 const INITIAL_LIMIT: usize = 32 << 10;
 const DATAGRAMS: usize = Lane::Datagram as usize;
 const FRAMES: usize = Lane::Stream as usize;
 
-/// The messages on one lane that are not exempt.
+/// The state of the non-exempt messages on one lane.
 #[derive(Clone, Copy, Debug, Default)]
 struct Line {
     in_flight: usize,
-    /// When one of them has last arrived.
+    /// When one of these messages was last acked.
     progress_at: Instant,
-    /// The deadline of those that only wait behind others.
+    /// The extended deadline for messages that are only waiting behind others.
     deadline: Instant,
 }
 
-/// A test of the stream lane: the number of the ping, and its place among the transmissions.
+/// An outstanding ping on the stream lane, and its position in the transmission order.
 #[derive(Clone, Copy, Debug)]
 struct OpenPing {
     number: u32,
@@ -51,25 +53,25 @@ pub(super) struct Receiver {
     pub(super) to: Identity,
     /// Generation of this node.
     pub(super) from: u64,
-    /// Number of the first message in the list.
+    /// Sequence number of the first entry in `messages`.
     pub(super) first: u64,
-    /// Messages in the order of their numbers. One that is settled before an older one leaves a hole.
+    /// Messages in sequence order. One that completes before an older message leaves a `None`.
     pub(super) messages: VecDeque<Option<Pending>>,
     pub(super) used: Instant,
     /// No timer is due before this time.
     pub(super) timer: Option<Instant>,
     last_round: Round,
     lines: [Line; 2],
-    /// Numbers of exempt messages, and of those that wait for room.
+    /// Number of exempt messages. `waiting` counts the messages in [`Stage::Waiting`].
     exempt: usize,
     waiting: usize,
     transmissions: u64,
-    /// Number of bytes that have arrived. It wraps around.
+    /// Total bytes delivered, wrapping on overflow.
     delivered: usize,
-    /// The time of the last answer, and whether that has refused its message.
+    /// When the last response arrived. `obstacle` is set if it reported a full inbox.
     answered_at: Instant,
     obstacle: Option<Undelivered>,
-    /// The congestion window for datagrams. Frames have that of TCP.
+    /// The congestion window for datagrams. Frames rely on TCP's congestion control.
     limit: Limit,
     sensor: QueueSensor,
     watch: Option<LaneWatch>,
@@ -79,7 +81,8 @@ pub(super) struct Receiver {
 }
 
 impl Receiver {
-    /// Numbers continue from the highest of all, so that a receiver that was forgotten here never sees one again.
+    /// Starts after `last`, the highest sequence number used for any receiver, so that numbers are never reused after a
+    /// receiver's state is discarded.
     pub(super) fn new<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex, last: u64) -> Self {
         Self {
             to: cx.table.row(row).member,
@@ -116,13 +119,13 @@ impl Receiver {
         }
     }
 
-    /// The index of a message without an outcome.
+    /// Returns the index of a pending message.
     pub(super) fn find(&self, sequence: u64) -> Option<usize> {
         let at = usize::try_from(sequence.checked_sub(self.first)?).ok()?;
         self.messages.get(at)?.is_some().then_some(at)
     }
 
-    /// Adds a message, and returns its number.
+    /// Adds a message and returns its sequence number.
     pub(super) fn push<P>(&mut self, cx: &Cx<'_, P>, port: u8, data: Bytes) -> u64 {
         let lane = if data.len() > max_len(cx.config, Lane::Datagram) { Lane::Stream } else { Lane::Datagram };
         let is_exempt = data.len() <= SMALL && self.exempt < MAX_EXEMPT;
@@ -135,7 +138,7 @@ impl Receiver {
         self.first + self.messages.len() as u64 - 1
     }
 
-    /// Takes a message out, and leaves a hole.
+    /// Removes a message without shifting the others.
     pub(super) fn remove(&mut self, at: usize) -> Option<Pending> {
         let message = self.messages[at].take()?;
         self.lines[message.lane as usize].in_flight -= message.bytes_in_flight();
@@ -163,7 +166,7 @@ impl Receiver {
         self.timer = earliest([self.timer, Some(at)]);
     }
 
-    /// When a message is sent again, unless it is answered before.
+    /// Returns when to retransmit a message if it is still unacknowledged.
     fn repeat_at(&self, at: usize) -> Option<Instant> {
         let message = self.messages[at].as_ref()?;
         match message.stage {
@@ -176,7 +179,8 @@ impl Receiver {
         }
     }
 
-    /// Why a message has to be given up, if its time is over. One that never left shares the fate of those ahead of it.
+    /// Returns the error for a message whose deadline has passed. A message that was never sent inherits the error of
+    /// those ahead of it.
     pub(super) fn overdue(&self, now: Instant, at: usize) -> Option<Undelivered> {
         let message = self.messages[at].as_ref()?;
         let obstacle = if message.transmissions == 0 { self.obstacle } else { message.obstacle };
@@ -189,7 +193,8 @@ impl Receiver {
         Some(message.deadline.max(postponed))
     }
 
-    /// Runs after each change: queues the messages that have room, and watches the frames among them.
+    /// Queues the messages that fit into the window, and updates stall detection for frames. Call this after every
+    /// change.
     pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, queue: &mut SendQueue<P>) {
         while let Some(None) = self.messages.front() {
             self.messages.pop_front();
@@ -206,7 +211,8 @@ impl Receiver {
     fn queue_waiting<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, queue: &mut SendQueue<P>) {
         let max_in_flight = cx.table.link_to(Some(row)).max_in_flight();
         let limits = [max_in_flight.max(INITIAL_LIMIT).min(self.limit.bytes()), max_in_flight];
-        // A vote must not wait for seconds behind long messages. While nothing waits, messages leave in their order.
+        // On a saturated uplink, prioritise small messages so that a vote is not delayed for seconds. Otherwise
+        // preserve the send order.
         let is_uplink_full = cx.uplink.backlog.has_room_at() > cx.now || cx.uplink.limit(cx.now).is_some();
         for at in 0..self.messages.len() {
             let Some(message) = self.messages[at].as_ref().filter(|it| it.stage == Stage::Waiting) else { continue };
@@ -246,7 +252,7 @@ impl Receiver {
         self.timer = earliest([self.timer, Some(watch.poll_timeout())]);
     }
 
-    /// Notes that a message has left.
+    /// Records a transmission and starts its timer.
     pub(super) fn on_sent<P: Peer>(&mut self, cx: &mut Cx<'_, P>, at: usize) {
         let Some(message) = &mut self.messages[at] else { return };
         let row = cx.table.find(self.to.id);
@@ -269,7 +275,7 @@ impl Receiver {
         self.set_stage(at, Stage::Sent(queued_for + wait));
     }
 
-    /// Learns from an answer to a message. An `obstacle` means that the message is not settled yet.
+    /// Handles a response to a message. If `obstacle` is set, the message remains pending.
     pub(super) fn on_answer<P: Peer>(&mut self, cx: &mut Cx<'_, P>, at: usize, obstacle: Option<Undelivered>) {
         self.answered_at = cx.now;
         self.obstacle = obstacle.filter(|it| *it == Undelivered::InboxFull);
@@ -283,7 +289,7 @@ impl Receiver {
             return;
         }
 
-        // The answer to a repeated message may belong to any of its copies (Karn's algorithm).
+        // The ack of a retransmitted message is ambiguous, so it yields no RTT sample (Karn's algorithm).
         let took = (transmissions == 1).then(|| cx.now.since(sent_at));
         if !is_exempt {
             self.measure(cx, row, at, took);
@@ -298,7 +304,7 @@ impl Receiver {
         }
     }
 
-    /// Updates the rate, the limit and the state of the lane, because a message has arrived.
+    /// Updates the rate estimate, the congestion window and the lane's health after a message has arrived.
     fn measure<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, at: usize, took: Option<Duration>) {
         let Some(message) = &self.messages[at] else { return };
         let line = &mut self.lines[message.lane as usize];
@@ -319,7 +325,8 @@ impl Receiver {
         }
     }
 
-    /// Notes that a transmission has overtaken earlier ones among the first `count` messages. Their acks may still come.
+    /// Marks earlier transmissions among the first `count` messages as overtaken. Their acks get a grace period to
+    /// arrive.
     fn overtake<P: Peer>(&mut self, cx: &Cx<'_, P>, lane: Lane, order: u64, count: usize) {
         for at in 0..count {
             let is_earlier = |it: &Pending| it.lane == lane && it.order < order && matches!(it.stage, Stage::Sent(_));
@@ -332,7 +339,8 @@ impl Receiver {
         }
     }
 
-    /// Returns the number of a ping that leaves now. A repeated one keeps its number and its place.
+    /// Returns the number for an outgoing ping. A retransmitted ping keeps its number and its position in the
+    /// transmission order.
     pub(super) fn on_ping_sent<P>(&mut self, cx: &mut Cx<'_, P>) -> u32 {
         self.transmissions += 1;
         self.ping.get_or_insert_with(|| OpenPing { number: cx.rng.u32(), order: self.transmissions }).number
@@ -353,7 +361,7 @@ impl Receiver {
         }
     }
 
-    /// Sends all messages again, because there is a new way to the member.
+    /// Retransmits all messages in flight, because a new route to the member is available.
     pub(super) fn repeat_now(&mut self, now: Instant) {
         for at in 0..self.messages.len() {
             if self.messages[at].as_ref().is_some_and(|it| matches!(it.stage, Stage::Sent(_) | Stage::Overtaken(_))) {
@@ -362,7 +370,7 @@ impl Receiver {
         }
     }
 
-    /// Lets lost messages wait for another transmission, and reports a silent member or lane.
+    /// Schedules lost messages for retransmission, and signals an unresponsive member or a stalled lane.
     pub(super) fn handle_timeout<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, queue: &mut SendQueue<P>) {
         let in_flight = self.lines[DATAGRAMS].in_flight;
         let mut is_silent = false;
@@ -370,7 +378,8 @@ impl Receiver {
             let is_due = self.repeat_at(at).is_some_and(|due| due <= cx.now);
             if let Some(message) = self.messages[at].as_ref().filter(|_| is_due) {
                 is_silent |= matches!(message.stage, Stage::Sent(_)) && self.answered_at <= message.sent_at;
-                // A first timeout proves no loss (RFC 9002 §6.2): the ack may wait in the member's uplink.
+                // A first timeout does not imply loss (RFC 9002 §6.2), since the ack may be queued on the member's
+                // uplink.
                 let may_be_late = message.transmissions == 1 && matches!(message.stage, Stage::Sent(_));
                 if message.lane == Lane::Datagram && message.bytes_in_flight() > 0 && !may_be_late {
                     self.limit.on_loss(

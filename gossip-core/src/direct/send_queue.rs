@@ -1,5 +1,5 @@
-//! Messages that wait for the transport. On the stream lane their receivers take turns, so that a backlog for one
-//! member delays no other.
+//! Direct messages that are ready for the transport. The stream lane serves receivers round-robin, so that a backlog
+//! for one member does not delay the others.
 
 use gossip_collections::BTreeMap;
 
@@ -16,9 +16,9 @@ pub(super) type Round = u64;
 pub(super) struct SendQueue<P> {
     datagrams: Intents<P, Intent>,
     frames: BTreeMap<(Round, DirectId), Target<P>>,
-    /// Tests of the lane, which go ahead of all frames. A receiver has at most one.
+    /// Pings on the stream lane, which are sent before any frames. There is at most one per receiver.
     pings: BTreeMap<NodeId, Target<P>>,
-    /// The round of the frame that left last.
+    /// The round of the most recently sent frame.
     round: Round,
     max_per_lane: usize,
 }
@@ -34,7 +34,8 @@ impl<P> SendQueue<P> {
         }
     }
 
-    /// Queues a message, and returns whether there was room. `last_round` is that of the receiver's last frame.
+    /// Queues a message, or returns false if the queue is full. `last_round` is the round of the receiver's previous
+    /// frame.
     pub(super) fn push(
         &mut self,
         stats: &mut Stats,

@@ -1,11 +1,11 @@
-//! Messages whose acknowledgements wait until the application has saved them.
+//! Defers the acks of received direct messages until the application has persisted them.
 
 use gossip_collections::{BTreeSet, VecDeque};
 
 use crate::identity::Identity;
 use crate::time::Instant;
 
-/// Maximum number of unsaved messages. Further ones are refused.
+/// Maximum number of unsaved messages. Additional messages are rejected.
 const MAX_UNSAVED: usize = 4096;
 
 /// The sender of a message, and its sequence number.
@@ -15,11 +15,11 @@ type Name = (Identity, u64);
 pub(super) struct Unsaved {
     /// The port whose messages are saved.
     pub(super) port: Option<u8>,
-    /// The messages in the order of their events.
+    /// The unsaved messages, in order of delivery to the application.
     arrivals: VecDeque<Name>,
-    /// Those whose senders have no result yet.
+    /// The messages whose senders are still waiting for a result.
     open: BTreeSet<Name>,
-    /// The deadlines of the open messages from this node to itself, which no outbox has.
+    /// Deadlines of pending messages from this node to itself, which bypass the outbox.
     own: VecDeque<(Instant, Name)>,
 }
 
@@ -28,7 +28,7 @@ impl Unsaved {
         self.port == Some(port) && self.arrivals.len() >= MAX_UNSAVED
     }
 
-    /// Notes an accepted message. Returns whether its acknowledgement has to wait.
+    /// Records an accepted message, and returns whether its ack must be deferred.
     pub(super) fn hold(&mut self, port: u8, name: Name) -> bool {
         if self.port != Some(port) {
             return false;
@@ -46,7 +46,7 @@ impl Unsaved {
         self.open.contains(&name)
     }
 
-    /// The open messages from this node to itself.
+    /// Returns the pending messages from this node to itself.
     pub(super) fn own(&self) -> impl Iterator<Item = Name> {
         self.own.iter().map(|(_, name)| *name)
     }
@@ -60,7 +60,7 @@ impl Unsaved {
         self.open.remove(&name).then_some(name)
     }
 
-    /// Returns a message from this node to itself whose time is over.
+    /// Removes and returns the next timed-out message from this node to itself.
     pub(super) fn pop_overdue(&mut self, now: Instant) -> Option<Name> {
         self.poll_timeout().filter(|deadline| *deadline <= now)?;
         let (_, name) = self.own.pop_front()?;

@@ -1,4 +1,4 @@
-//! The kinds of events, each of which has its own room in a queue, and the record of a loss.
+//! Classifies events for the event queue's per-kind quotas, and records dropped events.
 
 #[cfg(feature = "broadcast")]
 use alloc::vec::Vec;
@@ -6,23 +6,23 @@ use alloc::vec::Vec;
 use crate::event::{Event, MemberEvent};
 
 pub(super) const KINDS: usize = Kind::Other as usize + 1;
-/// Maximum number of topics that a loss tells apart.
+/// Maximum number of topics counted separately in a [`Loss`].
 #[cfg(feature = "broadcast")]
 const MAX_TOPICS: usize = 64;
 
-/// A group of events that share their room in a queue.
+/// A category of events that share a quota in the queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Kind {
-    /// Changes of members.
+    /// Membership changes.
     Members,
-    /// Changes of keys.
+    /// Key changes.
     Keys,
     /// Broadcast messages.
     Messages,
     /// Direct messages.
     Direct,
-    /// The outcomes of single messages, which a flood makes many of.
+    /// Delivery results for individual messages, which can be numerous during a burst.
     Outcomes,
     /// All other events.
     #[default]
@@ -30,7 +30,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Returns the kind of an event, and the bytes of heap that it holds.
+    /// Returns an event's kind and its heap usage in bytes.
     pub fn of<P>(event: &Event<P>) -> (Self, usize) {
         match event {
             Event::Members(changes) => (Self::Members, changes.len() * change_bytes::<P>()),
@@ -48,7 +48,7 @@ impl Kind {
         }
     }
 
-    /// The kind's part of a queue's bytes, in sixteenths.
+    /// This kind's share of the queue's byte limit, in sixteenths.
     pub(super) fn sixteenths(self) -> usize {
         match self {
             Self::Messages => 5,
@@ -58,23 +58,23 @@ impl Kind {
     }
 }
 
-/// Size of a member's change in a batch, with the batch's spare capacity.
+/// Size of one membership change in a batch, including the batch's spare capacity.
 pub(super) const fn change_bytes<P>() -> usize {
     2 * size_of::<MemberEvent<P>>()
 }
 
-/// The events that one [`Event::Lagged`] stands for. They are of one kind.
+/// The dropped events that one [`Event::Lagged`] reports. They are all of the same kind.
 #[derive(Clone, Debug, Default)]
 pub struct Loss {
     pub(super) kind: Kind,
     pub(super) events: u64,
-    /// Numbers of messages, by the hash of their topic.
+    /// Pairs of a topic hash and the number of dropped messages on that topic.
     #[cfg(feature = "broadcast")]
     pub(super) topics: Vec<(u64, u64)>,
 }
 
 impl Loss {
-    /// Creates the record of a number of events. If they are messages, they may be of any topic.
+    /// Creates a record of dropped events. If they are messages, their topics are treated as unknown.
     pub fn new(kind: Kind, events: u64) -> Self {
         Self {
             kind,
@@ -89,7 +89,7 @@ impl Loss {
         self.kind
     }
 
-    /// Returns how many of the events may be messages of this topic.
+    /// Returns an upper bound on the number of dropped messages on this topic.
     #[cfg(feature = "broadcast")]
     pub fn of_topic(&self, topic: &[u8]) -> u64 {
         if self.kind != Kind::Messages {
@@ -100,7 +100,7 @@ impl Loss {
         self.events.saturating_sub(of_others.sum())
     }
 
-    /// Notes the topic of messages that are counted already.
+    /// Attributes messages that have already been counted to a topic.
     #[cfg(feature = "broadcast")]
     pub(super) fn attribute(&mut self, hash: u64, messages: u64) {
         if let Some((_, count)) = self.topics.iter_mut().find(|(known, _)| *known == hash) {

@@ -1,7 +1,7 @@
-//! The unread events of one reader, in order. The node and the subscriptions of its drivers use the same queue.
+//! A bounded FIFO queue of events for one reader, used by both the node and its drivers' subscriptions.
 //!
-//! Each [`Kind`] of event has its own room, so a flood of one kind costs no event of another. A *prompt* reader has
-//! emptied the queue a moment ago. It could not have read faster, so the queue takes a whole burst for it.
+//! Each [`Kind`] of event has its own quota, so a flood of one kind cannot displace another. A reader that drained the
+//! queue recently is *prompt*. It could not have read any faster, so the queue buffers an entire burst for it.
 
 mod kind;
 
@@ -17,20 +17,20 @@ use crate::time::Instant;
 #[cfg(feature = "broadcast")]
 use crate::unread::{Arrears, Unread};
 
-/// Time in which a prompt reader empties its queue again.
+/// A reader counts as prompt until its queue has been non-empty for this long.
 const BURST_TIME: Duration = Duration::from_secs(2);
-/// Number of senders whose full windows fit into the queue of a prompt or awaited reader.
+/// Burst capacity, as a number of publishers' full flow control windows.
 const MAX_WINDOWS: usize = 16;
 
 /// The limits of a queue.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Number of events of each kind that wait for any reader.
+    /// Number of events of each kind that are buffered even for a slow reader.
     pub events: usize,
-    /// Size up to which a kind may exceed that number, for a reader that is prompt or that senders wait for.
+    /// Size in bytes up to which a kind may exceed `events`, if the reader is prompt or publishers are waiting for it.
     pub burst_bytes: usize,
-    /// Size that all kinds together never exceed, if the node has a memory budget.
+    /// Hard limit on the total size in bytes, if the node has a memory budget.
     pub bytes: Option<usize>,
 }
 
@@ -41,7 +41,7 @@ impl Limits {
         Self { events: config.max_events, burst_bytes, bytes: None }
     }
 
-    /// Returns the size that the events of a kind never exceed.
+    /// Returns the hard limit in bytes for one kind of event.
     pub fn bytes_of(&self, kind: Kind) -> usize {
         self.bytes.map_or(usize::MAX, |bytes| bytes / 16 * kind.sixteenths())
     }
@@ -49,23 +49,24 @@ impl Limits {
 
 #[derive(Debug)]
 struct Entry<P> {
-    /// `None` marks a loss.
+    /// `None` is a marker for dropped events.
     event: Option<Event<P>>,
     kind: Kind,
     /// Number of events that the entry counts as.
     weight: u32,
 }
 
-/// The entries of one kind.
+/// Queue usage for one kind of event.
 #[derive(Debug, Default)]
 struct Account {
     events: usize,
     bytes: usize,
-    /// One for each mark in the queue.
+    /// One entry for each loss marker in the queue.
     losses: VecDeque<Loss>,
-    /// Whether the last entry is a mark, whose loss may still grow.
+    /// Whether the last entry of this kind is a loss marker, to which further drops are added.
     ends_in_loss: bool,
-    /// Whether the last event found no room. The kind then has to shrink by half, which makes gaps long and rare.
+    /// Whether the last event was dropped. Dropping continues until usage falls to half the limit, which produces a few
+    /// long gaps instead of many short ones.
     is_shedding: bool,
 }
 
@@ -76,7 +77,7 @@ pub struct EventQueue<P> {
     entries: VecDeque<Entry<P>>,
     accounts: [Account; KINDS],
     now: Instant,
-    /// When the first entry came since the queue was last empty.
+    /// When the queue last became non-empty.
     filled_at: Instant,
     was_emptied: bool,
     /// Whether to free the memory of `entries` once they are read.
@@ -87,7 +88,7 @@ pub struct EventQueue<P> {
 }
 
 impl<P> EventQueue<P> {
-    /// Size of an entry besides its content, with the queue's spare capacity and the content's reference counts.
+    /// Memory overhead of an entry, including the queue's spare capacity and the content's reference counts.
     const ENTRY_BYTES: usize = 2 * size_of::<Entry<P>>() + 16;
 
     /// Creates an empty queue.
@@ -106,7 +107,7 @@ impl<P> EventQueue<P> {
         }
     }
 
-    /// Sets the time at which the next events come.
+    /// Sets the current time for subsequent events.
     pub fn advance(&mut self, now: Instant) {
         self.now = now;
     }
@@ -135,7 +136,7 @@ impl<P> EventQueue<P> {
         self.drop_outdated(Kind::Members);
     }
 
-    /// Passes on a loss of the queue that feeds this one.
+    /// Propagates a loss from an upstream queue.
     pub fn push_loss(&mut self, loss: &Loss) {
         self.lose(loss.kind, loss.events);
         #[cfg(feature = "broadcast")]
@@ -144,12 +145,13 @@ impl<P> EventQueue<P> {
         }
     }
 
-    /// Adds a member's change to the batch at the end. It replaces an earlier change of the same member there.
+    /// Adds a membership change to the batch at the tail of the queue, replacing any earlier change for the same member
+    /// in that batch.
     pub(crate) fn push_member(&mut self, event: MemberEvent<P>, place: &mut BatchPlace) {
         let has_room = self.has_room(Kind::Members, change_bytes::<P>());
         if let Some(Entry { event: Some(Event::Members(batch)), weight, .. }) = self.entries.back_mut() {
             if let Some(earlier) = batch.get_mut(place.0 as usize).filter(|earlier| earlier.id == event.id) {
-                // That a member came or went is still reported when more is learned about it.
+                // A metadata update must not hide that the member joined or departed.
                 let stays = event.change == MemberChange::Updated && earlier.change != MemberChange::Suspect;
                 let change = if stays { earlier.change } else { event.change };
                 *earlier = MemberEvent { change, ..event };
@@ -169,7 +171,7 @@ impl<P> EventQueue<P> {
         self.push(Event::Members(alloc::vec![event]));
     }
 
-    /// Takes the oldest event.
+    /// Removes and returns the oldest event.
     pub fn pop(&mut self) -> Option<Event<P>> {
         self.was_emptied |= self.entries.len() <= 1;
         let Entry { event, kind, .. } = self.remove(0)?;
@@ -191,12 +193,12 @@ impl<P> EventQueue<P> {
         Some(Event::Lagged(self.last_loss.events))
     }
 
-    /// The loss behind the last [`Event::Lagged`] that was taken.
+    /// Returns the details of the most recently popped [`Event::Lagged`].
     pub fn last_loss(&self) -> &Loss {
         &self.last_loss
     }
 
-    /// Returns how far the reader is behind with messages.
+    /// Returns the reader's backlog of broadcast messages, for flow control.
     #[cfg(feature = "broadcast")]
     pub fn take_arrears(&mut self, now: Instant) -> Arrears {
         let is_half_full = self.accounts[Kind::Messages as usize].bytes > self.limits.bytes_of(Kind::Messages) / 2;
@@ -242,7 +244,7 @@ impl<P> EventQueue<P> {
         Some(entry)
     }
 
-    /// Counts lost events at a mark that follows all queued events of their kind.
+    /// Records dropped events in a loss marker after all queued events of their kind.
     fn lose(&mut self, kind: Kind, events: u64) -> &mut Loss {
         if !self.accounts[kind as usize].ends_in_loss {
             self.append(kind, None, 0);
@@ -254,8 +256,8 @@ impl<P> EventQueue<P> {
         &mut losses[last]
     }
 
-    /// After a loss of changes the reader has to read the whole state, so the changes before that loss are of no use.
-    /// They give up their places, which keeps a queue that nobody reads at `limits.events` and the mark.
+    /// Evicts change events that precede a loss, since the reader must reload the full state anyway. This keeps a queue
+    /// that is never read at `limits.events` entries plus the loss marker.
     fn drop_outdated(&mut self, kind: Kind) {
         while !self.was_emptied && self.accounts[kind as usize].is_shedding {
             let all: usize = self.accounts.iter().map(|account| account.events).sum();

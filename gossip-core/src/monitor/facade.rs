@@ -1,4 +1,4 @@
-//! Convergence as the application sees it.
+//! The public API for monitoring replication lag.
 
 use core::time::Duration;
 
@@ -9,24 +9,24 @@ use crate::membership::{Members, Status};
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Number of keys whose length is measured.
+/// Number of keys sampled to estimate the average size of a write.
 const SAMPLE: usize = 64;
 
-/// The writes of the key-value store that a member lacks.
+/// A member's replication lag in the key-value store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lag {
-    /// Number of writes that the member lacks. For a member that is silent it is the highest possible number.
+    /// Number of writes that the member is missing. For an unresponsive member, this is an upper bound.
     pub writes: u64,
-    /// Approximate length of these writes in bytes, by the average of the keys in this node's map.
+    /// Approximate size of those writes in bytes, based on the average entry size in the local replica.
     pub bytes: u64,
-    /// For how long it has lacked the first of them.
+    /// How long the oldest of those writes has been missing.
     pub time: Duration,
 }
 
 /// Convergence of the key-value store, from [`crate::Node::monitor`]. Cheap to create.
 ///
-/// Lags below one `membership.probe_interval` are not shown, since new writes are always on their way. Members of
-/// releases before this one do not report their lag.
+/// Lag below one `membership.probe_interval` is not reported, because new writes are always in flight. Members running
+/// releases that predate this feature do not report their lag.
 #[derive(Clone, Copy, Debug)]
 pub struct Monitor<'a, P> {
     state: &'a MonitorState,
@@ -49,8 +49,8 @@ impl<'a, P: Peer> Monitor<'a, P> {
         Self { state, members, kv, me, interval, now }
     }
 
-    /// Iterates over the members that lack writes, this node included. A member that failed counts until it is forgotten
-    /// or marked as left.
+    /// Iterates over the lagging members, including this node. A failed member is included until it is removed from the
+    /// member table or marked as left.
     pub fn lags(&self) -> impl Iterator<Item = (NodeId, Lag)> + use<'a, P> {
         let (kv, mut length) = (self.kv, None);
         let members = self.members.clone();
@@ -61,7 +61,7 @@ impl<'a, P: Peer> Monitor<'a, P> {
         })
     }
 
-    /// Returns what a member lacks. None: nothing, as far as this node knows.
+    /// Returns a member's lag, or `None` if it is up to date as far as this node knows.
     pub fn lag(&self, member: NodeId) -> Option<Lag> {
         self.lags().find(|(id, _)| *id == member).map(|(_, lag)| lag)
     }
@@ -71,26 +71,28 @@ impl<'a, P: Peer> Monitor<'a, P> {
         self.lags().next().is_none()
     }
 
-    /// Number of members that have all writes, and number of all members. Members that left do not count.
+    /// Returns the number of up-to-date members and the total number of members, excluding those that have left.
     pub fn holding(&self) -> (usize, usize) {
         let known = self.members.iter().filter(|member| member.status != Status::Left).count();
         (known.saturating_sub(self.lags().count()), known)
     }
 
-    /// Returns for how long the oldest write has been missing somewhere. None: no member lacks a write.
+    /// Returns the longest lag of any member, or `None` if all are up to date.
     pub fn oldest(&self) -> Option<Duration> {
         self.lags().map(|(_, lag)| lag.time).max()
     }
 
-    /// Returns the maximum age of the state that this node reads, by the last member that had nothing newer. In a healthy
-    /// cluster it stays near the probe interval. It grows while this node lacks writes or hears nobody. Members
-    /// that are down here may have newer writes, on the other side of a partition.
+    /// Returns how stale local reads may be: the time since this node was last known to be up to date with another
+    /// member.
+    ///
+    /// In a healthy cluster, this stays close to the probe interval. It grows while this node is lagging or isolated.
+    /// It does not account for newer writes on the other side of a partition.
     pub fn staleness(&self) -> Duration {
         if self.members.len() == 1 { Duration::ZERO } else { self.now.since(self.state.level) }
     }
 }
 
-/// The average length of key and value, of some keys of the key-value store.
+/// Estimates the average combined size of a key and its value from a sample of the store.
 fn average_length(kv: Kv<'_>) -> u64 {
     let (count, bytes) = kv.keys(None, b"").take(SAMPLE).fold((0, 0), |(count, bytes), held| {
         let value = held.entry().map_or(0, |entry| entry.value.len());

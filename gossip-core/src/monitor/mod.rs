@@ -1,9 +1,11 @@
-//! Convergence of the key-value store: which members lack writes, and for how long.
+//! Monitors replication lag in the key-value store: which members are missing writes, and for how long.
 //!
-//! While writes are made, probes carry the number of writes that their sender has seen. A member that has seen fewer
-//! than another one a probe interval ago lacks some. It reports that about itself, and members pass the report on. A
-//! member that is silent cannot report, so it counts as lacking all writes since shortly before, and the members that
-//! notice its silence report it. In a cluster without writes and without reports, nothing is sent.
+//! While there is write activity, probes carry the number of writes that their sender has seen. A member is lagging if
+//! it has seen fewer writes than another member had one probe interval earlier. It reports its own lag, and the other
+//! members gossip the report.
+//!
+//! An unresponsive member cannot report, so the members that detect its failure report on its behalf. They assume that
+//! it is missing all writes since shortly before it went silent. Without writes or reports, monitoring sends nothing.
 
 mod facade;
 mod reports;
@@ -29,10 +31,10 @@ use crate::wire::{Writer, tag};
 const AWAKE: u32 = 3;
 /// Number of checks that may pass between a member's failure and the first sign of it.
 const BLIND: usize = 3;
-/// Maximum number of times at which others were ahead that are remembered.
+/// Maximum number of entries in [`MonitorState::ahead`].
 const MAX_AHEAD: usize = 16;
 
-/// This node's knowledge of the progress of the key-value store.
+/// This node's view of replication progress across the cluster.
 #[derive(Debug)]
 pub(crate) struct MonitorState {
     /// Fingerprint of the key-value store, and the number of writes that this node had seen then.
@@ -47,28 +49,28 @@ pub(crate) struct MonitorState {
     checked: Instant,
     /// Until when probes carry this node's progress.
     awake_until: Instant,
-    /// Numbers of writes that other members had seen and this node has not, ascending, with the times when it heard so.
+    /// Write counts reported by other members that exceed this node's, in ascending order, each with its arrival time.
     ahead: VecDeque<(Instant, u64)>,
-    /// When this node last had all writes that another member had.
+    /// When this node was last known to be up to date with another member.
     level: Instant,
-    /// The silent members, as of this revision of the member table.
+    /// The members that are suspected or down, as of the member table's `revision`.
     silent: BTreeMap<NodeId, Silent>,
     revision: u64,
     reports: Reports,
-    /// Whether a report came after the last check.
+    /// Whether a report has arrived since the last check.
     has_news: bool,
     budget: Budget,
     has_diverged: bool,
 }
 
-/// A member that does not answer.
+/// A member that is suspected or down.
 #[derive(Debug)]
 struct Silent {
     /// The earliest time at which the member is reported.
     not_before: Instant,
-    /// Number of writes that it has seen for certain.
+    /// Number of writes that the member is known to have seen.
     seen: u64,
-    /// When this node found the first write that the member may lack.
+    /// When this node first noticed a write that the member may be missing.
     lacks: Option<Instant>,
     /// The member is reported once, when this node has seen more writes than this. Doubts about earlier writes stay local:
     /// this node may be the isolated one, and would spread false reports when the partition heals.
@@ -100,7 +102,8 @@ impl MonitorState {
         let fingerprint = kv.fingerprint();
         if self.seen.0 != fingerprint {
             if kv.writes_seen() < self.seen.1 {
-                // A record of retired writers has expired, at the other members as well.
+                // The count dropped because a record of retired writers expired, which happens on the other members
+                // too.
                 self.ahead.clear();
             }
             self.seen = (fingerprint, kv.writes_seen());
@@ -115,7 +118,7 @@ impl MonitorState {
         self.awake_until = cx.now + cx.config.membership.probe_interval * AWAKE;
     }
 
-    /// Handles the fingerprint of a member's map.
+    /// Handles the fingerprint of another member's store.
     pub(crate) fn hear_summary<P: Peer>(&mut self, cx: &Cx<'_, P>, kv: &KvState<P>, fingerprint: u64) {
         if fingerprint == kv.fingerprint() {
             self.level = cx.now;
@@ -125,7 +128,7 @@ impl MonitorState {
         }
     }
 
-    /// Handles a member's progress and the reports that it passes on.
+    /// Handles a member's write count and the lag reports that it forwards.
     pub(crate) fn handle<P: Peer>(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>, from: &Source<'_, P>, body: &[u8]) {
         if !cx.config.kv.enabled {
             return;
@@ -144,14 +147,14 @@ impl MonitorState {
             self.ahead.push_back((cx.now, progress.seen));
         }
         for report in progress.reports.iter() {
-            // This node also hears what others say of it, and corrects it.
+            // Accept reports about this node too, so that it can correct them.
             if let Some(row) = cx.table.find_short(report.member, from.addr) {
                 self.has_news |= self.reports.hear(cx.now, cx.table.row(row).member.id, &report);
             }
         }
     }
 
-    /// Adds this node's progress and a few reports to a probe or an answer to one.
+    /// Adds this node's write count and a few lag reports to a ping or an ack.
     pub(crate) fn piggyback_on_probe<P: Peer>(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>, packet: &mut Writer<'_>) {
         self.count(cx, kv);
         if !cx.config.kv.enabled || cx.now >= self.awake_until && !self.reports.has_news() {
@@ -175,8 +178,8 @@ impl MonitorState {
         }
     }
 
-    /// Checks who lacks writes: once in each probe interval, after reports, and when this node begins to lack some. It
-    /// runs when the node is awake anyway.
+    /// Checks for lagging members once per probe interval, after new reports, and when this node starts to lag. It
+    /// needs no timer of its own.
     pub(crate) fn check_if_due<P: Peer>(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>, membership: &Membership<P>) {
         let interval = cx.config.membership.probe_interval;
         let is_behind = !self.has_diverged && self.own_lag(cx.now, interval).is_some();
@@ -205,7 +208,7 @@ impl MonitorState {
         self.tell(cx, interval);
     }
 
-    /// Tells the application when the first member lacks writes, and when none does any longer.
+    /// Emits `Diverged` when the first member starts to lag, and `Converged` when all have caught up.
     fn tell<P: Peer>(&mut self, cx: &mut Cx<'_, P>, interval: Duration) {
         let lagging = self.lags(cx.now, cx.me.id, interval).count();
         if self.has_diverged != (lagging > 0) {
@@ -215,7 +218,7 @@ impl MonitorState {
         }
     }
 
-    /// Reports the silent members that lack writes.
+    /// Reports the unresponsive members that are missing writes.
     fn check_silent<P: Peer>(&mut self, cx: &Cx<'_, P>) {
         if self.revision != cx.table.revision() {
             self.find_silent(cx);
@@ -234,7 +237,7 @@ impl MonitorState {
         }
     }
 
-    /// Notes which members are silent, and reports those that have returned.
+    /// Updates the set of unresponsive members, and clears the lag reports of those that have returned.
     fn find_silent<P: Peer>(&mut self, cx: &Cx<'_, P>) {
         let is_silent = |status| matches!(status, Status::Suspect | Status::Down);
         let reports = &mut self.reports;
@@ -246,7 +249,8 @@ impl MonitorState {
             }
             stays
         });
-        // This node may have been the one that was cut off. The writes that it gets now are then no news to the others.
+        // This node may have been the isolated one, in which case the others already have the writes that it now
+        // receives.
         if self.silent.len() < count_before && 2 * count_before >= cx.table.live().len() {
             let not_before = cx.now + cx.config.membership.suspicion.patience;
             self.silent.values_mut().for_each(|silent| silent.not_before = not_before);
@@ -275,7 +279,7 @@ impl MonitorState {
         (lag.time >= interval).then_some(lag)
     }
 
-    /// Members that lack writes, this node included.
+    /// Returns the lagging members, including this node.
     fn lags(&self, now: Instant, me: NodeId, interval: Duration) -> impl Iterator<Item = (NodeId, Lag)> + '_ {
         let own = self.own_lag(now, interval).map(|lag| (me, lag));
         let silent = self.silent.iter().filter_map(move |(id, silent)| {

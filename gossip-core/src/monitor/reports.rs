@@ -1,4 +1,4 @@
-//! Reports of members that lack writes, and the budget for passing them on.
+//! Stores and gossips reports of replication lag, within a bandwidth budget.
 
 use core::time::Duration;
 
@@ -11,22 +11,22 @@ use crate::protocol::Cx;
 use crate::time::{Instant, Throttle, millis};
 use crate::wire::progress::Lagging;
 
-/// Number of times that each member passes a report on.
+/// Number of times that each member forwards a report.
 const TRANSMISSIONS: u8 = 4;
-/// Number of probe intervals after which a member that still lacks writes reports it again.
+/// A member that is still lagging repeats its report after this many probe intervals.
 const REPEAT: u32 = 10;
-/// Number of such repetitions after which a report without a successor is forgotten.
+/// A report expires after this many missed repetitions.
 const LIFETIME_REPEATS: u32 = 3;
 /// Approximate length of a report in bytes.
 const LENGTH: usize = 14;
 /// Maximum number of reports in a packet.
 const MAX_NEWS: usize = 8;
 
-/// The last report of each member that lacked writes lately.
+/// The latest report for each member that has lagged recently.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     of: BTreeMap<NodeId, Report>,
-    /// Number of reports that are still to be passed on.
+    /// Number of reports that still need to be forwarded.
     news: usize,
 }
 
@@ -35,12 +35,12 @@ struct Report {
     at: u64,
     lag: Lag,
     heard: Instant,
-    /// How often it is still passed on.
+    /// Remaining number of transmissions.
     passes: u8,
 }
 
 impl Reports {
-    /// Takes a report, unless a later one of the member is known. Returns whether it was taken.
+    /// Stores a report if it is the newest for its member, and returns whether it was.
     pub(super) fn hear(&mut self, now: Instant, member: NodeId, report: &Lagging) -> bool {
         let is_new = self.of.get(&member).is_none_or(|known| known.at < report.at);
         if is_new {
@@ -55,7 +55,7 @@ impl Reports {
         self.news += usize::from(former.is_none_or(|former| former.passes == 0));
     }
 
-    /// Reports this node's own lag if it has begun, has ended or still lasts. Forgets old reports.
+    /// Reports the start, continuation or end of this node's own lag, and removes expired reports.
     pub(super) fn report<P: Peer>(&mut self, cx: &Cx<'_, P>, lag: Option<Lag>) {
         let repeat = cx.config.membership.probe_interval * REPEAT;
         self.of.retain(|_, report| report.heard + repeat * LIFETIME_REPEATS > cx.now);
@@ -64,7 +64,7 @@ impl Reports {
         self.update(cx, cx.me.id, lag, is_old);
     }
 
-    /// Reports a member's lag, or its end. If the last report says the same, another one is made only if it `is_old`.
+    /// Reports that a member has started or stopped lagging. Ongoing lag is reported again only if `is_old` is set.
     pub(super) fn update<P: Peer>(&mut self, cx: &Cx<'_, P>, member: NodeId, lag: Option<Lag>, is_old: bool) {
         let last = self.of.get(&member);
         let told = last.is_some_and(|last| last.lag.writes > 0);
@@ -79,7 +79,7 @@ impl Reports {
         self.news > 0
     }
 
-    /// Returns reports to pass on that fit into `budget` bytes, with their members.
+    /// Returns the reports to forward that fit into `budget` bytes, each with its member.
     pub(super) fn news<P: Peer>(&self, cx: &Cx<'_, P>, budget: usize) -> SmallVec<[(NodeId, Lagging); 2]> {
         let count = if self.news == 0 { 0 } else { (budget / LENGTH).min(MAX_NEWS) };
         let news = self.of.iter().filter(|(_, report)| report.passes > 0).filter_map(|(id, report)| {
@@ -102,12 +102,12 @@ impl Reports {
         self.of.get(&member).map_or(0, |report| report.lag.writes)
     }
 
-    /// When a member began to lack writes, by its last report.
+    /// Returns when a member's latest report arrived, if it shows lag.
     pub(super) fn lacks_since(&self, member: NodeId) -> Option<Instant> {
         self.of.get(&member).filter(|report| report.lag.writes > 0).map(|report| report.heard)
     }
 
-    /// The members that lack writes by their last report.
+    /// Returns the members whose latest reports show lag.
     pub(super) fn lags(&self, now: Instant) -> impl Iterator<Item = (NodeId, Lag)> + '_ {
         let lagging = self.of.iter().filter(|(_, report)| report.lag.writes > 0);
         lagging.map(move |(id, report)| (*id, Lag { time: report.time(now), ..report.lag }))
@@ -120,14 +120,14 @@ impl Report {
     }
 }
 
-/// Bytes that may be sent for the monitor.
+/// A token bucket that limits monitoring traffic.
 #[derive(Debug, Default)]
 pub(super) struct Budget(Throttle);
 
 impl Budget {
-    /// Time in which one byte is earned.
+    /// Refill time per byte.
     const BYTE: Duration = Duration::from_millis(125);
-    /// Maximum number of bytes that are saved up. The lower half is kept for reports.
+    /// Bucket capacity in bytes. Half of it is reserved for lag reports.
     pub(super) const MAX: usize = 240;
 
     /// Returns the number of bytes that may be sent now.

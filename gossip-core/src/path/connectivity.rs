@@ -1,6 +1,6 @@
 //! How this node is connected to its cluster. The relay layer observes it, and all protocols read it.
 
-/// The means by which this node reaches others.
+/// How this node reaches other members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Connectivity {
     /// No relay was ever needed.
@@ -8,11 +8,11 @@ pub(crate) enum Connectivity {
     Direct,
     /// This node has used a relay, or knows a member that needs one.
     Relayed,
-    /// Its datagrams get no answers, so it has only the stream lane.
+    /// Datagrams get no responses, so only the stream lane is usable.
     StreamOnly,
 }
 
-/// An observation of the relay layer.
+/// An event observed by the relay layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Observation {
     RelayNeeded,
@@ -21,7 +21,8 @@ pub(crate) enum Observation {
 }
 
 impl Connectivity {
-    /// Makes a transition. None leads back to `Direct`: a network that needed relays once may need them again.
+    /// Applies an observation. The state never returns to `Direct`, because a network that needed relays once may need
+    /// them again.
     pub(crate) fn observe(&mut self, observation: Observation) {
         *self = match (*self, observation) {
             (_, Observation::DatagramsFail) => Self::StreamOnly,

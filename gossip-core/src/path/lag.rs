@@ -1,45 +1,50 @@
-//! Detects the end of this node's own lag. A node that reads its packets late measures that delay on every path. Most
-//! members are measured only once in minutes, so their estimates would outlast the lag, and delay verdicts about them.
+//! Detects when this node recovers from *lag*, a period in which it reads all packets late.
+//!
+//! Lag inflates the RTT measured on every path. Most members are measured only every few minutes, so the inflated
+//! estimates would outlast the lag and delay failure detection.
 
 use core::time::Duration;
 
 use crate::time::Instant;
 
-/// Shortest round trip that may be a lag. The timeouts that follow from shorter ones do no harm.
+/// Minimum RTT that can indicate lag. Shorter RTTs do not inflate timeouts enough to matter.
 pub(crate) const LATE: Duration = Duration::from_secs(1);
-/// Number of late answers in a row that make a lag. They cover a turn of the observers, so slow members are no lag.
+/// Number of consecutive slow responses that indicates lag. It spans a full rotation of the observers, so that
+/// individual slow members are not mistaken for local lag.
 const LATE_ANSWERS: u8 = 6;
-/// Number of answers in a row that end a lag, and how many times faster each must be than all answers during it.
+/// Number of consecutive fast responses that ends the lag. Each must be `SPEEDUP` times faster than all responses
+/// during it.
 const EARLY_ANSWERS: u8 = 3;
 pub(crate) const SPEEDUP: u32 = 4;
 
-/// The meaning of an answer for the estimates of paths.
+/// How an RTT sample should affect the path estimates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
     Current,
-    /// The answer was delayed by a lag that seems to be over.
+    /// The sample was inflated by lag that appears to have ended.
     Outdated,
-    /// The lag is over. Holds the longest round trip since.
+    /// The lag has ended. Contains the highest RTT measured since then.
     Recovered(Duration),
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Lag {
-    /// Number of late answers since the last full run of them, and their shortest round trip.
+    /// Number of slow responses in the current streak, whose minimum RTT is `shortest`.
     late: u8,
     shortest: Duration,
-    /// The longest delay that all answers of a run had in common. Zero without a lag.
+    /// The highest minimum RTT of any complete streak, or zero if there is no lag.
     delay: Duration,
-    /// Number of early answers in a row, their longest round trip, and when the last one's ping was sent.
+    /// Number of consecutive fast responses. `longest` is their maximum RTT, and `early_sent` is when the last one's
+    /// ping was sent.
     early: u8,
     longest: Duration,
     early_sent: Instant,
-    /// When the last answer came that was not early.
+    /// When the last response that did not count as fast arrived.
     heard: Instant,
 }
 
 impl Lag {
-    /// The delay of all recent answers. Zero without a lag, and as soon as it seems to be over.
+    /// Returns the delay common to all recent responses, or zero if there is no lag or it appears to have ended.
     pub(crate) fn delay(&self) -> Duration {
         let is_still_late = self.early == 0 && self.shortest >= LATE;
         if is_still_late { self.delay.min(self.shortest) } else { Duration::ZERO }
@@ -47,7 +52,8 @@ impl Lag {
 
     pub(crate) fn answered(&mut self, now: Instant, rtt: Duration) -> Answer {
         let sent = now.saturating_sub(rtt);
-        // A node that catches up reads a burst of ever younger answers. Only later pings measure the paths.
+        // While draining its backlog, a node sees steadily shrinking RTTs. Only pings sent afterwards measure the
+        // network.
         if rtt * SPEEDUP < self.delay && sent >= self.heard {
             (self.early, self.longest, self.early_sent) = (self.early + 1, self.longest.max(rtt), sent);
             if self.early < EARLY_ANSWERS {
@@ -76,7 +82,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns the meanings of answers that come one a second, after round trips in milliseconds.
+    /// Classifies responses that arrive once per second with the given RTTs in milliseconds.
     fn judge(round_trips: &[u64]) -> Vec<Answer> {
         let mut lag = Lag::default();
         let at = |second: u64| Instant::from_micros(second * 1_000_000);

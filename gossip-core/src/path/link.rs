@@ -1,6 +1,7 @@
-//! Answers one question for all layers: by when must these bytes to or from a member have arrived?
+//! Estimates transfer times and timeouts to and from a member, for use by all layers.
 //!
-//! A wait ends on silence, not on slowness. So a caller counts the bytes ahead too, and waits anew after each progress.
+//! The timeouts should detect a stalled transfer, not a slow one. Callers must therefore include any bytes queued
+//! ahead, and restart the timer on progress.
 
 use core::num::NonZeroU32;
 use core::time::Duration;
@@ -8,34 +9,34 @@ use core::time::Duration;
 use super::RoundTrip;
 use super::round_trip::TIMER_GRANULARITY;
 
-/// Bytes per second of a link that was not measured: 200 kbit/s.
+/// Assumed rate of an unmeasured link, in bytes per second (200 kbit/s).
 const ASSUMED_RATE: u32 = 25_000;
-/// An outage lowers an estimate to this at most: 64 kbit/s.
+/// Lower bound on the estimated rate, even after an outage (64 kbit/s).
 const LOWEST_RATE: u32 = 8000;
-/// The time of fewer bytes shows the round trip, and not the rate.
+/// Smaller transfers are dominated by the RTT, and say little about throughput.
 const MIN_SAMPLE_BYTES: usize = 4000;
-/// Time in which TCP repairs two losses of a segment. Linux repeats it after 200 and 600 ms.
+/// Time for TCP to recover a segment that is lost twice. Linux retransmits after 200 and 600 ms.
 const REPAIR_TIME: Duration = Duration::from_millis(600);
-/// The queue that a sender may build, so that the measured rate can grow.
+/// The queueing delay that a sender may cause in order to probe for more bandwidth.
 const QUEUE_TIME: Duration = Duration::from_millis(250);
-/// That queue has to fit the 1 MiB that a transport keeps for a peer.
+/// Limits that queue to fit within the 1 MiB that a transport buffers per peer.
 const MAX_QUEUE_BYTES: u64 = 768 << 10;
 /// Bytes that may always be in flight to a member.
 const MIN_IN_FLIGHT: usize = 16 << 10;
-/// Frames to a member may get as little as one part in this many of the measured rate, because others share the link.
+/// Frames to a member may get as little as `1 / SHARES` of the measured rate, because other traffic shares the link.
 const SHARES: u32 = 4;
 
-/// The rate at which bytes have crossed a path in one direction.
+/// The measured throughput of a path in one direction.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Rate {
     measured: Option<NonZeroU32>,
-    /// The shortest time of a sample. The idle round trip is not longer.
+    /// The shortest sample duration, which is an upper bound on the idle RTT.
     shortest_millis: Option<NonZeroU32>,
 }
 
 impl Rate {
-    /// Notes that these bytes have arrived within this time. The sender may have had too few to fill the link. So a low
-    /// sample counts half, and only if it took long.
+    /// Records that `bytes` were delivered in `took`. The sender may have been application-limited, so a low sample
+    /// gets only half weight, and is ignored if the transfer was brief.
     #[cfg_attr(not(any(feature = "direct", feature = "kv")), allow(dead_code, reason = "broadcast measures no rate"))]
     pub(crate) fn sample(&mut self, bytes: usize, took: Duration) {
         if bytes < MIN_SAMPLE_BYTES {
@@ -80,36 +81,36 @@ impl Link {
         self.round_trip.smoothed().unwrap_or_default()
     }
 
-    /// The time after which the response to a short datagram is late.
+    /// The response timeout for a small datagram.
     pub fn response_timeout(&self) -> Duration {
         self.round_trip.timeout()
     }
 
-    /// The time that these bytes add to a round trip on their way to the member.
+    /// The time needed to transmit `bytes` to the member, in addition to the RTT.
     pub fn send_time(&self, bytes: usize) -> Duration {
         self.rates.outbound.time_for(bytes)
     }
 
-    /// The silence after which frames of this length to the member count as stuck.
+    /// How long sending `bytes` to the member on the stream lane may show no progress before it counts as stalled.
     pub fn send_timeout(&self, bytes: usize) -> Duration {
         self.stream_timeout(self.send_time(bytes).saturating_sub(self.round_trip()) * SHARES)
     }
 
-    /// The silence after which frames of this length from the member count as stuck.
+    /// How long receiving `bytes` from the member on the stream lane may show no progress before it counts as stalled.
     pub fn receive_timeout(&self, bytes: usize) -> Duration {
         self.stream_timeout(self.rates.inbound.time_for(bytes) * 2)
     }
 
-    /// A connection may need a handshake, and lose segments.
+    /// Adds time for a connection handshake and for TCP retransmissions.
     fn stream_timeout(&self, transfer: Duration) -> Duration {
         self.response_timeout() * 2 + transfer + REPAIR_TIME
     }
 
-    /// The number of bytes in flight to the member that keep the link busy. Further ones would only wait.
+    /// The number of bytes in flight that saturates the link. Sending more would only add queueing delay.
     pub fn max_in_flight(&self) -> usize {
         let rate = u64::from(self.rates.outbound.bytes_per_second());
         let bytes_in = |time: Duration| rate * time.as_millis() as u64 / 1000;
-        // The queue of these bytes lengthens the round trip, which must not allow ever more of them.
+        // Cap the RTT to avoid a feedback loop, in which queueing raises the RTT and thereby this limit.
         let shortest = Duration::from_millis(self.rates.outbound.shortest_millis.map_or(0, NonZeroU32::get).into());
         let bytes = bytes_in(self.round_trip().min(shortest + QUEUE_TIME)) + bytes_in(QUEUE_TIME).min(MAX_QUEUE_BYTES);
         usize::try_from(bytes).unwrap_or(usize::MAX).max(MIN_IN_FLIGHT)

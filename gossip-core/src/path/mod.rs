@@ -1,21 +1,22 @@
-//! This node's paths to other members. These rules are below all protocols, and depend on none.
-//! The protocols report what they observe, and ask before they send. The layers above the node ask
-//! `Node::link` and `Node::stream_health`.
+//! Measurements and state of the network paths to other members.
 //!
-//! | module | knows | kept |
+//! All protocols share this module, and it depends on none of them. They report their observations and consult it
+//! before sending. Layers above the node use `Node::link` and `Node::stream_health`.
+//!
+//! | Module | Tracks | Stored |
 //! |---|---|---|
-//! | `round_trip` | the smoothed round trip to a member | for each member, in the member table |
-//! | `stream` | whether frames reach a member | there too, once a protocol has reported on it |
-//! | `link` | the rates to and from a member, and so the time for any transfer | there too |
-//! | `size` | whether datagrams to a peer must be short | in [`Paths`], for the few such peers |
+//! | `round_trip` | the smoothed round-trip time (RTT) to a member | in the member table |
+//! | `stream` | whether frames reach a member | in the member table, after the first observation |
+//! | `link` | throughput to and from a member, and hence transfer times | in the member table |
+//! | `size` | whether the path to a peer has a small MTU | in [`Paths`], for affected peers only |
 //! | `route` | the address or relay that reaches a member | by the relay layer, for the members that need one |
-//! | `typical` | the round trip to members that were not measured | in [`Paths`] |
-//! | `lag` | the end of a time in which this node read all packets late | in [`Paths`] |
+//! | `typical` | the default RTT for unmeasured members | in [`Paths`] |
+//! | `lag` | recovery from a period in which this node read all packets late | in [`Paths`] |
 //! | `turns` | whether the driver has stalled, or is always slow | in [`Paths`] |
-//! | `connectivity` | whether this node needs relays, or lacks datagrams | in [`Paths`] |
+//! | `connectivity` | whether this node needs relays or cannot use datagrams | in [`Paths`] |
 //! | `congestion` | the queues between this node and its peers | by the sender that each estimator limits |
 //!
-//! A path without trouble thus costs six bytes, which matters at ten thousand members.
+//! A healthy path therefore costs only six bytes, which matters with ten thousand members.
 
 pub(crate) mod congestion;
 pub(crate) mod connectivity;
@@ -38,7 +39,7 @@ pub use stream::StreamHealth;
 
 use crate::peer::Peer;
 
-/// The state that the paths of a node have in common.
+/// State shared by all of a node's paths.
 #[derive(Debug)]
 pub(crate) struct Paths<P> {
     pub(crate) typical: typical::Typical,
@@ -58,11 +59,12 @@ impl<P: Peer> Paths<P> {
     }
 }
 
-/// The delays that this node adds to every path: in running its timers, in reading, and in sending.
+/// Local delays that affect every path: late timers, late reads and late sends.
 #[derive(Debug, Default)]
 pub(crate) struct OwnDelay {
     pub(crate) turns: turns::Turns,
     pub(crate) lag: lag::Lag,
-    /// Whether the driver has left urgent packets behind when it last took one. The transport is then the bottleneck.
+    /// Whether urgent packets were still queued after the driver's last poll, which means that the transport is the
+    /// bottleneck.
     pub(crate) is_backlogged: bool,
 }

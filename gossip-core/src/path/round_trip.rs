@@ -9,9 +9,9 @@ use core::time::Duration;
 const MICROS_PER_UNIT: u128 = 2;
 /// The longest time that 24 bits can store, in units: about 33 s.
 const MAX_UNITS: u32 = (1 << 24) - 1;
-/// Each sample moves the smoothed RTT by one part in this many (the RFC's alpha).
+/// The reciprocal of the RFC's alpha, which is the weight of a new sample in the smoothed RTT.
 const SMOOTHED_GAIN_DIVISOR: u32 = 8;
-/// Each sample moves the variation by one part in this many (the RFC's beta).
+/// The reciprocal of the RFC's beta, which is the weight of a new sample in the variation.
 const VARIATION_GAIN_DIVISOR: u32 = 4;
 /// The RFC's clock granularity G. Timers and schedulers may be late by this much, however short the path is.
 pub(crate) const TIMER_GRANULARITY: Duration = Duration::from_millis(10);
@@ -97,8 +97,8 @@ impl RoundTrip {
         self.smoothed = self.smoothed.move_towards(rtt, SMOOTHED_GAIN_DIVISOR);
     }
 
-    /// Adds the RTT of a packet that was retransmitted needlessly, because its ack was only late. The variation grows
-    /// until the timeout covers this RTT. For that, the RTT counts as at most twice the old timeout.
+    /// Adds the RTT of a spuriously retransmitted packet, whose ack was merely late. The variation grows so that the
+    /// timeout covers this RTT, up to twice the previous timeout.
     #[cfg_attr(not(feature = "broadcast"), allow(dead_code, reason = "broadcast alone sees answers to both copies"))]
     pub(crate) fn sample_late(&mut self, rtt: Duration) {
         let late_rtt = PackedDuration::from_duration(rtt.min(self.timeout() * 2)).units();

@@ -1,5 +1,5 @@
-//! The route to a member: its own address, another address that it has proved, or a relay. The relay layer finds routes,
-//! and keeps one only for members that are not simply reached at their address.
+//! The route to a member: its advertised address, another validated address, or a relay. The relay layer discovers
+//! routes, and stores them only for members that are not simply reachable at their advertised address.
 
 use core::time::Duration;
 
@@ -7,23 +7,23 @@ use crate::lane::Lane;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// How long a proved address is used after the last packet from it, for datagrams and for frames. NATs keep a mapping
-/// for 30 s or more, and an idle connection is closed after a minute.
+/// How long a validated address stays usable after its last packet, for datagrams and for frames. NATs keep a mapping
+/// for at least 30 s, and idle connections are closed after a minute.
 const LEASES: [Duration; 2] = [Duration::from_secs(12), Duration::from_secs(50)];
 
-/// An address that the member has proved by an echo, and when it last sent from there.
+/// An address validated by an echo exchange, and when the member last sent from it.
 #[derive(Debug)]
 pub(crate) struct Binding<P> {
     pub(crate) addr: P,
     pub(crate) heard: Instant,
 }
 
-/// The route to one generation of a member. `R` names a relay.
+/// The route to one generation of a member. `R` identifies a relay.
 #[derive(Debug)]
 pub(crate) struct Route<P, R> {
-    /// Whether datagrams to the address in its record were answered.
+    /// Whether the member has responded to datagrams at its advertised address.
     pub(crate) is_direct: bool,
-    /// Proved addresses for datagrams and for frames.
+    /// The validated address for each lane.
     pub(crate) bound: [Option<Binding<P>>; 2],
     pub(crate) is_stream_only: bool,
     /// The relay that was found, or that the member uses.
@@ -35,7 +35,7 @@ impl<P: Peer, R> Route<P, R> {
         Self { is_direct: false, bound: [None, None], is_stream_only: false, via: None }
     }
 
-    /// The proved address for a lane, unless its lease is over.
+    /// Returns the validated address for a lane, unless its lease has expired.
     pub(crate) fn leased(&self, now: Instant, lane: Lane) -> Option<&P> {
         let binding = self.bound[lane as usize].as_ref()?;
         (now.since(binding.heard) < LEASES[lane as usize]).then_some(&binding.addr)

@@ -1,7 +1,8 @@
-//! Paths that do not carry datagrams of the usual length, such as a tunnel within a tunnel. The operating system may
-//! report this, or the datagrams may vanish. If long packets to a member stay unacknowledged, a ping of full length
-//! probes the path (packetization layer path MTU discovery, RFC 8899, with two lengths). A short ping goes with
-//! each probe, so that an outage is not taken for a narrow path.
+//! Path MTU discovery (RFC 8899, restricted to two sizes).
+//!
+//! A *narrow* path, such as a nested tunnel, cannot carry full-size datagrams. The operating system may report this, or
+//! the datagrams may be dropped silently. If large packets to a member go unacknowledged, the path is probed with a
+//! full-size ping. Each probe is paired with a small ping, so that an outage is not mistaken for a small MTU.
 
 use core::time::Duration;
 
@@ -10,17 +11,17 @@ use gossip_collections::map::BTreeMap;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Maximum length of datagrams on such a path, where possible. It is the minimum of `transport.datagram_mtu`.
+/// Target datagram size on a narrow path. This is also the lowest valid `transport.datagram_mtu`.
 pub(crate) const SHORT: usize = 508;
 /// Time after which longer datagrams are tried again on a path (RFC 8899, section 5.1.1: PMTU_RAISE_TIMER).
 const LIFE: Duration = Duration::from_secs(600);
-/// Maximum number of paths remembered. At the limit the oldest one is forgotten.
+/// Maximum number of narrow paths tracked. At the limit, the oldest is evicted.
 const MAX: usize = 256;
 
-/// Known narrow paths. They go by address, since a contact is no member yet.
+/// The known narrow paths. They are keyed by address, because a contact (seed node) may not be a known member yet.
 #[derive(Debug)]
 pub(crate) struct PacketSizes<P> {
-    /// Peers at the other ends of narrow paths, and since when that is known.
+    /// The peers on narrow paths, and when each was detected.
     narrow: BTreeMap<P, Instant>,
 }
 
@@ -30,14 +31,14 @@ pub(crate) struct Prober<P> {
     probe: Option<Probe<P>>,
 }
 
-/// Probe of one path with pings of full length.
+/// An MTU probe in progress.
 #[derive(Debug)]
 struct Probe<P> {
     to: P,
-    /// Number of the long pings. The short ones have the next numbers.
+    /// The ping number of all full-size pings. The small pings use the subsequent numbers.
     number: u32,
     sent: u32,
-    /// Number of short pings that were answered, and the try of the last one.
+    /// Number of small pings acked. `last_passed` is the latest attempt among them.
     passed: u32,
     last_passed: u32,
     due: Instant,
@@ -59,7 +60,7 @@ impl<P: Peer> PacketSizes<P> {
         Self { narrow: BTreeMap::new() }
     }
 
-    /// Notes a narrow path. Returns whether it is new.
+    /// Marks a path as narrow, and returns whether this is new information.
     pub(crate) fn mark_narrow(&mut self, now: Instant, peer: &P) -> bool {
         if self.narrow.len() >= MAX && !self.narrow.contains_key(peer) {
             let oldest = self.narrow.iter().min_by_key(|(_, since)| **since).map(|(peer, _)| peer.clone());
@@ -119,7 +120,7 @@ impl<P: Peer> Prober<P> {
         ping
     }
 
-    /// Handles the answer to a ping. Returns whether the ping probed a path.
+    /// Handles the ack of a ping. Returns whether it belonged to the MTU probe.
     pub(crate) fn handle_answer(&mut self, number: u32) -> bool {
         let Some(probe) = &mut self.probe else { return false };
         match number.wrapping_sub(probe.number) {

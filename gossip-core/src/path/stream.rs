@@ -1,54 +1,57 @@
-//! Whether frames reach a member. A firewall may drop connections while datagrams pass, and a connection may be dead long
-//! before the transport knows. So the protocols report the fate of their frames here, and ask here which lane to use.
+//! Tracks the health of the stream lane to a member. A firewall may block connections but allow datagrams, and a
+//! connection may be dead long before the transport notices. Protocols therefore report the outcome of their frames
+//! here, and use this state to choose a lane.
 
 use core::time::Duration;
 
 use crate::time::Instant;
 
-/// Time for which frames are avoided after the transport could not connect, or after one was given up.
+/// How long the stream lane is avoided after a connection attempt fails or a frame times out.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
-/// Time for which frames go in pieces after one was not answered. By then the transport has reported a dead connection.
+/// How long frames are fragmented into datagrams after one goes unanswered. This gives the transport time to report a
+/// dead connection.
 const DOUBT: Duration = Duration::from_secs(10);
 
-/// The fate of the direct messages to a member that need a frame, from [`Node::stream_health`](crate::Node::stream_health).
+/// The health of the stream lane to a member, as observed by direct messages. Returned by
+/// [`Node::stream_health`](crate::Node::stream_health).
 #[cfg(feature = "direct")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StreamHealth {
     /// One of the two ends has no stream lane, or the member is not live.
     Absent,
-    /// Nothing is known, and no frame is in flight.
+    /// The lane's health is unknown, and no frame is in flight.
     Untested,
     /// The first frame is in flight.
     Testing,
     /// The member has acknowledged a frame, and none was lost since.
     Working,
-    /// Frames are in flight, and none was acknowledged in the time that the link needs for them.
+    /// Frames are in flight, but none was acknowledged within the expected transfer time.
     Stalled,
-    /// A frame was given up in the last 30 seconds, and none was acknowledged since.
+    /// A frame timed out in the last 30 seconds, and none has been acknowledged since.
     Failed,
 }
 
 /// The stream lane to one generation of a member.
 #[derive(Debug, Default)]
 pub(crate) struct Stream {
-    /// The transport could not connect, and is not asked to before this time.
+    /// The end of the backoff after a failed connection attempt.
     refused_until: Instant,
-    /// Frames are not answered, so they go as datagrams in pieces before this time.
+    /// Until this time, frames are fragmented into datagrams because the stream is unresponsive.
     doubted_until: Instant,
-    /// When a frame last went straight to the member as datagrams.
+    /// When a frame was last sent to the member as datagram fragments, without a relay.
     #[cfg(feature = "kv")]
     pub(crate) in_pieces_at: Option<Instant>,
-    /// Frames that the member was asked for did not come, and no payload is ordered from it before this time.
+    /// Until this time, no payloads are streamed from the member because requested frames did not arrive.
     #[cfg(feature = "broadcast")]
     silent_until: Instant,
-    /// Whether a frame was acknowledged, and none was given up since.
+    /// Whether a frame has been acknowledged and none has timed out since.
     #[cfg(feature = "direct")]
     has_worked: bool,
     /// When the frames in flight count as stalled, if there are any.
     #[cfg(feature = "direct")]
     stalls_at: Option<Instant>,
-    /// When the frames of the key-value store will have arrived. Nothing acknowledges them.
+    /// Estimated arrival time of the key-value store's frames, which are not acknowledged.
     #[cfg(feature = "direct")]
     pub(crate) busy_until: Instant,
     #[cfg(feature = "direct")]
@@ -64,22 +67,23 @@ impl Stream {
         }
     }
 
-    /// Whether the transport has lately failed to connect. Direct messages are still tried: they may pass through a relay.
+    /// Whether a connection attempt failed recently. Direct messages are still attempted, because a relay may deliver
+    /// them.
     pub(crate) fn is_refused(&self, now: Instant) -> bool {
         now < self.refused_until
     }
 
-    /// Notes that frames get no answer. They go in pieces until a test over a connection succeeds.
+    /// Records that frames are going unanswered. They are fragmented into datagrams until a connection test succeeds.
     pub(crate) fn handle_unanswered(&mut self, now: Instant) {
         self.doubted_until = now + DOUBT;
     }
 
-    /// Notes that the member has answered a test over a connection.
+    /// Records a successful connection test.
     pub(crate) fn handle_tested(&mut self) {
         self.doubted_until = Instant::ZERO;
     }
 
-    /// Whether frames should go as datagrams in pieces.
+    /// Whether frames should be fragmented into datagrams.
     pub(crate) fn is_doubted(&self, now: Instant) -> bool {
         now < self.doubted_until
     }
@@ -87,17 +91,18 @@ impl Stream {
 
 #[cfg(feature = "broadcast")]
 impl Stream {
-    /// Notes that the member was asked for frames, and none came in time.
+    /// Records that frames requested from the member did not arrive in time.
     pub(crate) fn handle_silence(&mut self, now: Instant) {
         self.silent_until = now + RETRY_DELAY;
     }
 
-    /// Notes that such frames came after all.
+    /// Records that the requested frames eventually arrived.
     pub(crate) fn handle_heard(&mut self) {
         self.silent_until = Instant::ZERO;
     }
 
-    /// Whether large payloads may be ordered over this lane: no protocol has had trouble with it lately.
+    /// Whether large payloads may be streamed over this lane, which requires that no protocol has recently seen it
+    /// fail.
     pub(crate) fn is_fit_for_payloads(&self, now: Instant) -> bool {
         #[cfg(feature = "direct")]
         if now < self.failed_until {
@@ -119,7 +124,7 @@ impl Stream {
         self.failed_until = Instant::ZERO;
     }
 
-    /// Notes a frame that a live member has never answered.
+    /// Records that a frame to a live member timed out.
     pub(crate) fn handle_lost(&mut self, now: Instant) {
         self.has_worked = false;
         self.failed_until = now + RETRY_DELAY;

@@ -1,5 +1,7 @@
-//! How often the driver lets this node run. A late turn is either a *stall*, as when the process was paused, or the
-//! usual *pace* of a slow loop. Each path seems longer by that pace.
+//! Measures how regularly the driver's event loop runs this node.
+//!
+//! A late iteration (*turn*) is either a one-off *stall*, such as a paused process, or the normal *pace* of a slow
+//! loop. That pace adds to the apparent RTT of every path.
 
 use core::time::Duration;
 
@@ -8,27 +10,28 @@ use crate::time::Instant;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Turns {
     last_at: Instant,
-    /// The last late turn, until the node has run in time for a whole grace period.
+    /// The last late turn. It is cleared once the node has run on time for a full grace period.
     late: Option<LateTurn>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct LateTurn {
-    /// The time since the turn before it.
+    /// Time since the previous turn.
     gap: Duration,
     is_stall: bool,
-    /// The end of the time that the driver gets to read the packets that have waited.
+    /// The end of the grace period in which the driver can read the packets that have queued up.
     grace_until: Instant,
 }
 
 impl Turns {
-    /// Notes a turn that was `due` at some time. It is late after `grace`. Returns whether it ends a stall.
+    /// Records a turn that was scheduled for `due`, and counts as late after `grace`. Returns whether the node had
+    /// stalled.
     ///
-    /// A late turn is no stall if it follows a similar one within the grace period. So a grace period is never renewed
-    /// again and again, and the node's timers run however slow its loop is.
+    /// A late turn that follows a similar one within the grace period is not a stall. This prevents the grace period
+    /// from being renewed indefinitely, so that timers fire however slow the loop is.
     pub(crate) fn record(&mut self, now: Instant, due: Instant, grace: Duration) -> bool {
         let gap = now.since(core::mem::replace(&mut self.last_at, now));
-        // A slow loop meets a deadline now and then by chance, but not closely.
+        // Use a tighter threshold, because a slow loop sometimes comes near a deadline by chance.
         let is_usual = now > due + grace / 8 && self.late.is_some_and(|late| gap > grace && gap <= late.gap * 2);
         let is_stall = now > due + grace && !is_usual;
         if is_usual || is_stall {
@@ -39,19 +42,19 @@ impl Turns {
         is_stall
     }
 
-    /// The time between two turns of a slow loop. It is zero for a loop that keeps its deadlines.
+    /// Returns the interval between turns of a slow loop, or zero if the loop meets its deadlines.
     #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn pace(&self) -> Duration {
         self.late.filter(|late| !late.is_stall).map_or(Duration::ZERO, |late| late.gap)
     }
 
-    /// Whether the packets that are read now may have waited through a stall.
+    /// Whether the packets being read now may have been delayed by a stall.
     pub(crate) fn has_just_stalled(&self, now: Instant) -> bool {
         self.late.is_some_and(|late| late.is_stall && now < late.grace_until)
     }
 
-    /// Fits the timeout for a response to a slow loop. The response of a peer at the same pace takes up to two turns,
-    /// and the driver may run the timers before it reads. The turn after that is margin enough.
+    /// Adapts a response timeout to a slow loop. An equally slow peer takes up to two turns to respond, and the driver
+    /// may fire timers before reading packets, so the timeout expires in the turn after that.
     pub(crate) fn fit_timeout(&self, timeout: Duration, round_trip: Duration) -> Duration {
         let pace = self.pace();
         if pace.is_zero() { timeout } else { round_trip.max(pace * 2) + pace / 2 }

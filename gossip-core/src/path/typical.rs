@@ -1,27 +1,27 @@
-//! The path to a typical member. It stands in for the paths that were not measured yet.
+//! Estimates the round-trip time (RTT) to a typical member, which serves as the default for unmeasured paths.
 
 use core::time::Duration;
 
 use super::RoundTrip;
 
-/// Number of samples that count for the jitter.
+/// Number of samples over which jitter is averaged.
 const JITTER_SAMPLES: u32 = 16;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Typical {
-    /// Measured over the answers of all members.
+    /// The estimate across all members.
     measured: RoundTrip,
-    /// The same for the faster half of the members: those that often stop or read late hardly count.
+    /// The estimate for the faster half of the members, which largely ignores those that often stall or lag.
     prompt: RoundTrip,
-    /// Used until an answer was measured.
+    /// The estimate used before the first sample.
     start: RoundTrip,
-    /// How much the round trips to one member differ, as the mean over all members.
+    /// The variation between RTT samples of the same member, averaged over all members.
     jitter: Duration,
     jitter_samples: u32,
 }
 
 impl Typical {
-    /// Before any measurement, an answer is awaited for the configured timeout.
+    /// Creates an estimate whose initial timeout is `probe_timeout`.
     pub(crate) fn new(probe_timeout: Duration) -> Self {
         Self {
             measured: RoundTrip::default(),
@@ -32,12 +32,12 @@ impl Typical {
         }
     }
 
-    /// Adds the round trip of an answer to the typical path, and to the path that it took.
+    /// Adds an RTT sample to both the typical estimate and the member's own `path`.
     pub(crate) fn sample(&mut self, path: &mut RoundTrip, rtt: Duration) {
         let before = self.measured;
         self.measured.sample(rtt);
 
-        // A high sample counts as less than the timeout, so the estimate rises only if many answers in a row are slow.
+        // Cap samples below the timeout, so that the estimate rises only after many consecutive slow responses.
         let most = self.prompt.smoothed().map(|usual| usual + self.prompt.timeout().saturating_sub(usual) * 2 / 5);
         self.prompt.sample(most.map_or(rtt, |most| rtt.min(most)));
 
@@ -53,7 +53,7 @@ impl Typical {
         self.jitter = (earlier + rtt.abs_diff(usual).min(usual)) / self.jitter_samples;
     }
 
-    /// Replaces the estimates by those of one answer.
+    /// Resets the RTT estimates to a single sample.
     pub(crate) fn reset(&mut self, rtt: Duration) {
         self.measured = RoundTrip::new(rtt);
         self.prompt = self.measured;

@@ -1,4 +1,4 @@
-//! A view of the keys that have a prefix.
+//! Watches the keys under a prefix.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -19,16 +19,17 @@ use crate::reserved;
 pub struct KeyEntry {
     /// The scope of the key.
     pub scope: Scope,
-    /// The whole key, with the prefix.
+    /// The full key, including the prefix.
     pub key: Vec<u8>,
     /// The value. It is empty if the key has only [`Self::typed`] content.
     pub value: Bytes,
-    /// The content of a key that holds a counter, a set or another type in place of a value.
+    /// The content of a key that holds a CRDT, such as a counter or a set, instead of a plain value.
     pub typed: Option<Box<Content>>,
 }
 
 impl KeyEntry {
-    /// Copies the keys that start with `prefix`, ascending by scope and key. Without a scope it searches all of them.
+    /// Returns copies of the entries whose keys start with `prefix`, sorted by scope and key. If `scope` is `None`, all
+    /// scopes are included.
     pub fn list(kv: &Kv<'_>, scope: Option<Scope>, prefix: &[u8]) -> Vec<Self> {
         let filter = Filter { scope, prefix: prefix.to_vec() };
         filter.select(kv).map(|held| Self::of(&held)).collect()
@@ -41,17 +42,17 @@ impl KeyEntry {
     }
 }
 
-/// A change of one key.
-// Exhaustive: a key holds something, or nothing.
+/// A change to one key.
+// Exhaustive: a key either exists or does not.
 #[derive(Clone, Debug, PartialEq)]
 pub enum KeyUpdate {
-    /// The key is new, or was written again.
+    /// The key was created or updated.
     Set(KeyEntry),
     /// The key was deleted, or has expired.
     Deleted {
         /// The scope of the key.
         scope: Scope,
-        /// The whole key.
+        /// The full key, including the prefix.
         key: Vec<u8>,
     },
 }
@@ -76,26 +77,27 @@ impl Filter {
 
 type Name = (Scope, Arc<[u8]>);
 
-/// The keys with a prefix that one reader has seen. It keeps their names, and no values.
+/// Tracks changes to the keys under a prefix for one reader. It stores the keys but not their values.
 #[derive(Debug)]
 pub struct KeyView {
     filter: Filter,
-    /// Each key has a hash of the writes that the reader has seen.
+    /// For each key, a hash of the versions that the reader has seen.
     seen: BTreeMap<Name, u64>,
-    /// Each of these keys is in the store or in `seen`, which bounds their number.
+    /// Keys changed since the last refresh. Each is in the store or in `seen`, which bounds the size of this set.
     changed: BTreeSet<Name>,
-    /// Whether any key may have changed.
+    /// Whether changes may have been missed, so that a full scan is needed.
     needs_scan: bool,
 }
 
 impl KeyView {
-    /// A view of one scope, or with `None` of the shared keys and those of all members.
+    /// Creates a view of the keys under `prefix`. If `scope` is `None`, it covers the shared keys and those of all
+    /// members.
     pub fn new(scope: Option<Scope>, prefix: &[u8]) -> Self {
         let filter = Filter { scope, prefix: prefix.to_vec() };
         Self { filter, seen: BTreeMap::new(), changed: BTreeSet::new(), needs_scan: true }
     }
 
-    /// Call it with every event of the node. Returns whether the event concerns this view.
+    /// Processes an event and returns whether it affects this view. You must call this for every event of the node.
     pub fn handle_event<P>(&mut self, event: &Event<P>) -> bool {
         match event {
             Event::Kv(change) if !self.needs_scan && self.filter.accepts(change.scope, &change.key) => {
@@ -112,7 +114,7 @@ impl KeyView {
         true
     }
 
-    /// Returns the changes since the last call, at most one for each key, ascending by scope and key.
+    /// Returns the changes since the last call, at most one per key, sorted by scope and key.
     pub fn refresh(&mut self, kv: &Kv<'_>) -> Vec<KeyUpdate> {
         if core::mem::take(&mut self.needs_scan) {
             self.scan(kv);
@@ -129,7 +131,7 @@ impl KeyView {
         updates
     }
 
-    /// Finds the changed keys by a comparison with the store.
+    /// Finds the changed keys by comparing the view with the store.
     fn scan(&mut self, kv: &Kv<'_>) {
         self.changed.extend(self.seen.keys().filter(|(scope, key)| kv.key(*scope, key).is_none()).cloned());
         for held in self.filter.select(kv) {

@@ -23,9 +23,9 @@ pub struct LiveMember<P> {
     pub addr: P,
     /// The metadata of its application. It is empty if it exceeds this node's `membership.max_metadata`.
     pub metadata: Vec<u8>,
-    /// Its zone, or nothing.
+    /// Its zone, or empty if it has none.
     pub zone: Vec<u8>,
-    /// Whether it has stopped answering this node. It may yet answer.
+    /// Whether this node suspects that the member has failed. It may still recover.
     pub is_suspect: bool,
 }
 
@@ -52,21 +52,21 @@ impl<P: Peer> LiveMember<P> {
     }
 }
 
-/// A change of the list of live members.
-// Exhaustive: a member enters a list, changes in it, or goes; and it goes with or without a goodbye.
+/// A change to the list of live members.
+// Exhaustive: a member is added, updated or removed, and a removal is either graceful or a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberUpdate<P> {
-    /// The member is new in the list.
+    /// The member was added to the list.
     Up(LiveMember<P>),
     /// One of its fields has changed.
     Changed(LiveMember<P>),
-    /// It was declared down. The fields are those that were reported last.
+    /// The member was declared down. Contains its last reported state.
     Down(LiveMember<P>),
-    /// It has left the cluster.
+    /// The member left the cluster.
     Left(LiveMember<P>),
 }
 
-/// The live members that one reader has seen, this node included.
+/// Tracks changes to the live members, including this node, for one reader.
 ///
 /// ```
 /// use gossip_core::watch::{MemberUpdate, MemberView};
@@ -88,7 +88,7 @@ pub struct MemberView<P> {
     seen: BTreeMap<NodeId, LiveMember<P>>,
     /// The live member in each row of the table, at the last refresh.
     rows: Vec<Option<NodeId>>,
-    /// The node of that table, and the table's revision.
+    /// The owner and revision of the member table at the last refresh.
     revision: Option<(Identity, u64)>,
 }
 
@@ -99,13 +99,14 @@ impl<P: Peer> Default for MemberView<P> {
 }
 
 impl<P: Peer> MemberView<P> {
-    /// A view that has seen nobody.
+    /// Creates an empty view. Its first refresh reports every live member as [`MemberUpdate::Up`].
     pub fn new() -> Self {
         Self { seen: BTreeMap::new(), rows: Vec::new(), revision: None }
     }
 
-    /// Returns the changes since the last call, at most one for each member. Those that have gone come first. The call
-    /// reads only the changed members, unless there were dozens of changes.
+    /// Returns the changes since the last call, at most one per member, with removals first.
+    ///
+    /// This reads only the members that changed, but falls back to a full scan if there were dozens of changes.
     pub fn refresh(&mut self, members: &Members<'_, P>) -> Vec<MemberUpdate<P>> {
         let changed = self.changed_rows(members);
         let mut previous = Vec::new();
@@ -136,7 +137,7 @@ impl<P: Peer> MemberView<P> {
         updates
     }
 
-    /// Returns the rows to read, ascending, and counts them as read.
+    /// Returns the changed rows in ascending order, and records the table's current revision.
     fn changed_rows(&mut self, members: &Members<'_, P>) -> Vec<usize> {
         self.rows.resize(self.rows.len().max(members.row_limit()), None);
         let last = self.revision.replace((members.owner(), members.revision()));
@@ -150,7 +151,7 @@ impl<P: Peer> MemberView<P> {
         changed
     }
 
-    /// The live members at the last refresh, by id.
+    /// Returns the live members as of the last refresh, sorted by id.
     pub fn members(&self) -> impl Iterator<Item = &LiveMember<P>> {
         self.seen.values()
     }

@@ -1,7 +1,7 @@
-//! Follows the live members, or the keys with a prefix: first their present state, then their changes.
+//! Watches the live members or the keys under a prefix, yielding the current state followed by changes.
 //!
-//! A *view* remembers what its reader has seen, and returns the difference to the node's state. So a slow reader gets the
-//! newest state, and misses only the steps in between. The adapters' watches are built on views.
+//! A *view* remembers what its reader has seen, and returns the difference from the node's current state. A slow reader
+//! therefore skips intermediate states but always gets the latest one. The adapters' watch APIs are built on views.
 
 #[cfg(feature = "kv")]
 mod keys;

@@ -1,33 +1,33 @@
-//! Averaging in pairs, in a way that lost, repeated and late messages do no lasting harm.
+//! Pairwise averaging that tolerates lost, duplicated and delayed messages.
 //!
-//! A member asks another one with its estimate. The other one gives half of the difference, and answers with the total
-//! that it has given to the asker so far. The asker adds the part of the total that it does not have yet. So a lost
-//! answer is made good by the next one, and a repeated answer changes nothing. This is the idea of Flow Updating (Jesus,
-//! Baquero and Almeida, 2009), with one writer for each flow.
+//! The requester sends its estimate. The responder transfers half of the difference, and replies with the cumulative
+//! total (the *flow*) that it has transferred to this requester. The requester applies whatever it has not applied yet,
+//! so the next response makes up for a lost one and duplicates have no effect. This is Flow Updating (Jesus, Baquero
+//! and Almeida, 2009) with a single writer per flow.
 
 use gossip_collections::BTreeMap;
 
 use super::sums::Sums;
 use crate::identity::NodeId;
 
-/// Maximum number of members that are remembered as partners, each way. Chance brings about as many as there are rounds.
+/// Maximum number of partners tracked in each direction. Random selection yields about one per round.
 const MAX_PARTNERS: usize = 96;
 
-/// The total of what one member gave to another one.
+/// The cumulative amount that one member has transferred to another.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Flow {
-    /// Number of times that it was changed.
+    /// Incremented with each transfer.
     pub(crate) version: u32,
     pub(crate) total: Sums,
 }
 
-/// One member's part in finding an average.
+/// One member's state in the averaging protocol.
 #[derive(Clone, Debug)]
 pub(crate) struct Exchange {
     estimate: Sums,
     given: BTreeMap<NodeId, Flow>,
     taken: BTreeMap<NodeId, Flow>,
-    /// Relative differences to the mean of the last two partners.
+    /// Relative differences between this member's mean and those of its last two partners.
     gaps: [f64; 2],
 }
 
@@ -40,23 +40,23 @@ impl Exchange {
         &self.estimate
     }
 
-    /// The difference to other members that is left, relative to the mean.
+    /// Returns the remaining relative difference from other members' estimates.
     pub(crate) fn gap(&self) -> f64 {
         self.gaps[0].max(self.gaps[1])
     }
 
-    /// Number of changes that this member has taken from another one.
+    /// Returns the latest version of the flow received from a member.
     pub(crate) fn version(&self, of: NodeId) -> u32 {
         self.taken.get(&of).map_or(0, |flow| flow.version)
     }
 
-    /// The total that a member was given.
+    /// Returns the flow sent to a member.
     pub(crate) fn given(&self, to: NodeId) -> Option<&Flow> {
         self.given.get(&to)
     }
 
-    /// Gives half of the difference to a member that has taken `version` changes. If it lacks one, it gets that first.
-    /// Returns whether there is an answer.
+    /// Transfers half of the difference to a requester that has applied flow `version`. If that version is stale, the
+    /// flow is left unchanged so that it can be resent. Returns whether to respond.
     pub(crate) fn answer(&mut self, asker: NodeId, version: u32, theirs: &Sums) -> bool {
         if self.given.len() >= MAX_PARTNERS && !self.given.contains_key(&asker) {
             return false;
@@ -75,7 +75,7 @@ impl Exchange {
         true
     }
 
-    /// Takes the total that a member has given, unless that is old.
+    /// Applies a flow received from a member, unless it is stale.
     pub(crate) fn take(&mut self, from: NodeId, version: u32, total: Sums) {
         let has_room = self.taken.len() < MAX_PARTNERS || self.taken.contains_key(&from);
         if !has_room || version <= self.version(from) {
@@ -89,7 +89,7 @@ impl Exchange {
         self.gaps = [self.gaps[1], 2.0 * gap(&before, &self.estimate)];
     }
 
-    /// Undoes the exchanges with all members that are not live any more.
+    /// Reverts the exchanges with members that are no longer live.
     pub(crate) fn keep(&mut self, is_live: impl Fn(NodeId) -> bool) {
         let Self { estimate, given, taken, .. } = self;
         for (flows, factor) in [(given, 1.0), (taken, -1.0)] {
@@ -104,7 +104,7 @@ impl Exchange {
     }
 }
 
-/// The difference of two means, relative to the root mean square. It is infinite if one has no numbers.
+/// Returns the difference between two means relative to the root mean square, or infinity if either side has no values.
 fn gap(ours: &Sums, theirs: &Sums) -> f64 {
     let difference = (ours.mean() - theirs.mean()).abs();
     let scale = ours.root_mean_square().max(theirs.root_mean_square());
@@ -127,8 +127,8 @@ mod tests {
         NodeId::from_bytes((at as u128).to_be_bytes())
     }
 
-    /// Rounds after which all members are within 1e-3 and 1e-6 of the mean. In each round every member asks a random one,
-    /// and once more if there was no answer. `loss` is the share of messages that are lost, in thousandths.
+    /// Returns the number of rounds until all members are within 1e-3 and 1e-6 of the mean. In each round, every member
+    /// contacts a random partner and retries once. `loss` is the loss rate in thousandths.
     fn rounds(members: usize, loss: usize, load: fn(&mut Rng) -> f64, seed: u8) -> [usize; 2] {
         let mut rng = Rng::new([seed; 32]);
         let loads: Vec<f64> = (0..members).map(|_| load(&mut rng)).collect();

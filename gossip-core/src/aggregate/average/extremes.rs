@@ -1,17 +1,17 @@
-//! Functions of numbers that stay right if a number is counted several times: extrema, and the count of different numbers
-//! by extrema of their hashes (Bar-Yossef et al., 2002).
+//! Duplicate-insensitive statistics: the minimum, the top values, and a distinct count estimated from the k minimum
+//! hashes (Bar-Yossef et al., 2002).
 
 use alloc::vec::Vec;
 
 use crate::aggregate::numbers::square_root;
 use crate::identity::NodeId;
 
-/// Number of highest numbers that are kept.
+/// Number of top values tracked.
 pub(crate) const MAX_TOP: usize = 10;
-/// Number of lowest hashes that are kept. The count of different numbers has a standard error of 1 / √(this - 2).
+/// Number of minimum hashes tracked (k). The distinct count has a relative standard error of 1 / √(k - 2).
 pub(crate) const MAX_HASHES: usize = 64;
 
-/// Extrema of the numbers of members.
+/// The extreme values among the members' contributions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Extremes {
     /// The lowest number, or infinity if there is none.
@@ -22,7 +22,7 @@ pub struct Extremes {
     pub hashes: Vec<u32>,
     /// Unix time in milliseconds at which the oldest number was contributed.
     pub since: u64,
-    /// Whether the store lacks the present number of some member.
+    /// Whether any member's current value has not been written to the store.
     pub is_new: bool,
 }
 
@@ -33,12 +33,12 @@ impl Default for Extremes {
 }
 
 impl Extremes {
-    /// The extremes of one number. All members compute its hash in the same way.
+    /// Creates a summary of a single value. All members must compute `hash` in the same way.
     pub(crate) fn of(number: f64, member: NodeId, hash: u32, since: u64, is_new: bool) -> Self {
         Self { lowest: number, top: [(number, member)].into(), hashes: [hash].into(), since, is_new }
     }
 
-    /// Adds other numbers.
+    /// Merges another summary into this one.
     pub(crate) fn add(&mut self, other: &Self) {
         self.lowest = self.lowest.min(other.lowest);
         self.since = self.since.min(other.since);
@@ -60,7 +60,7 @@ impl Extremes {
         }
     }
 
-    /// The count of different numbers. It is exact while there are fewer than [`MAX_HASHES`].
+    /// Estimates the number of distinct values. The result is exact below [`MAX_HASHES`].
     pub(crate) fn distinct(&self) -> usize {
         match self.hashes.last() {
             Some(last) if self.hashes.len() == MAX_HASHES => {
@@ -70,7 +70,7 @@ impl Extremes {
         }
     }
 
-    /// The standard error of [`Self::distinct`], relative to it.
+    /// The relative standard error of [`Self::distinct`].
     pub(crate) fn distinct_error(&self) -> f64 {
         if self.hashes.len() < MAX_HASHES { 0.0 } else { 1.0 / square_root(MAX_HASHES as f64 - 2.0) }
     }

@@ -1,9 +1,9 @@
-//! Aggregates of clusters that are too large to send each number to each member.
+//! Estimates aggregates by gossip averaging, in clusters too large to replicate every update to every member.
 //!
-//! The key-value store holds which members contribute, with a number that may be old. Members average their present
-//! numbers in pairs, in periods of [`ROUNDS`] probe intervals by the wall clock. Everybody begins a period with its own
-//! number, and ends it with the same average, which answers questions during the next period. If the key-value store
-//! has all present numbers, no period begins and nothing is sent.
+//! The key-value store records which members contribute, but its values may be stale. Members average their current
+//! values pairwise, in wall-clock *periods* of [`ROUNDS`] probe intervals. Each member starts a period with its own
+//! value and converges on the common average, which serves queries during the next period. If the store is up to date,
+//! no averaging takes place and nothing is sent.
 
 mod exchange;
 mod extremes;
@@ -30,19 +30,19 @@ use crate::time::Instant;
 use crate::wire::average::Average;
 use crate::wire::{Writer, tag};
 
-/// Number of probe intervals in a period. Averages are within 1e-6 after 26 without loss.
+/// Number of probe intervals in a period. Without loss, the error falls below 1e-6 after 26 rounds.
 const ROUNDS: u64 = 32;
-/// Number of times that a member is asked before another one is.
+/// Number of requests to an unresponsive partner before choosing another.
 const MAX_ASKS: u8 = 4;
-/// Maximum number of members without an answer that are remembered.
+/// Maximum number of unresponsive partners to keep retrying.
 const MAX_OWING: usize = 8;
-/// Maximum relative difference between members at the end of a period for which the average is used.
+/// A period's result is used only if the remaining relative difference between members is at most this.
 const MAX_GAP: f64 = 0.02;
 /// Maximum number of aggregates that are averaged at the same time.
 const MAX_RUNS: usize = 16;
-/// Number of a memory budget's rows for each run, which keeps sums for all its partners.
+/// Memory budget, in table rows, charged for each aggregate being averaged, which stores sums for all its partners.
 const ROWS_PER_RUN: usize = 256;
-/// Maximum number of queued packets. A question without an answer is asked again.
+/// Maximum number of queued packets. Dropped requests are retried.
 const MAX_INTENTS: usize = 512;
 
 /// A packet to send. Its content is written when it is polled.
@@ -54,14 +54,14 @@ pub(crate) enum Intent {
 
 impl Urgency for Intent {}
 
-/// The exchanges of one aggregate in a period.
+/// The averaging state of one aggregate during one period.
 #[derive(Debug)]
 struct Run {
     exchange: Exchange,
     extremes: Extremes,
-    /// The member that has not answered yet, and how often it was asked.
+    /// The partner whose response is outstanding, and the number of requests sent to it.
     partner: Option<(NodeId, u8)>,
-    /// Members that were asked before and have never answered.
+    /// Earlier partners that never responded.
     owing: Vec<NodeId>,
 }
 
@@ -70,12 +70,12 @@ struct Run {
 pub(crate) struct Averaged {
     pub(crate) sums: Sums,
     pub(crate) extremes: Extremes,
-    /// Relative difference to other members that was left.
+    /// The remaining relative difference from other members' estimates.
     pub(crate) gap: f64,
 }
 
 impl Averaged {
-    /// Whether it can be the average of any numbers. A faulty member may have sent sums that belong to none.
+    /// Whether the result is plausible. A faulty member may have sent sums that no set of values could produce.
     fn is_possible(&self) -> bool {
         let [count, sum, squares] = self.sums.totals;
         let Extremes { lowest, top, .. } = &self.extremes;
@@ -90,13 +90,12 @@ impl Averaged {
 #[derive(Debug)]
 pub(crate) struct Averages<P> {
     intents: Intents<P, Intent>,
-    /// Numbers of this node that the store does not have yet, with the Unix times in milliseconds of their
-    /// contribution.
+    /// Local contributions that have not been written to the store yet, each with its Unix time in milliseconds.
     newer: BTreeMap<String, (f64, u64)>,
     period: u64,
     runs: BTreeMap<String, Run>,
     results: BTreeMap<String, Averaged>,
-    /// When the next questions are due, twice in a round.
+    /// When the next requests are due, which happens twice per round.
     turn: Instant,
     is_half: bool,
     /// When this node last searched the store for an unknown name.
@@ -117,17 +116,17 @@ impl<P: Peer> Averages<P> {
         }
     }
 
-    /// Keeps a number of this node that is not written to the store at once.
+    /// Records a local contribution whose write to the store is deferred.
     pub(crate) fn keep(&mut self, name: &str, number: f64, unix_ms: u64) {
         self.newer.insert(name.into(), (number, unix_ms));
     }
 
-    /// Forgets a number that the store has now, or that was withdrawn.
+    /// Discards a deferred contribution that has been written or withdrawn.
     pub(crate) fn drop_newer(&mut self, name: &str) {
         self.newer.remove(name);
     }
 
-    /// The average of the last period, if the store lacked some numbers.
+    /// Returns the last period's result, which exists only if the store was out of date.
     pub(crate) fn result(&self, name: &str) -> Option<&Averaged> {
         self.results.get(name)
     }
@@ -144,8 +143,8 @@ impl<P: Peer> Averages<P> {
         !self.intents.is_empty()
     }
 
-    /// Begins a period or a round if that is due. Returns numbers to write to the store. About as many members write in
-    /// each period as a cluster with exact aggregates may have.
+    /// Starts a period or round if one is due, and returns the deferred contributions to write to the store. On
+    /// average, `kv.exact_aggregates` members write in each period.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>) -> Vec<(String, f64)> {
         let interval = cx.config.membership.probe_interval;
         let period = cx.unix_ms() / (interval.as_millis().max(1) as u64 * ROUNDS);
@@ -165,7 +164,7 @@ impl<P: Peer> Averages<P> {
         outdated
     }
 
-    /// Ends a period, and begins the next one with the aggregates whose numbers the store lacks.
+    /// Ends the current period, and starts the next for the aggregates whose stored values are out of date.
     fn begin(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>, period: u64) {
         let is_next = period == self.period + 1;
         self.period = period;
@@ -180,8 +179,7 @@ impl<P: Peer> Averages<P> {
                 }
             }
         }
-        // A node that has just started has no former period, and others may still count its former generation in this
-        // one.
+        // Skip the first period after startup, in which other members may still count this node's previous generation.
         if is_next {
             let names: Vec<String> = self.results.keys().chain(self.newer.keys()).cloned().collect();
             names.into_iter().for_each(|name| self.start(cx, kv, name));
@@ -197,7 +195,7 @@ impl<P: Peer> Averages<P> {
             return;
         }
         if self.runs.is_empty() {
-            // Members begin at different times, so that the network does not get all packets at once.
+            // Start at a random offset, so that members do not all send simultaneously.
             let interval = cx.config.membership.probe_interval;
             self.turn = cx.now + interval.mul_f64(f64::from(cx.rng.u32() >> 8) / f64::from(1_u32 << 24));
         }
@@ -213,8 +211,9 @@ impl<P: Peer> Averages<P> {
         self.runs.insert(name, Run { exchange: Exchange::new(sums), extremes, partner: None, owing: Vec::new() });
     }
 
-    /// Asks members about each aggregate: in the first half of a round a random one, unless the last one has not answered.
-    /// The second half is for members that still owe an answer, since they may have given something.
+    /// Sends a request for each aggregate. The first half of a round picks a random partner, unless the previous one
+    /// has not responded. The second half retries unresponsive partners, because they may already have applied their
+    /// side of the exchange.
     fn ask(&mut self, cx: &mut Cx<'_, P>) {
         for (name, run) in &mut self.runs {
             let is_live = |id| cx.table.find(id).is_some_and(|row| cx.table.row(row).status.is_live());
@@ -245,7 +244,7 @@ impl<P: Peer> Averages<P> {
         }
     }
 
-    /// Handles an estimate or an answer of a member.
+    /// Handles an averaging request or response.
     pub(crate) fn handle(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
         let (sender, Ok(average)) = (from.sender.id, Average::read(body)) else {
             cx.stats.aggregates_refused += 1;
@@ -275,7 +274,7 @@ impl<P: Peer> Averages<P> {
         }
     }
 
-    /// Whether a live member contributes under this name. All members are searched at most once in a probe interval.
+    /// Whether a live member contributes under this name. The full scan runs at most once per probe interval.
     fn is_known(&mut self, cx: &Cx<'_, P>, kv: &KvState<P>, sender: NodeId, name: &str) -> bool {
         let (kv, key): (Kv<'_>, _) = (kv.facade(cx.now), [PREFIX, name].concat());
         let contributes = |id| kv.key(Scope::Own(id), key.as_bytes()).is_some();
@@ -301,7 +300,7 @@ impl<P: Peer> Averages<P> {
             }
         };
         let average = Average { period: self.period, name, version, extremes: extremes.clone(), sums: sums.clone() };
-        // A packet without room for it stays empty. The store's numbers are used then.
+        // If the section does not fit, nothing is sent, and queries fall back to the stored values.
         _ = packet.section(tag, |w| average.write(w));
     }
 }

@@ -1,4 +1,4 @@
-//! Sums over the numbers of members. They can be added and divided, so that members can average them.
+//! A linear summary of numeric contributions. Summaries can be added and scaled, which lets members average them.
 
 use alloc::vec::Vec;
 
@@ -6,10 +6,10 @@ use crate::aggregate::numbers::square_root;
 
 /// Maximum number of buckets. With more, neighbouring ones are merged, and quantiles become less precise.
 pub(crate) const MAX_BUCKETS: usize = 96;
-/// Number of low bits of an `f64` that do not matter for its bucket: sign, exponent and four bits of the fraction do.
+/// Number of low bits of an `f64` that bucketing ignores, leaving the sign, the exponent and four mantissa bits.
 const IGNORED_BITS: u32 = 48;
 
-/// Sums over numbers: how many there are, their sum, the sum of their squares, and how many are in each bucket.
+/// The count, sum, sum of squares and histogram of a set of values.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Sums {
     /// Count, sum, and sum of squares.
@@ -21,14 +21,14 @@ pub struct Sums {
 }
 
 impl Sums {
-    /// The sums over one number.
+    /// Creates a summary of a single value.
     pub(crate) fn of(number: f64) -> Self {
         let bucket = (number.abs().to_bits() >> IGNORED_BITS) as i16;
         let bucket = if number < 0.0 { -1 - bucket } else { bucket };
         Self { totals: [1.0, number, number * number], buckets: [(bucket, 1.0)].into(), merges: 0 }
     }
 
-    /// Adds other sums, times a factor.
+    /// Adds `other`, scaled by `factor`.
     pub(crate) fn add(&mut self, other: &Self, factor: f64) {
         self.totals.iter_mut().zip(other.totals).for_each(|(total, other)| *total += other * factor);
         while self.merges < other.merges {
@@ -58,7 +58,7 @@ impl Sums {
         }
     }
 
-    /// Rounds the counts of the buckets to the precision that packets have.
+    /// Rounds the bucket counts to the precision of the wire format.
     pub(crate) fn round(&mut self) {
         self.buckets.iter_mut().for_each(|(_, count)| *count = f64::from(*count as f32));
     }
@@ -68,7 +68,7 @@ impl Sums {
         self.totals[1] / self.totals[0]
     }
 
-    /// The mean of the squared distances to the mean.
+    /// The population variance.
     pub(crate) fn variance(&self) -> f64 {
         (self.totals[2] / self.totals[0] - self.mean() * self.mean()).max(0.0)
     }
@@ -78,12 +78,12 @@ impl Sums {
         square_root(self.totals[2] / self.totals[0])
     }
 
-    /// The buckets with the number in their middle and their share of all numbers, ascending.
+    /// Returns each bucket's midpoint and its fraction of all values, in ascending order.
     pub(crate) fn shares(&self) -> impl Iterator<Item = (f64, f64)> + Clone + '_ {
         let middle = |bucket: i16| {
             let from = u64::from(bucket.max(-1 - bucket) as u16) << (IGNORED_BITS + u32::from(self.merges));
             let width = 1_u64 << (IGNORED_BITS + u32::from(self.merges));
-            // A faulty member may name a bucket beyond all numbers.
+            // A faulty member may send a bucket outside the finite range of `f64`.
             let number = |bits: u64| f64::from_bits(bits.min(f64::MAX.to_bits()));
             let middle = f64::midpoint(number(from), number(from.saturating_add(width)));
             if bucket < 0 {

@@ -1,6 +1,8 @@
-//! Estimates how long the uplink takes for one copy of a message. If copies leave together, the later ones wait for the
-//! earlier ones, and so do their acknowledgements. The order alternates from message to message, so that long paths and
-//! jitter, which do not depend on the order, do not look like a slow uplink.
+//! Estimates the uplink's transmission time for one copy of a broadcast message.
+//!
+//! When copies are sent back to back, the later ones queue behind the earlier ones and are acked later. The send order
+//! alternates between messages, so that latency and jitter, which are independent of the order, are not mistaken for a
+//! slow uplink.
 
 use core::time::Duration;
 
@@ -11,36 +13,38 @@ const AVERAGED_SAMPLES: i64 = 256;
 /// Period over which messages are counted.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Estimate of the uplink.
+/// Estimates the transmission time per copy and the message rate.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Uplink {
-    /// Sums of a regression of delay (in microseconds) on position in the order (in half steps from the middle).
+    /// Running sums for a linear regression of delay (in microseconds) on send position (in half steps from the
+    /// middle).
     late: i64,
     places: i64,
-    /// Start of the current count of messages, the count, and the one before it.
+    /// Start of the current interval. `count` and `before` are the message counts of this interval and the previous
+    /// one.
     since: Instant,
     count: u32,
     before: u32,
 }
 
 impl Uplink {
-    /// Takes in the acknowledgement of copy `place` out of `copies`, which came `late` microseconds later than usual.
+    /// Records that the ack for copy `place` of `copies` arrived `late` microseconds later than usual.
     pub(crate) fn sample(&mut self, place: usize, copies: usize, late: i64) {
         let from_middle = 2 * place as i64 + 1 - copies as i64;
-        // A message that waited for something else says little, and must not outweigh all others.
+        // Clamp outliers, so that one message delayed for another reason cannot dominate the estimate.
         let late = late.clamp(-1_000_000, 1_000_000);
         self.late += late * from_middle - self.late / AVERAGED_SAMPLES;
         self.places += from_middle * from_middle - self.places / AVERAGED_SAMPLES;
     }
 
-    /// Returns how long one copy takes.
+    /// Returns the estimated transmission time of one copy.
     pub(crate) fn copy(&self) -> Duration {
         // The estimate stays low until there are enough samples.
         let places = self.places.max(AVERAGED_SAMPLES);
         Duration::from_micros((2 * self.late / places).max(0).unsigned_abs())
     }
 
-    /// Counts a message that is passed on.
+    /// Counts a forwarded message.
     pub(crate) fn count(&mut self, now: Instant) {
         if now >= self.since + COUNT_INTERVAL {
             self.before = if now < self.since + COUNT_INTERVAL * 2 { self.count } else { 0 };
@@ -67,7 +71,7 @@ mod tests {
         for message in 0..200_u64 {
             uplink.count(Instant::from_micros(1_000_000 + message * 100_000));
             for place in 0..8 {
-                // The estimate of the usual time already includes the middle of the order.
+                // The smoothed RTT already includes the delay of the middle position.
                 let late = (2 * place as i64 - 7) * copy / 2 + rng.below(jitter + 1) as i64 - jitter as i64 / 2;
                 uplink.sample(place, 8, late);
             }

@@ -1,83 +1,85 @@
-//! The congestion window of a partner: how many parts may be requested from it at a time. A queue of a few milliseconds
-//! (LEDBAT, RFC 6817) does not hold up urgent packets. Loss counts only beside a queue, or if it is very high.
+//! The congestion window for downloading a large payload, which limits the parts requested from one partner at a time.
+//! It targets a queueing delay of a few milliseconds (LEDBAT, RFC 6817), so that urgent packets are not held up. It
+//! reacts to loss only if there is also queueing delay, or if the loss is very high.
 //!
-//! A long and fast path holds thousands of parts. So a large window grows by a share of its size, and its requests are
-//! paced: a burst of them would build a queue long before the path is full.
+//! A path with a high bandwidth-delay product holds thousands of parts, so large windows grow multiplicatively. Their
+//! requests are paced, because a burst would build a queue long before the path is saturated.
 
 use core::time::Duration;
 
 use super::tally::Tally;
 use crate::time::Instant;
 
-/// Least target delay of a queue: 10 ms, in units of 64 microseconds. RFC 6817 §2.5 allows 100 ms, but several hops add
-/// up. Where round trips vary more than that anyway, the target follows their variation.
+/// Minimum target queueing delay: 10 ms, in units of 64 microseconds. RFC 6817 §2.5 allows 100 ms, but delays add up
+/// over several hops. The target is raised on paths whose RTT varies by more than this.
 const MIN_TARGET_DELAY: i32 = 10_000 / 64;
-/// Largest target delay: 200 ms. Stamps wrap around after four seconds.
+/// Maximum target delay: 200 ms. Timestamps wrap around after four seconds.
 const MOST_TARGET: i32 = 20 * MIN_TARGET_DELAY;
 /// The target is at least the round trip divided by this.
 const TARGETS_PER_ROUND_TRIP: u32 = 10;
-/// Units in which windows are counted, per part.
+/// Fixed-point scale of window sizes, in units per part.
 const PIECES: u32 = 64;
 const INITIAL_WINDOW: u32 = 4 * PIECES;
 const MIN_WINDOW: u32 = PIECES;
-/// A window grows beyond this size only while the path delivers enough, and loses little.
+/// The window grows beyond this size only while the delivery rate justifies it and loss is low.
 const UNPROVEN_WINDOW: u32 = 128 * PIECES;
-/// Such a window is at most this many times the parts that come in a round trip.
+/// Above [`UNPROVEN_WINDOW`], the window is limited to this multiple of the parts delivered per round trip.
 const HEADROOM: u32 = 3;
 /// Slow start ends at this size. Doubling a larger window could overrun a short queue by megabytes.
 const MAX_DOUBLED_WINDOW: u32 = 1024 * PIECES;
 /// Enough for 600 Mbit/s over 250 ms.
 const MAX_WINDOW: u32 = 16_384 * PIECES;
-/// Number of parts that may be requested at once. A window of more parts is *large*.
+/// Maximum number of parts requested in a burst. A window above this size is *large*, and is paced.
 const BURST: u32 = 32;
-/// Requests may catch up on this time, because timers are late.
+/// Additional burst allowance that compensates for late timers.
 const PACING_SLACK: Duration = Duration::from_millis(4);
-/// Number of round trips without a queue after which a large window grows at its fastest: by half in a round trip.
+/// Number of round trips without queueing after which a large window reaches its maximum growth of 50 % per round trip.
 const MAX_CALM_ROUNDS: u8 = 5;
-/// The shortest delay seen counts for one to two of these periods.
+/// The base delay is the minimum over the current and previous periods of this length.
 const BASE_DELAY_PERIOD: Duration = Duration::from_secs(10);
-/// The shortest of at least this many delays is the queue. The rest is jitter (CURRENT_FILTER of RFC 6817 §2.5).
+/// Minimum number of samples in the filter that separates queueing delay from jitter (`CURRENT_FILTER` in RFC 6817
+/// §2.5).
 const FILTER: u8 = 16;
-/// Least number of parts after which losses are judged.
+/// Minimum number of parts over which the loss rate is evaluated.
 const LOSS_SAMPLE: u32 = 32;
 
 #[derive(Debug)]
 pub(crate) struct Window {
     size: u32,
     target: i32,
-    /// How much the delays of two parts in a row differ (RFC 3550 §6.4.1). `last` is the last delay.
+    /// Smoothed difference between the delays of consecutive parts (RFC 3550 §6.4.1). `last` is the previous delay.
     jitter: i32,
     last: i32,
-    /// Whether the window doubles each round trip, until a queue shows.
+    /// Whether the window is in slow start, doubling every round trip until queueing is detected.
     slow_start: bool,
-    /// Since when all parts have shown a queue.
+    /// When the current run of parts with queueing delay started.
     queued_since: Option<Instant>,
-    /// Number of round trips that began since the last lasting queue or high loss.
+    /// Number of round trips since the last persistent queue or high loss.
     calm_rounds: u8,
-    /// The shortest time from a request to its part.
+    /// The minimum time from requesting a part to receiving it.
     round_trip: Option<Duration>,
     delivered: Tally,
-    /// When all requests so far would have left at an even pace.
+    /// When all requests so far would have been sent if perfectly paced.
     paced_until: Instant,
-    /// The first delay, from which the others are counted, because clocks differ.
+    /// The first one-way delay. Later delays are relative to it, which cancels the clock offset.
     reference: Option<u16>,
     /// The shortest delay of this period and of the one before.
     base: [i32; 2],
     base_since: Instant,
-    /// The shortest of the last delays and of those before. `samples` is the number of the last ones.
+    /// The minimum delays of the current and previous batches. `samples` is the size of the current batch.
     recent: [i32; 2],
     samples: u8,
-    /// Number of parts that came since losses were last judged. `lost` counts the lost ones.
+    /// Number of parts received since the loss rate was last evaluated. `lost` counts the lost ones.
     came: u32,
     lost: u32,
-    /// When the window was last made much smaller.
+    /// Time of the last multiplicative decrease.
     cut: Instant,
 }
 
-/// Unit of stamps in microseconds.
+/// Resolution of part timestamps, in microseconds.
 pub(crate) const STAMP_MICROS: i64 = 64;
 
-/// Returns the stamp that a part sent at this instant has.
+/// Returns the timestamp for a part sent at `now`.
 pub(crate) fn stamp(now: Instant) -> u16 {
     (now.as_micros() / STAMP_MICROS as u64) as u16
 }
@@ -117,23 +119,23 @@ impl Window {
         self.size > BURST * PIECES
     }
 
-    /// Takes the time from the only request for a part to its arrival. Returns its delay beyond the queue that this
-    /// window builds on purpose. `pings` is the round trip of pings.
+    /// Records the RTT of a part that was requested only once, and returns its delay in excess of the target. `pings`
+    /// is the RTT measured by pings.
     pub(crate) fn note_round_trip(&mut self, took: Duration, pings: Duration) -> Duration {
         let shortest = *self.round_trip.insert(self.round_trip.map_or(took, |shortest| shortest.min(took)));
-        // All parts of a late partner have waited behind those of the others.
+        // If the partner was added mid-transfer, all of its samples include queueing behind other partners' parts.
         let shortest = shortest.min(pings);
         let least_target = Duration::from_micros(MIN_TARGET_DELAY as u64 * STAMP_MICROS as u64);
         took.saturating_sub(shortest + least_target.max(shortest / TARGETS_PER_ROUND_TRIP))
     }
 
-    /// Returns the time between two requests. A window takes four fifths of a round trip (RFC 9002 §7.7).
+    /// Returns the pacing interval, which spreads a window over four fifths of the RTT (RFC 9002 §7.7).
     fn interval(&self) -> Duration {
         let round_trip = self.round_trip.filter(|_| self.is_large()).unwrap_or_default();
         round_trip * 4 / (5 * self.size / PIECES)
     }
 
-    /// Returns when to go on, if the next request has to wait.
+    /// Returns when to resume if pacing delays the next request.
     pub(crate) fn pause(&self, now: Instant) -> Option<Instant> {
         let burst = self.interval() * BURST + PACING_SLACK;
         (self.is_large() && self.paced_until > now + burst).then(|| self.paced_until.saturating_sub(burst * 3 / 4))
@@ -143,7 +145,7 @@ impl Window {
         self.paced_until = self.paced_until.max(now) + self.interval();
     }
 
-    /// Takes a part that came. `sent` is its stamp by the partner's clock, and `rtt` is the round trip.
+    /// Updates the window for a received part. `sent` is its timestamp on the partner's clock.
     pub(crate) fn came(&mut self, now: Instant, sent: u16, rtt: Duration) {
         self.count(now, false);
         let round_trip = self.round_trip.unwrap_or_default();
@@ -164,7 +166,7 @@ impl Window {
 
         let queued_since = *self.queued_since.get_or_insert(now);
         if self.is_large() && now < queued_since + round_trip / 4 {
-            // A burst or a busy processor causes such a short delay, although the path has room.
+            // Ignore brief delays, which a burst or a busy CPU can cause even when the path has spare capacity.
             return;
         }
         self.slow_start = false;
@@ -177,7 +179,7 @@ impl Window {
         }
     }
 
-    /// Returns LEDBAT's change for one part. A whole window of parts changes it by one part at most.
+    /// Returns LEDBAT's window adjustment for one part. Over a full window, the adjustments total at most one part.
     fn step(&self, queue: i32, target: i32) -> i32 {
         let off = ((target - queue) * PIECES as i32 / target).max(-(PIECES as i32));
         off * PIECES as i32 / self.size as i32
@@ -188,7 +190,7 @@ impl Window {
         self.size = self.size.saturating_add_signed(step).clamp(MIN_WINDOW, proven.max(self.size));
     }
 
-    /// Returns how long a part has waited in queues, in the unit of stamps.
+    /// Returns a part's queueing delay, in timestamp units.
     fn measure_queue(&mut self, now: Instant, sent: u16) -> i32 {
         let delay = stamp(now).wrapping_sub(sent);
         let reference = *self.reference.get_or_insert(delay);
@@ -203,7 +205,7 @@ impl Window {
         }
         self.samples += 1;
         self.recent[0] = self.recent[0].min(delay);
-        // A queue changes little from one part to the next. Larger differences are jitter.
+        // Queueing delay changes little between consecutive parts, so large differences indicate jitter.
         self.jitter += ((delay - self.last).abs() - self.jitter) / 16;
         self.last = delay;
         let late = if self.jitter > MIN_TARGET_DELAY / 2 { self.recent[0].min(self.recent[1]) } else { delay };
@@ -223,7 +225,7 @@ impl Window {
             return;
         }
 
-        // A queue overflows. It may be too short to show as delay.
+        // Heavy loss indicates an overflowing buffer, which may be too shallow to cause measurable delay.
         let is_severe = self.lost > if self.queued_since.is_some() { sample / 4 } else { sample / 2 };
         if !is_proven && is_severe {
             self.back_off(now, (self.size / 2).max(MIN_WINDOW));

@@ -1,7 +1,7 @@
-//! Limits the datagrams in flight through one bottleneck that may be anywhere on the path, as TCP does (RFC 5681).
+//! A loss-based congestion window like TCP's (RFC 5681), for a bottleneck anywhere on the path.
 //!
-//! A loss counts only beside a queue. So the limit never falls below the rate that arrives, however many packets are
-//! lost at random.
+//! Loss counts as congestion only if it is accompanied by queueing delay. Random loss, however high, therefore never
+//! pushes the limit below the delivery rate.
 
 use core::time::Duration;
 
@@ -10,15 +10,17 @@ use crate::time::Instant;
 /// The usual length of a datagram.
 pub(crate) const PACKET: usize = 1200;
 const MIN_LIMIT: usize = 3 * PACKET;
-/// A shorter delay is no queue.
+/// Delays below this are never treated as queueing.
 const MIN_QUEUE_MICROS: u32 = 8000;
-/// On a thin link each packet changes the queue by tens of milliseconds, which looks like jitter. So this much is a queue.
+/// Caps the jitter margin. On a low-bandwidth link, each packet changes the queue by tens of milliseconds, which looks
+/// like jitter.
 const CERTAIN_QUEUE_MICROS: u32 = 50_000;
 
-/// Tells a queue from jitter: a queue changes little from one packet to the next. Times are in microseconds.
+/// Distinguishes queueing delay, which changes little between consecutive packets, from jitter. Times are in
+/// microseconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QueueSensor {
-    /// It is 0 until the first sample.
+    /// The minimum RTT, or 0 before the first sample.
     shortest: u32,
     smoothed: u32,
     last: u32,
@@ -28,7 +30,7 @@ pub(crate) struct QueueSensor {
 impl QueueSensor {
     pub(crate) const NEW: Self = Self { shortest: 0, smoothed: 0, last: 0, jitter: 0 };
 
-    /// Takes the round trip of a packet that was sent once.
+    /// Adds an RTT sample from a packet that was not retransmitted.
     pub(crate) fn sample(&mut self, took: Duration) {
         let took = took.as_micros().clamp(1, 1 << 26) as u32;
         if self.shortest == 0 {
@@ -49,12 +51,12 @@ impl QueueSensor {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limit {
     bytes: usize,
-    /// Packets from before this time say nothing about the present limit.
+    /// Time of the last multiplicative decrease. Losses of packets sent before it do not trigger another.
     cut_at: Option<Instant>,
 }
 
 impl Limit {
-    /// No limit until the first loss beside a queue.
+    /// Unlimited until the first congestion loss.
     #[cfg(feature = "broadcast")]
     pub(crate) const NONE: Self = Self::new(usize::MAX);
 
@@ -66,8 +68,8 @@ impl Limit {
         self.bytes
     }
 
-    /// Notes that `len` of the bytes in flight have arrived. In a round trip the limit grows by half a packet beside a
-    /// queue. Otherwise it doubles until its first cut, and then grows by a further eighth.
+    /// Grows the window after `len` bytes were delivered. It gains half a packet per round trip. Without queueing, it
+    /// also doubles every round trip until the first decrease, and grows by an eighth after that.
     pub(crate) fn on_arrival(&mut self, len: usize, in_flight: usize, has_queue: bool) {
         if in_flight < self.bytes / 2 {
             return;
@@ -80,8 +82,8 @@ impl Limit {
         self.bytes = self.bytes.saturating_add(share + (PACKET / 2 * len).div_ceil(self.bytes));
     }
 
-    /// Notes the loss of `len` bytes. Once in a round trip, the limit falls to seven tenths of the bytes that arrive in it.
-    /// That is CUBIC's factor (RFC 9438 §4.6).
+    /// Handles the loss of `len` bytes. At most once per round trip, the window shrinks to 0.7 times the bytes
+    /// delivered in that round trip, which is CUBIC's factor (RFC 9438 §4.6).
     pub(crate) fn on_loss(&mut self, now: Instant, sent_at: Instant, len: usize, in_flight: usize, has_queue: bool) {
         if !has_queue {
             return;

@@ -1,40 +1,44 @@
 //! Congestion control: how this node keeps the queues between itself and its peers short.
 //!
-//! A probe that waits behind a large value looks like a crash. So packets wait inside the node, where urgent ones can
-//! overtake them and newer state can replace them, and not in the network. The signal is always delay: an answer that
-//! comes later than over the idle path has waited in a queue (LEDBAT, RFC 6817). The shortest of several delays counts,
-//! and the rest is jitter. Loss counts beside a queue. Alone it lowers no rate, unless it is very high.
+//! A probe that is queued behind a large transfer looks like a crash. Packets therefore wait inside the node rather
+//! than in the network, so that urgent packets can overtake them and newer state can replace them.
 //!
-//! Each estimator sees a queue that the others cannot see, or sees it sooner:
+//! The congestion signal is delay: any increase over the idle RTT is attributed to queueing (LEDBAT, RFC 6817). Taking
+//! the minimum of several samples filters out jitter. Loss reduces a rate only if it is accompanied by queueing delay
+//! or is very high.
 //!
-//! | module | measures | limits | without it |
+//! Each estimator detects a queue that the others miss or detect too late:
+//!
+//! | Module | Measures | Limits | Without it |
 //! |---|---|---|---|
-//! | `uplink::backlog` | how late a ping is answered behind known bytes | all datagrams but probes, to a queue of 0.3 s | a burst delays probes, and live members are declared down |
-//! | `uplink` | a delay of all peers' answers that stays | the rate of both lanes, through `pacing` | uplinks below 200 kbit/s lose messages |
-//! | `broadcast::push::send_window` | how late messages are acknowledged | unacknowledged messages, to a queue of 25 ms | a fast sender repeats messages that only wait |
-//! | `copy_time` | how much later each further copy of a message is acknowledged | the number of children in the tree | a slow member relays more than it can carry |
+//! | `uplink::backlog` | the delay of a ping sent after a known number of bytes | all datagrams except probes, to a queue of 0.3 s | a burst delays probes, and live members are declared down |
+//! | `uplink` | a persistent delay in responses from all peers | the rate of both lanes, through `pacing` | uplinks below 200 kbit/s lose messages |
+//! | `broadcast::push::send_window` | the delay of message acks | unacknowledged messages, to a queue of 25 ms | a fast sender retransmits messages that are only queued |
+//! | `copy_time` | the extra ack delay for each additional copy of a message | the number of children in the tree | a slow member relays more than its uplink can carry |
 //! | `fetch_window` | the one-way delay of parts, at the receiver | parts requested from one partner, to a queue of 10 ms or a tenth of the round trip | urgent messages wait behind large payloads |
-//! | `limit` | loss beside a queue, wherever that is | direct datagrams and pushes to one member; parts from all partners; parts of large keys | a thin link at the receiver overflows, and TCP beside it starves |
+//! | `limit` | loss with queueing delay, anywhere on the path | direct datagrams and pushes to one member; parts from all partners; parts of large keys | a slow link at the receiver overflows, and competing TCP flows starve |
 //!
-//! The first two protect failure detection, and `Node::poll_transmit` applies them to every packet. The next three belong
-//! to broadcast. Their targets are shorter, so they usually act first. `pacing` estimates nothing: it is the token
-//! bucket for `max_bytes_per_second` and for the limit of `uplink`. The simulator's scenarios `congestion/*` need the
-//! estimator of their name, and `cliffs/map-overload` needs the backlog.
+//! The first two protect failure detection, and `Node::poll_transmit` applies them to every packet. The next three
+//! belong to broadcast, and usually act first because their delay targets are lower. `pacing` is the token bucket that
+//! enforces `max_bytes_per_second` and the rate chosen by `uplink`. Each `congestion/*` simulator scenario exercises
+//! the estimator that it is named after, and `cliffs/map-overload` exercises the backlog.
 //!
 //! The backlog in detail:
 //!
-//! - Before answers tell the speed of the uplink, it counts as 200 kbit/s, and 32 kB may wait in it. Each answer raises
-//!   the estimate at most four times.
-//! - On a long path, a high load that leaves no queue raises the estimate too. A growing transfer is then not held back.
-//! - Both limits shrink with `suspicion.patience`, down to 125 ms and 13 kB for the preset `local`.
-//! - A patience below 2.5 s grows up to that time, to eight times the longest delay of an answer in the last 5 s.
+//! - An unmeasured uplink is assumed to carry 200 kbit/s, and may queue 32 kB. Each response can at most quadruple the
+//!   estimate.
+//! - On a high-latency path, heavy traffic that causes no queueing also raises the estimate, so that a transfer can
+//!   ramp up.
+//! - Both queue limits shrink with the suspicion timeout (`suspicion.patience`), down to 125 ms and 13 kB for the
+//!   `local` preset.
+//! - A suspicion timeout below 2.5 s is extended to eight times the highest delay seen in the last 5 s, up to 2.5 s.
 //! - Jitter hides a short queue, so the limit grows by eight times the jitter of the idle path, up to 1.3 s.
-//! - The node goes on measuring while packets wait, so a wrong estimate ends within a few round trips.
-//! - A ping without an answer counts as queued only until a later packet is answered.
-//! - A leaving member does not wait.
+//! - Probing continues while packets are held back, so a wrong estimate is corrected within a few round trips.
+//! - An unanswered ping is assumed to be queued only until a later packet is acked.
+//! - A leaving member ignores the limit.
 //!
-//! The limit on the rate needs a load of 2 kB/s at least. If the queue stays although the node sends less than a third
-//! of the rate that caused it, the queue is somewhere else, and the limit ends.
+//! The rate limit applies only at loads of at least 2 kB/s. If the queue persists after the node has slowed to a third
+//! of the rate that caused it, the bottleneck is elsewhere and the limit is lifted.
 
 #[cfg(feature = "broadcast")]
 pub(crate) mod copy_time;

@@ -1,5 +1,5 @@
-//! A token bucket. It holds a second's worth of `max_bytes_per_second`, but only an eighth of a second's worth under
-//! the limit of a full uplink, because all of it may end up in the uplink's queue.
+//! A token bucket that limits the sending rate. It allows a burst of one second at `max_bytes_per_second`. When the
+//! uplink is congested, it allows only an eighth of a second, because the whole burst may end up in the uplink's queue.
 
 use core::time::Duration;
 
@@ -7,9 +7,9 @@ use gossip_collections::TokenBucket;
 
 use crate::time::Instant;
 
-/// Rates above this one, some terabytes per second, count as this one.
+/// Rates are capped at this value, a few terabytes per second, to prevent overflow.
 const MAX_RATE: u64 = u64::MAX / (4 * BYTE);
-/// The tokens that one byte costs. With them a rate in bytes per second is also one in tokens per microsecond.
+/// Tokens per byte, chosen so that bytes per second equal tokens per microsecond.
 const BYTE: u64 = 1_000_000;
 /// A second in microseconds.
 const SECOND: u64 = 1_000_000;
@@ -34,7 +34,7 @@ impl Pacing {
         Self { configured: rate, rate, depth: rate * SECOND, bucket }
     }
 
-    /// Sets the limit of the uplink, or removes it if there is none.
+    /// Sets or clears the rate limit imposed by uplink congestion.
     #[inline]
     pub(crate) fn limit(&mut self, uplink: Option<u64>) {
         let uplink = uplink.map(|rate| rate.min(MAX_RATE));
@@ -61,7 +61,7 @@ impl Pacing {
         self.bucket.missing() < self.depth
     }
 
-    /// Takes the tokens for a packet. Returns true if less urgent packets have to wait from now on.
+    /// Spends the tokens for a packet. Returns true if this starts to block non-urgent packets.
     pub(crate) fn spend(&mut self, bytes: usize) -> bool {
         let before = self.is_short();
         if self.rate > 0 {
@@ -75,7 +75,7 @@ impl Pacing {
         self.rate > 0 && self.bucket.missing() > self.depth / 2
     }
 
-    /// The time at which sending goes on, if it has to wait.
+    /// Returns when sending can resume, if it is currently blocked.
     pub(crate) fn poll_timeout(&self, urgent: bool) -> Option<Instant> {
         let waits = if urgent { self.rate > 0 && self.bucket.missing() >= self.depth } else { self.is_short() };
         if !waits {

@@ -1,4 +1,4 @@
-//! Counts the parts of a transfer in one round trip, which is its rate times its delay.
+//! Counts the parts transferred per round trip, which estimates the bandwidth-delay product.
 
 use core::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Estimates when the uplink will have carried all that this node has sent, from how late answers come behind how many
-//! bytes.
+//! Models the queue on this node's uplink, to predict when it will drain. The uplink's speed is estimated from the
+//! delay of *probes*, which are pings sent after a known number of bytes.
 
 use core::time::Duration;
 
@@ -8,74 +8,74 @@ use gossip_collections::SmallVec;
 use crate::random::Rng;
 use crate::time::Instant;
 
-/// Microseconds that the slowest uplink, of 200 kbit/s, takes for a byte. They are assumed until answers were measured.
+/// Microseconds per byte on the slowest supported uplink (200 kbit/s). This is the initial estimate.
 const SLOWEST: u64 = 40;
-/// The assumption counts as much as an answer behind so many bytes.
+/// Weight of the initial estimate, in bytes.
 const ASSUMED: u64 = 100;
-/// Number of bytes that count. So answers to small packets do not outweigh one that came behind many bytes.
+/// Averaging window in bytes. Weighting by size keeps many small samples from outweighing a large one.
 const MEMORY: u64 = 64 << 10;
-/// While the queue is longer than this, the node sends only what failure detection needs. Until answers tell how fast the
-/// uplink is, the queue may be longer: 32 kB leave the slowest one by then.
+/// Above this queueing delay, the node sends only failure detection traffic. `FIRST_ROOM` applies while the uplink's
+/// speed is unknown, and equals 32 kB on the slowest uplink.
 const ROOM: Duration = Duration::from_millis(300);
 const FIRST_ROOM: Duration = Duration::from_millis(1300);
-/// Both limits are lower if members have little patience with a silent one, but not for less patience than this.
+/// Both queue limits scale down with the suspicion timeout, until the timeout reaches this value.
 const LEAST_PATIENCE: Duration = Duration::from_secs(1);
-/// The queue may be longer by this many times the jitter. Answers cannot tell a shorter one from none, so a fast uplink
-/// would count as a slow one for ever.
+/// The queue limit is extended by this multiple of the jitter. A shorter queue cannot be measured, so a fast uplink
+/// would be considered slow indefinitely.
 const CLEAR: u32 = 8;
-/// Answers behind fewer bytes do not tell how fast the uplink is, so the queue is not measured.
+/// Minimum backlog for a probe. Smaller backlogs do not reveal the uplink's speed.
 const MIN_SAMPLE_BYTES: u64 = 1000;
-/// Time after which the speed of the uplink is not known any more, and after which a question counts as lost.
+/// How long a speed estimate stays valid. This is also the timeout for a probe.
 const SPEED_LIFETIME: Duration = Duration::from_secs(10);
-/// One answer raises the estimated speed at most by this factor. Otherwise the next packets could fill a slow uplink
-/// for seconds before their answers come.
+/// Maximum factor by which one sample raises the estimated speed. An overestimate could saturate a slow uplink for
+/// seconds before any feedback arrives.
 const MAX_SPEEDUP: u32 = 4;
-/// An uplink counts as this many times faster than a load that it has carried without a queue.
+/// If the uplink carries a load without queueing, its capacity is assumed to be this multiple of the load.
 const LOAD_HEADROOM: u64 = 4;
-/// Longest time over which such a load is measured.
+/// Maximum interval over which that load is measured.
 const MAX_LOAD_TIME: Duration = Duration::from_secs(1);
-/// Shorter times in the queue are not told from none.
+/// Queueing delays below this are indistinguishable from zero.
 const MIN_QUEUE_TIME: Duration = Duration::from_millis(5);
-/// Number of bytes between two questions, while the queue is short and the estimate is steady.
+/// Number of bytes between probes while the queue is short and the estimate is stable.
 const QUESTION_SPACING: u64 = 8000;
-/// Maximum number of questions on their way.
+/// Maximum number of outstanding probes.
 const MAX_QUESTIONS: usize = 4;
-/// Longest queue that is believed, in time and in bytes. Nothing may be measured for long while much is sent.
+/// Caps on the modelled queue, which could otherwise grow without bound while there are no samples.
 const MAX_QUEUE_TIME: Duration = Duration::from_secs(4);
 const MAX_QUEUE_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
 pub(crate) struct Backlog {
-    /// When everything that was sent will have left.
+    /// When the queue is expected to be empty.
     until: Instant,
-    /// Since when the queue has not been empty.
+    /// When the queue was last empty.
     busy: Instant,
-    /// When the last queue that was long enough to measure will have left.
+    /// When the last backlog that was large enough to probe is expected to drain.
     long_until: Instant,
-    /// Variation of round trips without such a queue. A queue must not make room for itself.
+    /// RTT variation, measured only without such a backlog so that a queue cannot raise its own limit.
     jitter: Duration,
-    /// Microseconds by which answers were late, and the bytes that had to leave before them. Both fade.
+    /// Decaying sum of the sampled delays in microseconds. Dividing it by `carried` gives the time per byte.
     late: u64,
     carried: u64,
-    /// Until when the speed of the uplink counts as known.
+    /// When the speed estimate expires.
     known_until: Instant,
-    /// Whether the last answer has found a queue, and has hardly raised the estimated speed.
+    /// Whether the last probe found a queue and barely raised the estimated speed.
     is_steady: bool,
     /// Total bytes sent.
     total: u64,
-    /// When the last question that was answered had left, and the total until then.
+    /// When the last acked probe left the uplink, and the total bytes sent before it.
     left: (Instant, u64),
-    /// The questions that measure the queue, the oldest first.
+    /// Outstanding probes, oldest first.
     questions: SmallVec<[Question; MAX_QUESTIONS]>,
-    /// Earliest time of the next question.
+    /// The earliest time for the next probe.
     ask_at: Instant,
-    /// The silence after which others declare this node down.
+    /// How long this node may be silent before other members declare it down.
     patience: Duration,
-    /// The results of [`rooms`]. Each packet needs one.
+    /// Cached result of [`rooms`], which is needed for every packet.
     rooms: [u64; 2],
 }
 
-/// Returns for how many microseconds the queue may last: if the speed of the uplink is not known, and if it is.
+/// Returns the maximum queueing delay in microseconds, first for an unknown and then for a known uplink speed.
 fn rooms(patience: Duration, jitter: Duration) -> [u64; 2] {
     [patience * 8 / 15, ROOM.min(patience / 8)].map(|room| (room + jitter * CLEAR).min(FIRST_ROOM).as_micros() as u64)
 }
@@ -84,18 +84,18 @@ fn rooms(patience: Duration, jitter: Duration) -> [u64; 2] {
 pub(super) struct Question {
     number: u32,
     pub(super) sent: Instant,
-    /// Number of bytes before the question that had not left by the estimate.
+    /// Estimated number of bytes queued ahead of the probe.
     queued: u64,
-    /// Total bytes sent before the question.
+    /// Total bytes sent before the probe.
     total: u64,
-    /// Since when the queue had not been empty.
+    /// When the queue was last empty before the probe.
     busy: Instant,
-    /// When the answer to a later packet came. The question had left the uplink by then.
+    /// When a later packet was acked, which proves that the probe had left the uplink.
     overtaken: Option<Instant>,
 }
 
 impl Question {
-    /// Returns when the question counts as lost, if an answer takes `patience` without a queue.
+    /// Returns when to declare the probe lost. `patience` is the response timeout without queueing.
     fn lost_at(&self, patience: Duration) -> Instant {
         self.overtaken.map_or(self.sent + SPEED_LIFETIME, |at| at + patience)
     }
@@ -122,7 +122,7 @@ impl Backlog {
         }
     }
 
-    /// Returns how long the uplink takes for a number of bytes.
+    /// Returns the estimated transmission time for `bytes`.
     pub(crate) fn time_for(&self, bytes: u64) -> Duration {
         Duration::from_micros(bytes * self.late / self.carried)
     }
@@ -138,20 +138,20 @@ impl Backlog {
         }
     }
 
-    /// Takes in the variation of round trips, after an answer to a packet that was sent then.
+    /// Updates the jitter after an ack, unless there has been a significant backlog since its packet was `sent`.
     pub(crate) fn note_jitter(&mut self, sent: Instant, jitter: Duration) {
         if self.long_until <= sent {
             (self.jitter, self.rooms) = (jitter, rooms(self.patience, jitter));
         }
     }
 
-    /// Returns the variation of round trips that no queue of this node explains.
+    /// Returns the RTT variation that is not caused by this node's queue.
     #[cfg(feature = "broadcast")]
     pub(crate) fn jitter(&self) -> Duration {
         self.jitter
     }
 
-    /// Returns when a packet that is sent now will have left.
+    /// Returns when a packet sent now is expected to have left the uplink.
     pub(crate) fn leaves_at(&self, now: Instant, bytes: usize) -> Instant {
         let leaves = self.until.max(now).as_micros().saturating_add(bytes as u64 * self.late / self.carried);
         Instant::from_micros(leaves).min(now + MAX_QUEUE_TIME)
@@ -163,55 +163,55 @@ impl Backlog {
         self.time_for(bytes).min(MAX_QUEUE_TIME)
     }
 
-    /// Returns the number of bytes that have not left.
+    /// Returns the estimated number of queued bytes.
     pub(crate) fn bytes(&self, now: Instant) -> u64 {
         let micros = self.until.as_micros().saturating_sub(now.as_micros());
         (micros * self.carried / self.late.max(1)).min(MAX_QUEUE_BYTES)
     }
 
-    /// Returns when packets that failure detection does not need may be sent.
+    /// Returns when traffic other than failure detection may be sent.
     #[inline]
     pub(crate) fn has_room_at(&self) -> Instant {
         let room = self.rooms[usize::from(self.until <= self.known_until)];
         Instant::from_micros(self.until.as_micros().saturating_sub(room))
     }
 
-    /// Returns how long the queue may be at a moment. A ping and its answer may each wait that long.
+    /// Returns the maximum queueing delay allowed at a given time. A ping and its ack may each be delayed this long.
     #[cfg(feature = "broadcast")]
     pub(crate) fn room(&self, at: Instant) -> Duration {
         Duration::from_micros(self.rooms[usize::from(at <= self.known_until)])
     }
 
-    /// Whether the queue takes three quarters of its room.
+    /// Whether the queue has reached three quarters of its limit.
     #[cfg(feature = "broadcast")]
     pub(crate) fn is_nearly_full(&self, now: Instant) -> bool {
         self.until.since(now) >= self.room(now) * 3 / 4
     }
 
-    /// Returns the earliest time of the next question.
+    /// Returns the earliest time for the next probe.
     pub(crate) fn ask_at(&self) -> Instant {
         self.ask_at
     }
 
-    /// Whether the queue is long enough to measure it.
+    /// Whether the backlog is large enough to probe.
     fn is_long(&self, now: Instant) -> bool {
         self.bytes(now) >= MIN_SAMPLE_BYTES
     }
 
-    /// Whether it is time to measure the queue. While that has much room, one question in several packets is enough.
-    /// More would take a large share of a socket that accepts few packets.
+    /// Whether a probe is needed. While the queue is well below its limit, one probe every few packets is enough. More
+    /// would use much of the capacity of a socket with a low packet rate.
     pub(crate) fn needs_measuring(&self, now: Instant) -> bool {
         let is_fresh = self.is_steady && self.until <= self.known_until && self.total - self.left.1 < QUESTION_SPACING;
         self.is_long(now) && !(is_fresh && self.until.since(now) < ROOM / 4)
     }
 
-    /// Whether a question has not been answered yet.
+    /// Whether any probe is outstanding.
     pub(crate) fn is_asking(&self) -> bool {
         !self.questions.is_empty()
     }
 
-    /// Returns the number of a question that should now measure the queue, if any. Without a queue, the answer takes
-    /// `patience` at most.
+    /// Starts a probe if one is allowed, and returns its ping number. `patience` is the response timeout without
+    /// queueing.
     pub(crate) fn ask(&mut self, now: Instant, patience: Duration, rng: &mut Rng) -> Option<u32> {
         self.questions.retain(|question| now < question.lost_at(patience));
         self.plan_question(patience);
@@ -219,7 +219,7 @@ impl Backlog {
             return None;
         }
         if self.questions.len() == MAX_QUESTIONS - 1 && self.questions[0].overtaken.is_none() {
-            // Nobody answers: the first question still waits in the queue, or all were lost.
+            // Nothing has been acked, so either the first probe is still queued or all of them were lost.
             let first = self.questions[0];
             self.waited(now, first, now.since(first.sent).saturating_sub(patience).min(MAX_QUEUE_TIME), MAX_QUEUE_TIME);
         }
@@ -236,7 +236,7 @@ impl Backlog {
         Some(number)
     }
 
-    /// Sets the time of the next question. The wait doubles with each one that has no answer.
+    /// Schedules the next probe. The interval doubles with each outstanding probe.
     fn plan_question(&mut self, patience: Duration) {
         self.ask_at = match self.questions.as_slice() {
             [] => Instant::ZERO,
@@ -245,7 +245,7 @@ impl Backlog {
         };
     }
 
-    /// Takes in an answer to any packet that was sent then. Earlier questions do not wait in the queue any more.
+    /// Records an ack for any packet sent at `sent`, which proves that earlier probes are no longer queued.
     pub(super) fn passed(&mut self, now: Instant, sent: Instant) {
         for question in self.questions.iter_mut().filter(|question| question.sent < sent) {
             question.overtaken.get_or_insert(now);
@@ -253,7 +253,7 @@ impl Backlog {
         }
     }
 
-    /// Takes out the question with this number. Those before it count as lost.
+    /// Removes and returns the probe with this number. Earlier probes are discarded as lost.
     pub(super) fn take(&mut self, number: u32) -> Option<Question> {
         let at = self.questions.iter().position(|question| question.number == number)?;
         let question = self.questions[at];
@@ -262,24 +262,24 @@ impl Backlog {
         Some(question)
     }
 
-    /// Whether everything had left by then that was sent before.
+    /// Whether the queue had drained by `at`.
     pub(super) fn was_empty(&self, at: Instant) -> bool {
         self.until <= at
     }
 
-    /// Whether the queue was never empty since the last question had left.
+    /// Whether the queue stayed non-empty between the last acked probe and this one.
     pub(super) fn is_continued(&self, question: &Question) -> bool {
         question.busy <= self.left.0
     }
 
-    /// Takes in that a question waited in the queue for `least` to `most`. The estimate changes only if it is outside.
-    /// Returns how long the question waited by the new estimate.
+    /// Records that a probe's queueing delay was between `least` and `most`. The estimate changes only if it predicted
+    /// a delay outside that range. Returns the corrected delay.
     pub(super) fn waited(&mut self, now: Instant, question: Question, least: Duration, most: Duration) -> Duration {
         let most = most.max(MIN_QUEUE_TIME);
         let former_estimate = self.time_for(MEMORY);
         let time = self.time_for(question.queued).max(least).min(most);
         let ((last, carried), left) = (self.left, question.sent + time);
-        // If the queue was empty against the estimate, the time since the last question tells the load, not the speed.
+        // If the queue was actually empty, the interval between probes reflects the offered load, not the capacity.
         let was_empty = time.max(self.jitter) <= MIN_QUEUE_TIME;
         if was_empty || !self.is_continued(&question) {
             self.measure(now, question.queued, time);
@@ -287,7 +287,7 @@ impl Backlog {
             let (bytes, apart, spread) = (question.total - carried, left.since(last), most.saturating_sub(least));
             self.measure(now, bytes, self.time_for(bytes).max(apart.saturating_sub(spread)).min(apart + spread));
         }
-        // On a short path, answers come often enough to raise the estimate in time.
+        // On a low-latency path, acks arrive often enough to raise the estimate in time.
         let is_long_path = now.since(question.sent) > ROOM / 4;
         if cfg!(feature = "broadcast") && is_long_path && most <= MIN_QUEUE_TIME + self.jitter * 2 {
             self.carried_without_queue(now, question.total.saturating_sub(carried), left.since(last), former_estimate);
@@ -299,10 +299,10 @@ impl Backlog {
         time
     }
 
-    /// Takes in that many bytes have left within some time, and that no queue has remained. The estimate then stays ahead
-    /// of that load. Otherwise it would hold back a transfer that doubles its rate in each long round trip.
+    /// Records that the uplink sent `bytes` in `time` without building a queue, and keeps the estimate above that load.
+    /// Otherwise it would throttle a transfer in slow start on a high-latency path.
     ///
-    /// `former` is the time for [`MEMORY`] bytes before this answer, which may have raised the estimate already.
+    /// `former` is the estimated time for [`MEMORY`] bytes before the current sample was applied.
     fn carried_without_queue(&mut self, now: Instant, bytes: u64, time: Duration, former: Duration) {
         if bytes < MEMORY || time > MAX_LOAD_TIME {
             return;
@@ -316,12 +316,13 @@ impl Backlog {
         }
     }
 
-    /// Takes in that an answer came this late, to a packet that left behind so many bytes.
+    /// Adds a sample: a packet queued behind `bytes` was delayed by `late`.
     pub(crate) fn measure(&mut self, now: Instant, bytes: u64, late: Duration) {
         let bytes = bytes.clamp(1, MAX_QUEUE_BYTES);
         let (most, queued) = (SLOWEST * bytes, self.bytes(now));
         if late.saturating_add(self.jitter) < self.time_for(bytes) / MAX_SPEEDUP {
-            // A queue cannot make an answer early. So this one disproves the estimate, and earlier ones count less.
+            // Queueing cannot make an ack early, so this sample disproves the estimate. Give earlier samples less
+            // weight.
             let counted = self.carried.min(bytes * u64::from(MAX_SPEEDUP));
             (self.late, self.carried) = (self.late * counted / self.carried, counted);
         }
@@ -347,8 +348,8 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_millis(2500);
 
-    /// Sends packets of 600 bytes over an uplink, three at a time, and measures the answers. Returns how long the node
-    /// thinks that the uplink takes for the next one.
+    /// Sends 600-byte packets in groups of three and samples their acks. Returns the estimated transmission time of the
+    /// next packet.
     fn learn(bytes_per_second: u64, rounds: u64) -> Duration {
         let mut backlog = Backlog::new(Instant::ZERO, PATIENCE);
         for now in (1..=rounds).map(|second| Instant::from_micros(second * 1_000_000)) {
@@ -374,8 +375,8 @@ mod tests {
         assert!(backlog.leaves_at(now, 1) <= now + MAX_QUEUE_TIME);
     }
 
-    /// Sends as much as there is room for, over an uplink with this speed, for ten seconds. Returns the bytes sent, and
-    /// the longest queue in milliseconds after the first second.
+    /// Sends as fast as the backlog allows for ten seconds. Returns the bytes sent, and the highest queueing delay in
+    /// milliseconds after the first second.
     fn fill(bytes_per_second: u64) -> (u64, u64) {
         let (mut backlog, mut rng) = (Backlog::new(Instant::ZERO, PATIENCE), Rng::new([5; 32]));
         let (mut free, mut sent, mut longest, mut answers) = (0, 0, 0, Vec::new());

@@ -1,6 +1,8 @@
-//! Detects a full uplink by delay. If every peer answers later than over an idle path, a queue stands between this node
-//! and the network. The node then sends less than the uplink carries until the queue is gone, so that probes and
-//! refutations do not wait behind everything else. Loss is ignored: it says little about queues (see LEDBAT, RFC 6817).
+//! Detects a saturated uplink from queueing delay, and limits the sending rate.
+//!
+//! If the RTT to every peer is above its idle value, the queue must be between this node and the network. The node then
+//! sends below the uplink's capacity until the queue drains, so that probes and refutations of suspicion are not
+//! delayed. Loss is ignored, because it says little about queueing (see LEDBAT, RFC 6817).
 
 mod backlog;
 
@@ -10,40 +12,40 @@ use self::backlog::Backlog;
 use crate::lane::Lane;
 use crate::time::{Instant, micros};
 
-/// Shorter queues are ignored, as RFC 6817 §2.5 allows.
+/// Queueing delay up to this value is tolerated, as RFC 6817 §2.5 allows.
 const TOLERATED_DELAY: Duration = Duration::from_millis(100);
-/// Number of answers that are judged together. The shortest delay among them is the queue, and the rest is jitter.
+/// Number of RTT samples per evaluation. Their minimum delay is attributed to queueing, and the rest to jitter.
 const ANSWERS: u8 = 8;
-/// A queue of this length is accepted after half as many answers.
+/// Above this queueing delay, half as many samples are enough.
 const LONG: Duration = Duration::from_millis(300);
-/// The least time between two judgements.
+/// Minimum interval between evaluations.
 const MIN_ADJUST_INTERVAL: Duration = Duration::from_millis(250);
-/// A limit ends after this time, and twice the queue, if no answer speaks for or against it.
+/// A rate limit expires if there is no evaluation for this long, plus twice the queueing delay.
 const UNCONFIRMED: Duration = Duration::from_secs(2);
-/// The shortest round trip of a peer counts for one to two of these periods.
+/// A peer's base RTT is the minimum over the current and previous periods of this length.
 const PERIOD: Duration = Duration::from_secs(20);
 /// The lowest limit, in bytes per second: an uplink of 32 kbit/s.
 const MIN_RATE: u64 = 4096;
-/// Number of peers whose shortest round trip is remembered.
+/// Number of peers whose base RTT is tracked.
 const PEERS: usize = 16;
-/// Number of moments for which the bytes sent until then are remembered, and the time between two of them.
+/// Number of checkpoints of the total bytes sent. They are at least `MOMENT` apart.
 const MOMENTS: usize = 64;
 const MOMENT: Duration = Duration::from_millis(250);
-/// A member may be silent for this many times the longest recent delay of an answer, up to [`MOST_PATIENCE`].
+/// The suspicion timeout is extended to this multiple of the highest recent queueing delay, up to [`MOST_PATIENCE`].
 const SILENCE: u32 = 8;
-/// Members that keep their queues short are heard within this time, even behind the slowest uplink.
+/// A member that keeps its queue short responds within this time, even on the slowest uplink.
 const MOST_PATIENCE: Duration = Duration::from_millis(2500);
 /// Time for which a delay counts as recent.
 const RECENT: Duration = Duration::from_secs(5);
 
-/// The shortest round trips of one peer, in the current period and in the one before.
+/// A peer's minimum RTT in the current and previous periods.
 #[derive(Clone, Copy, Debug)]
 struct Idle {
     peer: usize,
     heard: Instant,
     since: Instant,
     shortest: [Duration; 2],
-    /// Whether one of them was measured while the uplink had no queue.
+    /// Whether any sample was taken while the uplink queue was empty.
     without_queue: bool,
 }
 
@@ -52,7 +54,7 @@ impl Idle {
         self.shortest[0].min(self.shortest[1])
     }
 
-    /// Takes in a round trip and returns the delay on top of the shortest one.
+    /// Adds an RTT sample, and returns how far it exceeds the base RTT.
     fn delay(&mut self, now: Instant, rtt: Duration) -> Duration {
         self.heard = now;
         if now >= self.since + PERIOD {
@@ -63,7 +65,7 @@ impl Idle {
     }
 }
 
-/// The queue that a packet met, and when that packet was sent.
+/// A packet's send time and queueing delay.
 #[derive(Clone, Copy, Debug)]
 struct Queue {
     sent: Instant,
@@ -75,14 +77,14 @@ struct Queue {
 struct Limit {
     bytes_per_second: u64,
     since: Instant,
-    /// Bytes per second that the uplink carries: smoothed, and as first measured.
+    /// Smoothed uplink capacity in bytes per second. `believed` is the first measurement.
     carried: u64,
     believed: u64,
-    /// The first queue seen since this node began to send much less than that.
+    /// The first sample taken after this node slowed to well below that capacity.
     first: Option<Queue>,
 }
 
-/// The peer that tells how long the queue is, and the estimated round trip to it without the queue.
+/// The peer used for queue probes, and its estimated RTT without queueing.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProbedPeer {
     pub(crate) peer: usize,
@@ -94,22 +96,22 @@ pub(crate) struct ProbedPeer {
 #[derive(Debug)]
 pub(crate) struct Uplink {
     peers: [Option<Idle>; PEERS],
-    /// Answers since the last judgement: their number, the sum of their delays, their peers as one bit each, and the
-    /// shortest delay.
+    /// Number of samples since the last evaluation. The next three fields hold their total delay, a bit mask of their
+    /// peers, and the sample with the lowest delay.
     answers: u8,
     delays: Duration,
     answered: u16,
     shortest: Option<Queue>,
     judged: Instant,
-    /// The usual delay at a judgement, caused by jitter.
+    /// The typical minimum delay per evaluation that is due to jitter alone.
     usual: Duration,
-    /// The mean delay of an answer on top of the queue.
+    /// The mean delay in excess of the queueing delay.
     pub(crate) jitter: Duration,
-    /// The longest recent delay of an answer, and until when it counts.
+    /// The highest recent delay, and when it expires.
     longest: (Duration, Instant),
-    /// The queue at the last judgement, if there was one.
+    /// The queueing delay found by the last evaluation, if any.
     queue: Option<Queue>,
-    /// Total bytes sent up to certain moments, the newest at `newest`.
+    /// A ring buffer of checkpoints of the total bytes sent. `newest` is the index of the latest.
     sent: [(Instant, u64); MOMENTS],
     newest: usize,
     total: u64,
@@ -119,7 +121,7 @@ pub(crate) struct Uplink {
 }
 
 impl Uplink {
-    /// Creates the state of an idle uplink. Other members declare this one down after a silence of `patience`.
+    /// Creates the state of an idle uplink. Other members declare this node down if it is silent for `patience`.
     pub(crate) fn new(now: Instant, patience: Duration) -> Self {
         Self {
             peers: [None; PEERS],
@@ -141,7 +143,8 @@ impl Uplink {
         }
     }
 
-    /// Bytes per second that this node may send while its uplink is full. A limit that no answers confirm ends.
+    /// Returns the rate limit in bytes per second while the uplink is saturated. The limit expires unless new samples
+    /// confirm it.
     #[inline]
     pub(crate) fn limit(&mut self, now: Instant) -> Option<u64> {
         self.limit?;
@@ -150,13 +153,14 @@ impl Uplink {
         self.limit.map(|limit| limit.bytes_per_second)
     }
 
-    /// Returns the silence that queues may explain. Late answers show queues, and other members may have longer ones.
+    /// Returns the minimum suspicion timeout that allows for recent queueing delay, with a margin because other members
+    /// may have longer queues.
     pub(crate) fn least_patience(&self, now: Instant) -> Duration {
         let (delay, until) = self.longest;
         if now < until { delay.saturating_mul(SILENCE).min(MOST_PATIENCE) } else { Duration::ZERO }
     }
 
-    /// Whether a recent answer has waited in a long queue. Missing answers then do not mean that packets are lost.
+    /// Whether there was heavy queueing recently, in which case missing acks do not imply packet loss.
     #[cfg(feature = "broadcast")]
     pub(crate) fn shows_queues(&self, now: Instant) -> bool {
         self.limit.is_some() || now < self.longest.1 && self.longest.0 > LONG
@@ -168,8 +172,8 @@ impl Uplink {
         }
     }
 
-    /// Counts a packet that was sent. Frames do not count as a queue: they may wait in a connection whose other end does
-    /// not read.
+    /// Counts a sent packet. Frames are excluded from the backlog, because they may be blocked by a receiver that is
+    /// not reading.
     pub(crate) fn sent(&mut self, now: Instant, lane: Lane, bytes: usize) {
         if now >= self.sent[self.newest].0 + MOMENT {
             self.newest = (self.newest + 1) % MOMENTS;
@@ -181,12 +185,12 @@ impl Uplink {
         }
     }
 
-    /// Adds the round trip of a packet that a peer answered at once. `alone` says that there is no other peer.
+    /// Adds an RTT sample from a packet that the peer acked immediately. `alone` indicates that it is the only peer.
     pub(crate) fn answered(&mut self, now: Instant, peer: usize, rtt: Duration, alone: bool) {
         let without_queue = self.backlog.was_empty(now.saturating_sub(rtt));
         self.backlog.passed(now, now.saturating_sub(rtt));
         let Some(place) = self.peers.iter().position(|idle| idle.is_some_and(|idle| idle.peer == peer)) else {
-            // The idle path of this peer is not known yet. Replace the peer that has been silent for longest.
+            // This peer has no base RTT yet. Evict the least recently heard peer to track it.
             let oldest = self.peers.iter_mut().min_by_key(|idle| idle.map(|idle| idle.heard));
             oldest.into_iter().for_each(|idle| {
                 *idle = Some(Idle { peer, heard: now, since: now, shortest: [rtt; 2], without_queue });
@@ -205,7 +209,7 @@ impl Uplink {
             let sent = Instant::from_micros(now.as_micros().saturating_sub(rtt.as_micros() as u64));
             self.shortest = Some(Queue { sent, delay });
         }
-        // A single late peer may have a queue of its own.
+        // Require samples from several peers, because a single slow peer may be congested itself.
         let needed = if self.shortest.is_some_and(|queue| queue.delay > LONG) { ANSWERS / 2 } else { ANSWERS };
         let enough = self.answers >= needed && (alone || self.answered.count_ones() > 1);
         if enough && now >= self.judged + MIN_ADJUST_INTERVAL {
@@ -218,8 +222,8 @@ impl Uplink {
         }
     }
 
-    /// Handles an answer to a question that measures the queue. Returns whether it is one. Usually an answer of this
-    /// peer takes `round_trip`, and never more than `patience` if there is no queue.
+    /// Handles an ack, and returns whether it belongs to a queue probe. `round_trip` is the peer's usual RTT, and
+    /// `patience` is its upper bound without queueing.
     pub(crate) fn handle_probe_ack(
         &mut self,
         now: Instant,
@@ -255,14 +259,14 @@ impl Uplink {
         let before = *self.queue.get_or_insert(queue);
         let took = (queue.sent + queue.delay).since(before.sent + before.delay);
         if queue.sent <= before.sent || took < MIN_ADJUST_INTERVAL * 2 {
-            // The packets are too close to each other: jitter would outweigh the queue.
+            // The samples are too close together, so jitter would dominate the measurement.
             return;
         }
         self.queue = Some(queue);
-        // The queue was never empty between the two packets, so the uplink carried this much between their arrivals.
+        // The queue never drained between the two packets, so this rate is the uplink's capacity.
         let measured = self.rate(before.sent, queue.sent, took);
         if self.limit.is_none() && measured < MIN_RATE / 2 {
-            // No uplink is so slow. The delay is jitter, or a queue of others.
+            // No uplink is this slow, so the delay must be due to jitter or other traffic.
             self.queue = None;
             return self.relax(now, queue.delay);
         }
@@ -283,13 +287,14 @@ impl Uplink {
         self.limit = Some(limit);
     }
 
-    /// Bytes per second if the bytes sent between two moments took this time.
+    /// Returns the bytes sent between `from` and `until`, divided by `time`, in bytes per second.
     fn rate(&self, from: Instant, until: Instant, time: Duration) -> u64 {
         let bytes = self.sent_until(until) - self.sent_until(from);
         bytes.saturating_mul(1_000_000) / (time.as_micros() as u64).max(1)
     }
 
-    /// Handles a judgement without a queue: raises the limit, and lifts it once it holds nothing back.
+    /// Handles an evaluation that found no queue: raises the limit, and removes it once it no longer constrains
+    /// sending.
     fn relax(&mut self, now: Instant, delay: Duration) {
         let Some(limit) = &mut self.limit else {
             self.usual = (self.usual * 31 + delay) / 32;
@@ -300,7 +305,7 @@ impl Uplink {
         if time < MIN_ADJUST_INTERVAL {
             return;
         }
-        // Raise it slowly near the rate at which the queue formed the last time, and fast beyond it.
+        // Increase slowly near the rate that last caused queueing, and quickly beyond it.
         let part = match allowed * 8 / limit.carried.max(1) {
             ..7 => 16,
             7..9 => 64,
@@ -313,7 +318,7 @@ impl Uplink {
         }
     }
 
-    /// Total bytes sent up to a moment, interpolated between two entries, as far back as they reach.
+    /// Returns the total bytes sent by `at`, interpolated between checkpoints and clamped to the oldest one.
     fn sent_until(&self, at: Instant) -> u64 {
         let mut later = (self.judged.max(at), self.total);
         for age in 0..MOMENTS {
@@ -329,7 +334,8 @@ impl Uplink {
     }
 }
 
-/// Whether a queue shrank by less than an eighth of the time between two packets, which is long enough to tell.
+/// Whether the queue is failing to drain: over a sufficiently long interval, the delay fell by less than an eighth of
+/// that interval.
 fn stays(first: Queue, queue: Queue) -> bool {
     let time = queue.sent.since(first.sent);
     time > MIN_ADJUST_INTERVAL * 4 + queue.delay / 4 && queue.delay + time / 8 > first.delay
@@ -346,7 +352,7 @@ mod tests {
 
     /// A node that sends packets of 500 bytes to four peers over an uplink, for a minute.
     struct Trial {
-        /// Bytes per second that the node wants to send, and that the uplink carries.
+        /// The offered load in bytes per second. `rate` is the uplink's capacity.
         load: u64,
         rate: u64,
         /// Maximum jitter in milliseconds, and the delay that is added to all answers after the twentieth second.
