@@ -45,12 +45,12 @@ impl<'a, P: Peer> AggregatesMut<'a, P> {
         let (is_large, own) = (self.node.members().live() > self.node.config().kv.exact_aggregates, Scope::Own(me));
         let former = self.node.kv().get(own, key.as_bytes()).filter(|_| is_large);
         let former =
-            former.filter(|entry| Contribution::decode(entry.value).is_some_and(|former| former.is_like(value)));
+            former.filter(|entry| Contribution::decode(entry.value).is_some_and(|former| former.has_same_type(value)));
         if let (Contribution::Number(number), Some(entry)) = (value, former) {
             let (is_same, unix_ms) = (entry.value == bytes, self.node.unix_ms());
             let averages = self.node.averages_mut();
             if is_same {
-                averages.drop_newer(name);
+                averages.remove_deferred(name);
             } else {
                 averages.keep(name, *number, unix_ms);
             }
@@ -58,7 +58,7 @@ impl<'a, P: Peer> AggregatesMut<'a, P> {
         }
         let options = WriteOptions { expires: Some(LIFETIME), expect: None };
         self.node.kv_mut(self.now).set_with(own, key.as_bytes(), &bytes, &options)?;
-        self.node.averages_mut().drop_newer(name);
+        self.node.averages_mut().remove_deferred(name);
         self.node.renewal().plan(self.now);
         Ok(())
     }
@@ -75,7 +75,7 @@ impl<'a, P: Peer> AggregatesMut<'a, P> {
             return Err(AggregateError::Unknown);
         }
         self.node.kv_mut(self.now).delete(own, key.as_bytes())?;
-        self.node.averages_mut().drop_newer(name);
+        self.node.averages_mut().remove_deferred(name);
         Ok(())
     }
 }
@@ -123,7 +123,7 @@ pub(crate) fn write_newer<P: Peer>(node: &mut Node<P>, now: Instant, numbers: &[
         let options = WriteOptions { expires: Some(LIFETIME), expect: None };
         // If the write fails, the number continues to be averaged and is retried later.
         if node.kv_mut(now).set_with(own, [PREFIX, name].concat().as_bytes(), &bytes, &options).is_ok() {
-            node.averages_mut().drop_newer(name);
+            node.averages_mut().remove_deferred(name);
         }
     }
 }

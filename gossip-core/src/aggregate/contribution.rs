@@ -24,7 +24,7 @@ pub enum Contribution {
 
 impl Contribution {
     /// Whether another contribution has the same type.
-    pub(super) fn is_like(&self, other: &Self) -> bool {
+    pub(super) fn has_same_type(&self, other: &Self) -> bool {
         core::mem::discriminant(self) == core::mem::discriminant(other)
     }
 

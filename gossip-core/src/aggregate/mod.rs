@@ -105,7 +105,7 @@ pub struct Aggregates<'a, P: Peer> {
 }
 
 /// One member's contribution. `value` is `None` if it is invalid.
-struct Found {
+struct StoredContribution {
     of: NodeId,
     value: Option<Contribution>,
     /// Unix time of the contribution in milliseconds.
@@ -114,12 +114,12 @@ struct Found {
 }
 
 /// Finds the contribution of a member in the store.
-fn find(kv: &Kv<'_>, unix_ms: u64, of: NodeId, key: &str) -> Option<Found> {
+fn find(kv: &Kv<'_>, unix_ms: u64, of: NodeId, key: &str) -> Option<StoredContribution> {
     let content = kv.content(Scope::Own(of), key.as_bytes())?;
     let latest = content.siblings().and_then(|register| register.values().last());
     let value = latest.and_then(|(_, _, value)| Contribution::decode(value));
     let written = latest.map_or(0, |(_, stamp, _)| stamp.unix_ms());
-    Some(Found { of, value, written, age: Duration::from_millis(unix_ms.saturating_sub(written)) })
+    Some(StoredContribution { of, value, written, age: Duration::from_millis(unix_ms.saturating_sub(written)) })
 }
 
 impl<'a, P: Peer> Aggregates<'a, P> {
@@ -160,7 +160,7 @@ impl<'a, P: Peer> Aggregates<'a, P> {
     ) -> Result<BTreeMap<G, Aggregate>, AggregateError> {
         contribution::check_name(name)?;
         let key = [PREFIX, name].concat();
-        let mut groups: BTreeMap<G, (usize, Vec<Found>)> = BTreeMap::new();
+        let mut groups: BTreeMap<G, (usize, Vec<StoredContribution>)> = BTreeMap::new();
         for member in self.live() {
             let (known, found) = groups.entry(group(&member)).or_default();
             *known += 1;
@@ -183,10 +183,10 @@ impl<'a, P: Peer> Aggregates<'a, P> {
     /// Whether another live member contributes a value of a different type.
     fn has_other_type(&self, me: NodeId, key: &str, value: &Contribution) -> bool {
         let others = self.live().filter(|member| member.id != me);
-        others.filter_map(|other| self.find(other.id, key)?.value).any(|other| !other.is_like(value))
+        others.filter_map(|other| self.find(other.id, key)?.value).any(|other| !other.has_same_type(value))
     }
 
-    fn find(&self, of: NodeId, key: &str) -> Option<Found> {
+    fn find(&self, of: NodeId, key: &str) -> Option<StoredContribution> {
         find(&self.node.kv(), self.node.unix_ms(), of, key)
     }
 
@@ -206,10 +206,10 @@ impl<'a, P: Peer> Aggregates<'a, P> {
 }
 
 impl Aggregate {
-    fn of(known: usize, found: Vec<Found>, is_number: bool) -> Self {
+    fn of(known: usize, found: Vec<StoredContribution>, is_number: bool) -> Self {
         let (mut numbers, mut texts) = (Vec::new(), Texts::default());
         let mut quality = Quality { known, ..Quality::default() };
-        for Found { of, value, age, .. } in found {
+        for StoredContribution { of, value, age, .. } in found {
             match value {
                 Some(Contribution::Number(number)) if is_number => numbers.push((number, of)),
                 Some(Contribution::Text(text)) if !is_number => texts.add(text),

@@ -8,8 +8,8 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use super::log::gaps::report_gap;
-use super::log::{Accepted, Incoming, Keeping};
-use super::message::{Held, MessagePlace};
+use super::log::{Accepted, Incoming, Retention};
+use super::message::{HistoryIndex, StoredMessage};
 use super::overlay::slots::{LinkSlot, Slots};
 use super::tree::MANY_MEMBERS;
 use super::{Broadcast, Intent, Message, MessageId, timing};
@@ -35,7 +35,7 @@ pub(super) enum MessageKind {
 }
 
 /// How a message reached this node.
-pub(crate) struct Arrival<'a, P> {
+pub(crate) struct LastHop<'a, P> {
     /// The address of the member that forwarded it.
     pub(crate) from: &'a P,
     /// The link to that member, if it is a neighbour.
@@ -45,7 +45,7 @@ pub(crate) struct Arrival<'a, P> {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Stores a new message and forwards it. `age` is in tenths of a second. `arrival` is `None` for a message that
+    /// Stores a new message and forwards it. `age` is in tenths of a second. `last_hop` is `None` for a message that
     /// this node publishes.
     ///
     /// Returns its history index, or `None` if it is a duplicate or if its origin is new and the origin table is full.
@@ -53,66 +53,66 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn accept_message(
         &mut self,
         cx: &mut Cx<'_, P>,
-        message: Held,
+        message: StoredMessage,
         age: u16,
-        arrival: Option<&Arrival<'_, P>>,
-    ) -> Option<MessagePlace> {
+        last_hop: Option<&LastHop<'_, P>>,
+    ) -> Option<HistoryIndex> {
         let id = message.id();
         let class = message.class();
         let origin = cx.table.find(id.origin);
         let elapsed = AGE_UNIT * u32::from(age);
-        if arrival.is_none() {
+        if last_hop.is_none() {
             self.enter_window(cx, &message);
         }
         let settled_after = timing::settled_after(cx);
-        let (place, short_id) = self.store_message(cx, message, age, origin, settled_after)?;
+        let (index, short_id) = self.store_message(cx, message, age, origin, settled_after)?;
 
         // Two neighbours have the message already: the one that forwarded it, and its origin.
-        let from_slot = arrival.and_then(|arrival| arrival.slot);
+        let from_slot = last_hop.and_then(|last_hop| last_hop.slot);
         let origin_slot = origin.and_then(|row| self.links.find(row));
         let holders: Slots = from_slot.into_iter().chain(origin_slot).collect();
         self.flights.recent_period = timing::recent_given(settled_after);
-        self.flights.begin(cx.now, place, short_id, self.log.history.bytes_of(place), holders);
+        self.flights.begin(cx.now, index, short_id, self.log.history.bytes_of(index), holders);
         self.lazy.forget(short_id);
-        if let Some(arrival) = arrival.filter(|_| id.origin != cx.me.id) {
-            self.fetch_if_wanted(cx, place, arrival);
+        if let Some(last_hop) = last_hop.filter(|_| id.origin != cx.me.id) {
+            self.fetch_if_wanted(cx, index, last_hop);
         }
 
-        let was_pulled = arrival.is_some_and(|arrival| !arrival.pushed);
+        let was_pulled = last_hop.is_some_and(|last_hop| !last_hop.pushed);
         let is_settled = was_pulled && elapsed >= settled_after;
-        if let Some(flight) = self.flights.get_mut(place) {
+        if let Some(flight) = self.flights.get_mut(index) {
             flight.settled = is_settled;
         }
 
         if cx.config.broadcast.mode != BroadcastMode::Tree {
-            self.keep_spreading(cx, place, age);
+            self.start_gossiping(cx, index, age);
         } else if self.links.len() > 0 {
-            if self.is_manifest(place) {
+            if self.is_manifest(index) {
                 let pushed_by = from_slot.filter(|_| !was_pulled);
                 self.bulk.collect(cx, short_id, pushed_by, self.tree.branches(&self.links));
             }
             if is_settled {
                 // Most neighbours already have a message this old, unless a partition has just healed. Send only its
                 // id, and let them request it if necessary.
-                self.offer(cx, place, holders);
+                self.offer(cx, index, holders);
                 // No neighbour has pushed the message since it was published. Links that were silent for that long may
                 // be dead.
                 self.check_silent_links(cx, elapsed);
             } else {
-                self.push(cx, class, place, holders);
-                if arrival.is_none() {
-                    self.send_to_root(cx, place);
+                self.push(cx, class, index, holders);
+                if last_hop.is_none() {
+                    self.send_to_root(cx, index);
                 }
             }
             self.announce_later(cx);
         } else if !is_settled {
-            self.push_at_random(cx, place, origin, arrival.map(|arrival| arrival.from));
+            self.push_at_random(cx, index, origin, last_hop.map(|last_hop| last_hop.from));
         }
 
-        if arrival.is_none() {
-            self.watch_for_acks(cx, id, place);
+        if last_hop.is_none() {
+            self.watch_for_acks(cx, id, index);
         }
-        Some(place)
+        Some(index)
     }
 
     /// Adds a message to the history, and reports a gap if earlier messages from the same origin have timed out.
@@ -122,56 +122,56 @@ impl<P: Peer> Broadcast<P> {
     fn store_message(
         &mut self,
         cx: &mut Cx<'_, P>,
-        message: Held,
+        message: StoredMessage,
         age: u16,
         origin: Option<MemberIndex>,
         settled_after: Duration,
-    ) -> Option<(MessagePlace, ShortId)> {
+    ) -> Option<(HistoryIndex, ShortId)> {
         let id = message.id();
         let origin_row = origin.map(|row| cx.table.row(row)).filter(|row| row.member == id.origin());
         let origin_short_name = origin_row.map_or_else(|| cx.hashes.short(id.origin()), |row| row.short());
 
         let elapsed = AGE_UNIT * u32::from(age);
-        let keeping = Keeping::given(cx, settled_after);
+        let retention = Retention::given(cx, settled_after);
         let incoming = Incoming {
             is_from_member: id.origin == cx.me.id || origin.is_some(),
             origin: origin_short_name,
             age,
             late: elapsed >= settled_after && self.was_member_at(cx.now.saturating_sub(elapsed)),
             // Only the origin can confirm a loss sooner, since other members may be partitioned from it too.
-            give_up_after: if cx.config.broadcast.repair { keeping.history } else { MISSING_MESSAGE_TIMEOUT },
+            give_up_after: if cx.config.broadcast.repair { retention.history } else { MISSING_MESSAGE_TIMEOUT },
         };
-        let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &keeping, &incoming, message)?;
+        let Accepted { inserted, given_up, gap } = self.log.accept(cx.now, &retention, &incoming, message)?;
 
         self.walk.idle_walks = 0;
         cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(given_up);
         if let Some((first, last)) = gap {
-            self.log.heads.note_gap(id.origin(), first, last);
+            self.log.heads.record_gap(id.origin(), first, last);
             report_gap(cx, id.origin(), first, last);
         }
-        cx.stats.broadcast_displaced += u64::from(placed.displaced);
-        Some((placed.place, ShortId::of(origin_short_name, id.sequence)))
+        cx.stats.broadcast_displaced += u64::from(inserted.superseded);
+        Some((inserted.index, ShortId::of(origin_short_name, id.sequence)))
     }
 
     /// Whether a message only describes a large payload, which is transferred separately in parts.
-    pub(super) fn is_manifest(&self, place: MessagePlace) -> bool {
-        self.log.history.get(place).is_some_and(Message::is_in_parts)
+    pub(super) fn is_manifest(&self, index: HistoryIndex) -> bool {
+        self.log.history.get(index).is_some_and(Message::is_in_parts)
     }
 
     /// Sends a message of this node straight to the root of the tree as well, as PIM-SM does (RFC 7761 §3.1). In a
     /// large cluster that saves the hops up the tree, at the cost of two extra copies. The copy is not retransmitted,
     /// because the tree delivers the message anyway.
-    fn send_to_root(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace) {
+    fn send_to_root(&mut self, cx: &mut Cx<'_, P>, index: HistoryIndex) {
         let is_load_low = !self.tree.load.is_high() && !self.flights.is_busy(cx.now);
         // Large payloads and messages that are filtered by topic must follow the links of the tree.
         let may_bypass_tree =
-            !self.topics.active && self.log.history.get(place).is_some_and(|message| !message.is_in_parts());
+            !self.topics.active && self.log.history.get(index).is_some_and(|message| !message.is_in_parts());
         let is_worthwhile = cx.table.live().len() >= MANY_MEMBERS && is_load_low && may_bypass_tree;
         if let Some(root) = self.tree.far_root(cx.table, &self.links).filter(|_| is_worthwhile) {
             self.intents.push(
                 cx.stats,
                 Target::member(cx.table, root),
-                Intent::Messages(SmallVec::from_slice(&[place])),
+                Intent::Messages(SmallVec::from_slice(&[index])),
             );
         }
     }
@@ -181,15 +181,15 @@ impl<P: Peer> Broadcast<P> {
     fn push_at_random(
         &mut self,
         cx: &mut Cx<'_, P>,
-        place: MessagePlace,
+        index: HistoryIndex,
         origin: Option<MemberIndex>,
         from: Option<&P>,
     ) {
-        let is_candidate = |index| Some(index) != origin && from.is_none_or(|from| cx.table.row(index).addr != *from);
-        for index in cx.table.pick(cx.rng, cx.config.broadcast.fanout, is_candidate) {
-            let to = Target::member(cx.table, index);
-            self.log.history.count_sent_copy(place, false);
-            self.intents.push(cx.stats, to, Intent::Messages(SmallVec::from_slice(&[place])));
+        let is_candidate = |row| Some(row) != origin && from.is_none_or(|from| cx.table.row(row).addr != *from);
+        for row in cx.table.pick(cx.rng, cx.config.broadcast.fanout, is_candidate) {
+            let to = Target::member(cx.table, row);
+            self.log.history.count_sent_copy(index, false);
+            self.intents.push(cx.stats, to, Intent::Messages(SmallVec::from_slice(&[index])));
         }
     }
 
@@ -200,14 +200,14 @@ impl<P: Peer> Broadcast<P> {
         cx: &mut Cx<'_, P>,
         id: MessageId,
         wire: &WireMessage<'_, O>,
-        arrival: &Arrival<'_, P>,
+        last_hop: &LastHop<'_, P>,
     ) {
         let is_cancellation = matches!(wire.body, Body::Withdrawn { back: 1.. });
-        let message = Held::new(cx.now, id, wire.class, &wire.body);
+        let message = StoredMessage::new(cx.now, id, wire.class, &wire.body);
         if self.is_too_early(cx, &message) {
             return;
         }
-        let Some(place) = self.accept_message(cx, message, wire.age, Some(arrival)) else {
+        let Some(index) = self.accept_message(cx, message, wire.age, Some(last_hop)) else {
             cx.stats.broadcast_origins_full += 1;
             return;
         };
@@ -216,25 +216,25 @@ impl<P: Peer> Broadcast<P> {
         // restart is only stored, for other members to pull.
         if id.origin == cx.me.id {
             let has_payload_to_fetch = |it: &&Message| it.is_in_parts() && it.topic().first() != Some(&0);
-            self.manifests.extend(self.log.history.get(place).filter(has_payload_to_fetch).cloned());
+            self.manifests.extend(self.log.history.get(index).filter(has_payload_to_fetch).cloned());
             self.follow_manifests(cx);
         } else if !self.awaits_content(id) {
             let kind = if is_cancellation { MessageKind::Cancellation } else { MessageKind::Ordinary };
-            self.deliver_if_wanted(cx, place, kind);
+            self.deliver_if_wanted(cx, index, kind);
         }
     }
 
     /// Delivers a message to the application, if it has content and this node subscribes to its topic.
     ///
     /// Also releases any ordered messages that depend on this one, even if it is not delivered itself.
-    pub(super) fn deliver_if_wanted(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, kind: MessageKind) {
-        match self.log.history.get(place).cloned() {
-            Some(message) if !message.is_in_parts() => return self.deliver(cx, place, message),
+    pub(super) fn deliver_if_wanted(&mut self, cx: &mut Cx<'_, P>, index: HistoryIndex, kind: MessageKind) {
+        match self.log.history.get(index).cloned() {
+            Some(message) if !message.is_in_parts() => return self.deliver(cx, index, message),
             // A large payload is delivered once its parts have been fetched. Later messages do not wait for that.
             Some(message) if self.topics.wants(&message) => self.manifests.push(message),
             Some(_) => (),
             // The sender omitted the content, believing that this node does not subscribe to the topic.
-            None if self.log.history.left_out(place).is_some() => (),
+            None if self.log.history.omitted(index).is_some() => (),
             // The message expired, or was replaced or cancelled, before it arrived.
             None => cx.stats.broadcast_withdrawn += u64::from(kind == MessageKind::Ordinary),
         }
@@ -242,7 +242,7 @@ impl<P: Peer> Broadcast<P> {
             // Process the manifests now, because one frame can contain more than the memory budget allows to queue.
             self.follow_manifests(cx);
         }
-        if let Some(short) = self.log.history.short(place) {
+        if let Some(short) = self.log.history.short(index) {
             self.release_dependents(cx, short);
         }
     }

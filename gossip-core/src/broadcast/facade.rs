@@ -70,7 +70,7 @@ impl<'a> Broadcasts<'a> {
     /// A joining node also receives older messages from other members' histories. Use this time to distinguish them
     /// from new messages.
     pub fn sent_at(&self, id: MessageId) -> Option<Instant> {
-        self.history.born(self.history.find(id)?)
+        self.history.published_at(self.history.find(id)?)
     }
 
     /// Returns the topics that this node subscribes to, or `None` if it receives all.
@@ -289,7 +289,7 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
     /// Reports the backlog in the driver's own subscriber queues, so that it applies backpressure to publishers.
     #[doc(hidden)]
     pub fn handle_arrears(&mut self, arrears: Arrears) {
-        self.state.flow.readers.note_driver(self.cx.now, arrears);
+        self.state.flow.readers.record_driver_backlog(self.cx.now, arrears);
     }
 
     fn is_running(&self) -> Result<(), BroadcastError> {

@@ -12,7 +12,7 @@ use crate::time::Instant;
 use crate::wire::broadcast::{Body, Class, Content, Order, ShortId, TopicHash};
 
 /// A message's position in the history, assigned in order of arrival. It stays valid until the message is evicted.
-pub(crate) type MessagePlace = u64;
+pub(crate) type HistoryIndex = u64;
 
 /// Uniquely identifies a message. Ids are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -74,8 +74,8 @@ impl Storage {
         let mut all: Arc<[u8]> = core::iter::repeat_n(0, pieces.iter().map(|piece| piece.len()).sum()).collect();
         let mut rest = Arc::get_mut(&mut all).unwrap_or_default();
         for piece in pieces {
-            let Some((head, tail)) = rest.split_at_mut_checked(piece.len()) else { break };
-            head.copy_from_slice(piece);
+            let Some((header, tail)) = rest.split_at_mut_checked(piece.len()) else { break };
+            header.copy_from_slice(piece);
             rest = tail;
         }
         Self::Joined(all)
@@ -130,22 +130,22 @@ impl Message {
     /// Returns the payload as [`Bytes`] without copying it.
     pub fn payload_bytes(&self) -> Bytes {
         match &self.body {
-            Storage::Joined(both) => Bytes::from_owner(Arc::clone(both)).slice(self.head_len()..),
+            Storage::Joined(both) => Bytes::from_owner(Arc::clone(both)).slice(self.header_len()..),
             Storage::Apart(apart) => apart.1.clone(),
         }
     }
 
-    fn head_len(&self) -> usize {
+    fn header_len(&self) -> usize {
         usize::from(self.topic_len) + usize::from(self.key_len) + usize::from(self.after_len)
     }
 
     /// Splits the body into topic, key, dependencies and payload. The first three are each at most 255 bytes long.
     fn parts(&self) -> (&[u8], &[u8], &[u8], &[u8]) {
-        let (head, payload) = match &self.body {
-            Storage::Joined(both) => both.split_at(self.head_len()),
+        let (header, payload) = match &self.body {
+            Storage::Joined(both) => both.split_at(self.header_len()),
             Storage::Apart(apart) => (&*apart.0, &*apart.1),
         };
-        let (topic, rest) = head.split_at(usize::from(self.topic_len));
+        let (topic, rest) = header.split_at(usize::from(self.topic_len));
         let (key, after) = rest.split_at(usize::from(self.key_len));
         (topic, key, after, payload)
     }
@@ -157,8 +157,8 @@ impl Message {
 
     /// Returns a copy of the message with the manifest replaced by the payload.
     pub(crate) fn with_payload(&self, payload: Bytes) -> Self {
-        let head = self.body.chunks()[0][..self.head_len()].into();
-        let body = Storage::Apart(Arc::new((head, payload)));
+        let header = self.body.chunks()[0][..self.header_len()].into();
+        let body = Storage::Apart(Arc::new((header, payload)));
         Self { in_parts: false, body, ..self.clone() }
     }
 
@@ -187,7 +187,7 @@ impl Message {
 
 /// A message as stored in the history, with or without its content.
 #[derive(Clone, Debug)]
-pub(crate) enum Held {
+pub(crate) enum StoredMessage {
     /// The message, and when it expires.
     Content(Message, Option<Instant>),
     /// The message has expired or been replaced or cancelled. If `back` is not 0, this is instead a cancellation of the
@@ -197,13 +197,13 @@ pub(crate) enum Held {
     LeftOut { id: MessageId, class: Class, topic: TopicHash },
 }
 
-impl Held {
+impl StoredMessage {
     /// Creates the entry for a newly received message.
     pub(crate) fn new(now: Instant, id: MessageId, class: Class, body: &Body<'_>) -> Self {
         match body {
             Body::Content(content) => {
-                let dies = (content.expires > 0).then(|| now + Duration::from_millis(content.expires.into()));
-                Self::Content(Message::new(id, class, content), dies)
+                let expires_at = (content.expires > 0).then(|| now + Duration::from_millis(content.expires.into()));
+                Self::Content(Message::new(id, class, content), expires_at)
             }
             Body::Withdrawn { back } => Self::Withdrawn { id, class, back: *back },
             Body::LeftOut { topic } => Self::LeftOut { id, class, topic: *topic },
@@ -232,7 +232,7 @@ impl Held {
         self.is_for_application() && !matches!(self, Self::Content(message, _) if is_of_layer(message))
     }
 
-    pub(crate) fn is_left_out(&self) -> bool {
+    pub(crate) fn is_omitted(&self) -> bool {
         matches!(self, Self::LeftOut { .. })
     }
 
@@ -246,10 +246,12 @@ impl Held {
     /// Converts the entry for the next hop, with its remaining TTL. An expired message is sent as withdrawn.
     pub(crate) fn to_wire(&self, now: Instant) -> Body<'_> {
         match self {
-            Self::Content(message, dies) => match dies.map_or(0, |dies| left(now, dies)) {
-                0 if dies.is_some() => Body::Withdrawn { back: 0 },
-                expires => Body::Content(message.to_wire(expires)),
-            },
+            Self::Content(message, expires_at) => {
+                match expires_at.map_or(0, |expires_at| millis_until(now, expires_at)) {
+                    0 if expires_at.is_some() => Body::Withdrawn { back: 0 },
+                    expires => Body::Content(message.to_wire(expires)),
+                }
+            }
             Self::Withdrawn { back, .. } => Body::Withdrawn { back: *back },
             Self::LeftOut { topic, .. } => Body::LeftOut { topic: *topic },
         }
@@ -257,7 +259,7 @@ impl Held {
 }
 
 /// Milliseconds from `now` to `until`.
-fn left(now: Instant, until: Instant) -> u32 {
+fn millis_until(now: Instant, until: Instant) -> u32 {
     u32::try_from(until.since(now).as_millis()).unwrap_or(u32::MAX)
 }
 

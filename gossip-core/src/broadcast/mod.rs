@@ -44,7 +44,7 @@ mod error;
 mod facade;
 mod flow;
 #[cfg(test)]
-mod lab;
+mod harness;
 mod log;
 pub(crate) mod message;
 mod modes;
@@ -75,9 +75,9 @@ use self::bulk::{Bulk, MAX_WANTED};
 use self::flow::Flow;
 use self::log::Log;
 use self::log::heads::exchange;
-use self::message::MessagePlace;
+use self::message::HistoryIndex;
 use self::modes::Gossip;
-use self::order::Order;
+use self::order::ReorderBuffer;
 use self::overlay::Overlay;
 use self::overlay::links::Links;
 use self::overlay::slots::LinkSlot;
@@ -117,22 +117,22 @@ pub(crate) enum Intent {
     Advert(Advert),
     /// The messages and short ids that are queued for a neighbour.
     Outbox(LinkSlot),
-    Messages(SmallVec<[MessagePlace; 4]>),
+    Messages(SmallVec<[HistoryIndex; 4]>),
     /// Messages without their content, because the receiver does not subscribe to their topics.
-    Names(SmallVec<[MessagePlace; 4]>),
+    IdsOnly(SmallVec<[HistoryIndex; 4]>),
     Pull(SmallVec<[Wanted; 1]>),
     /// Requests the content of messages that arrived without it. Unlike `Pull`, it carries no topic filter.
     Fetch(SmallVec<[Wanted; 1]>),
     /// Asks whether a member has these messages. The response is a `Receipt` with one bit per message.
-    Question(u16, SmallVec<[ShortId; 1]>),
+    ReceiptQuery(u16, SmallVec<[ShortId; 1]>),
     Receipt {
         token: u16,
         count: u8,
         has: u64,
     },
-    /// Asks whether a member still needs these payloads. `PayloadAnswer` lists the ones that it no longer needs.
-    PayloadQuestion(SmallVec<[ShortId; 1]>),
-    PayloadAnswer(SmallVec<[ShortId; 1]>),
+    /// Asks whether a member still needs these payloads. `PayloadResponse` lists the ones that it no longer needs.
+    PayloadQuery(SmallVec<[ShortId; 1]>),
+    PayloadResponse(SmallVec<[ShortId; 1]>),
     /// The short ids of recent messages.
     Recent,
     /// Sends a page of this node's digest and requests the receiver's corresponding `Page`.
@@ -155,10 +155,10 @@ pub(crate) enum Intent {
     Call,
     Rumours {
         /// The history index of the first message to write. Earlier messages were sent in previous packets.
-        from: MessagePlace,
+        from: HistoryIndex,
     },
     /// Sends the messages that a member requested in its progress report, followed by the next progress query.
-    FlowQuestion(NodeId),
+    FlowQuery(NodeId),
     /// The response to a progress query.
     FlowReport(alloc::boxed::Box<(Identity, crate::wire::flow::Question)>),
     /// Parts of large payloads, and the related control messages.
@@ -168,7 +168,7 @@ pub(crate) enum Intent {
 impl Urgency for Intent {
     fn rank(&self) -> usize {
         match self {
-            Self::Link(_) | Self::Advert(_) | Self::Outbox(_) | Self::FlowQuestion(_) | Self::FlowReport(_) => 0,
+            Self::Link(_) | Self::Advert(_) | Self::Outbox(_) | Self::FlowQuery(_) | Self::FlowReport(_) => 0,
             _ => 1,
         }
     }
@@ -203,7 +203,7 @@ pub(crate) struct Broadcast<P> {
     tokens: Tokens,
     samples: Samples,
     gossip: Gossip,
-    order: Order,
+    order: ReorderBuffer,
     topics: Topics,
     fetches: Fetches,
     /// When this node first saw another live member.
@@ -244,7 +244,7 @@ impl<P: Peer> Broadcast<P> {
             tokens: Tokens::new(rng),
             samples: Samples::default(),
             gossip: Gossip::new(rng, now, config),
-            order: Order::default(),
+            order: ReorderBuffer::default(),
             topics: Topics::new(),
             fetches: Fetches::default(),
             joined: None,
@@ -307,22 +307,22 @@ impl<P: Peer> Broadcast<P> {
             return;
         }
         cx.stats.broadcast_expired += self.log.history.expire(cx.now);
-        self.tend_order(cx);
+        self.handle_order_timeouts(cx);
         if cx.config.broadcast.mode != BroadcastMode::Tree {
             // A round of gossip is skipped while packets are queued, so it must begin before the calls below queue any.
             self.begin_round(cx);
-            self.tend_receipts(cx);
+            self.handle_receipt_timeouts(cx);
             return self.fetch(cx);
         }
         self.flush_delayed_acks(cx);
         self.handle_ack_timeouts(cx);
         // Run this after the ack timeouts, so that any link they dropped is replaced immediately.
-        self.look_after_links(cx);
+        self.maintain_links(cx);
         self.announce(cx);
         self.graft(cx);
         self.fetch(cx);
-        self.tend_receipts(cx);
-        self.tend_links(cx);
+        self.handle_receipt_timeouts(cx);
+        self.update_routing(cx);
     }
 
     fn next_timer(&self) -> Option<Instant> {
@@ -368,9 +368,9 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
                 let interests = self.topics.asked(cx.now, from.row);
                 self.handle_recent(cx, from.addr, &interests, ids);
             }
-            Section::Interests(told) if told.of_answer => {
+            Section::Interests(advertised) if advertised.of_answer => {
                 if known {
-                    self.note_asker(cx, from, &told);
+                    self.set_response_filter(cx, from, &advertised);
                 }
             }
             Section::Fingerprint(fingerprint) if known && cx.config.broadcast.repair => {
@@ -386,7 +386,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
             Section::Link(link) => self.handle_link(cx, from, link),
             section => self.handle_neighbour(cx, from, section),
         }
-        self.tend_links(cx);
+        self.update_routing(cx);
     }
 
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>) {
@@ -399,7 +399,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
 
     fn settle(&mut self, cx: &mut Cx<'_, P>, _: Option<&Source<'_, P>>) {
         self.walk.has_cursor_in_packet = false;
-        self.tend_gaps(cx);
+        self.detect_gaps(cx);
         self.settle_flow(cx);
         self.follow_manifests(cx);
     }
@@ -424,27 +424,27 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
                 // The subscribed topics come first, because the receiver needs them when it handles the advert.
                 self.write_wanted(to, packet);
                 _ = packet.section(tag::TREE_ADVERT, |w| advert.write(w));
-                self.greet(cx, to, packet);
+                self.write_capability(cx, to, packet);
             }
             Intent::Outbox(slot) => self.write_outbox(cx, to, slot, packet),
-            Intent::Messages(places) => self.write_messages(cx, to, &places, packet),
-            Intent::Names(places) => self.write_without_content(cx, to, &places, packet),
+            Intent::Messages(indices) => self.write_messages(cx, to, &indices, packet),
+            Intent::IdsOnly(indices) => self.write_without_content(cx, to, &indices, packet),
             Intent::Pull(wanted) => self.write_pull(cx, to, &wanted, packet),
             Intent::Fetch(wanted) => _ = pull::request::write_ranges(&wanted, packet),
             Intent::Compare(cursor) => self.write_compare(cursor, packet),
             Intent::Page(cursor) => self.write_page(cx, to, cursor, packet),
-            Intent::Question(token, ids) => {
+            Intent::ReceiptQuery(token, ids) => {
                 _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::ask(token, &ids, w));
             }
             Intent::Receipt { token, count, has } => {
                 _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::answer(token, count.into(), has, w));
             }
-            Intent::PayloadQuestion(ids) => {
+            Intent::PayloadQuery(ids) => {
                 // Send both forms of the query, because versions up to 0.1.2 answer the second only for neighbours.
                 _ = packet.section(tag::BODY_WANT, |w| ids.iter().take(MAX_WANTED).try_for_each(|id| id.write(w)));
                 Status::Question.write(&ids, packet);
             }
-            Intent::PayloadAnswer(ids) => _ = Status::Doubtful.write(&ids, packet),
+            Intent::PayloadResponse(ids) => _ = Status::Doubtful.write(&ids, packet),
             Intent::Recent => self.write_recent(cx, packet),
             Intent::Digest { wants_answer } => {
                 let tag = if wants_answer { tag::MESSAGE_COMPARE } else { tag::MESSAGE_DIGEST };
@@ -464,7 +464,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
             }
             Intent::Call => _ = packet.section(tag::RUMOURS, |_| Ok(())),
             Intent::Rumours { from } => self.write_rumours(cx, to, from, packet),
-            Intent::FlowQuestion(member) => self.write_to_follower(cx, to, member, packet),
+            Intent::FlowQuery(member) => self.write_to_follower(cx, to, member, packet),
             Intent::FlowReport(asked) => self.write_report(cx, asked.0, &asked.1, packet),
             Intent::Bulk(intent) => self.bulk.write(cx, to, intent, packet),
         }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec, sort};
 
 use super::log::gaps::report_gap;
-use super::message::{Held, MessagePlace};
+use super::message::{HistoryIndex, StoredMessage};
 use super::{Broadcast, Message, MessageId};
 use crate::event::Event;
 use crate::peer::Peer;
@@ -19,10 +19,10 @@ use crate::wire::broadcast::ShortId;
 const OVERHEAD: usize = 192;
 
 /// Maximum number of missing messages to wait for when a predecessor's content was omitted.
-const MAX_HIDDEN: usize = 16;
+const MAX_IMPLICIT_DEPENDENCIES: usize = 16;
 
 #[derive(Debug)]
-struct Waiting {
+struct Buffered {
     message: Message,
     short: ShortId,
     /// Messages that this one waits for.
@@ -32,16 +32,16 @@ struct Waiting {
 
 /// Buffers ordered messages until their dependencies have been delivered.
 #[derive(Debug, Default)]
-pub(crate) struct Order {
-    waiting: BTreeMap<MessageId, Waiting>,
+pub(crate) struct ReorderBuffer {
+    waiting: BTreeMap<MessageId, Buffered>,
     /// Pairs of a missing dependency and a message that is waiting for it.
-    on: BTreeSet<(ShortId, MessageId)>,
+    dependents: BTreeSet<(ShortId, MessageId)>,
     due: BTreeSet<(Instant, MessageId)>,
     bytes: usize,
     peak: usize,
 }
 
-impl Order {
+impl ReorderBuffer {
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.due.first().map(|(due, _)| *due)
     }
@@ -50,37 +50,37 @@ impl Order {
         Fill { peak: self.peak, limit }
     }
 
-    fn hold(&mut self, waiting: Waiting) {
+    fn hold(&mut self, waiting: Buffered) {
         let id = waiting.message.id;
         // The message may have been evicted from the history and then received again.
         _ = self.release(id);
         self.bytes += waiting.message.len() + OVERHEAD;
-        self.on.extend(waiting.missing.iter().map(|short| (*short, id)));
+        self.dependents.extend(waiting.missing.iter().map(|short| (*short, id)));
         self.due.insert((waiting.due, id));
         self.waiting.insert(id, waiting);
     }
 
-    fn release(&mut self, id: MessageId) -> Option<Waiting> {
+    fn release(&mut self, id: MessageId) -> Option<Buffered> {
         let waiting = self.waiting.remove(&id)?;
         self.bytes -= waiting.message.len() + OVERHEAD;
-        waiting.missing.iter().for_each(|short| _ = self.on.remove(&(*short, id)));
+        waiting.missing.iter().for_each(|short| _ = self.dependents.remove(&(*short, id)));
         self.due.remove(&(waiting.due, id));
         Some(waiting)
     }
 
     /// Resolves a dependency, and returns the messages that it unblocks.
-    fn settle(&mut self, short: ShortId) -> SmallVec<[MessageId; 1]> {
+    fn resolve(&mut self, short: ShortId) -> SmallVec<[MessageId; 1]> {
         let least = MessageId { origin: crate::identity::NodeId::from_bytes([0; 16]), generation: 0, sequence: 0 };
-        let mut free = SmallVec::new();
-        while let Some(pair) = self.on.range((short, least)..).next().copied().filter(|(of, _)| *of == short) {
-            self.on.remove(&pair);
+        let mut unblocked = SmallVec::new();
+        while let Some(pair) = self.dependents.range((short, least)..).next().copied().filter(|(of, _)| *of == short) {
+            self.dependents.remove(&pair);
             let Some(waiting) = self.waiting.get_mut(&pair.1) else { continue };
             waiting.missing.retain(|of| *of != short);
             if waiting.missing.is_empty() {
-                free.push(pair.1);
+                unblocked.push(pair.1);
             }
         }
-        free
+        unblocked
     }
 
     /// Returns the origin's first buffered message up to and including `id`, possibly from an earlier generation.
@@ -101,8 +101,8 @@ fn least_of_origin(id: MessageId) -> MessageId {
 impl<P: Peer> Broadcast<P> {
     /// Whether to drop an out-of-order message because the buffer is full. If its origin retains it for this node,
     /// fetching it again later is better than delivering it without its predecessors.
-    pub(super) fn is_too_early(&self, cx: &Cx<'_, P>, held: &Held) -> bool {
-        let Held::Content(message, _) = held else { return false };
+    pub(super) fn is_too_early(&self, cx: &Cx<'_, P>, held: &StoredMessage) -> bool {
+        let StoredMessage::Content(message, _) = held else { return false };
         // Reserve a quarter of the buffer for origins that do not retain their messages.
         if self.order.bytes + message.len() + OVERHEAD <= cx.config.broadcast.ordered_bytes / 4 * 3 {
             return false;
@@ -113,17 +113,18 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Delivers a received message, or buffers it if any of its dependencies is undelivered.
-    pub(super) fn deliver(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, message: Message) {
-        let Some(short) = self.log.history.short(place) else { return };
+    pub(super) fn deliver(&mut self, cx: &mut Cx<'_, P>, index: HistoryIndex, message: Message) {
+        let Some(short) = self.log.history.short(index) else { return };
         let Some((previous, after)) = message.order() else {
-            self.tell(cx, message);
+            self.deliver_if_subscribed(cx, message);
             return self.release_dependents(cx, short);
         };
         if self.log.is_after_its_successor(message.id) {
             cx.stats.broadcast_late += 1;
-            let is_news = self.log.history.born(place).is_some_and(|born| self.was_member_at(born))
-                || self.log.heads.is_owed(message.id.origin(), message.id.sequence);
-            if is_news && self.topics.wants(&message) && !self.log.is_in_ordered_gap(message.id) {
+            let is_expected =
+                self.log.history.published_at(index).is_some_and(|published_at| self.was_member_at(published_at))
+                    || self.log.heads.is_expected(message.id.origin(), message.id.sequence);
+            if is_expected && self.topics.wants(&message) && !self.log.is_in_ordered_gap(message.id) {
                 report_gap(cx, message.id.origin(), message.id.sequence, message.id.sequence);
             }
             return self.release_dependents(cx, short);
@@ -133,7 +134,7 @@ impl<P: Peer> Broadcast<P> {
         if let Some(previous) = previous.filter(is_missing) {
             missing.push(ShortId::of(cx.hashes.short(message.id.origin()), previous.sequence));
         }
-        missing.extend(self.unnamed_predecessors(cx, &message));
+        missing.extend(self.implicit_dependencies(cx, &message));
         missing.extend(after.filter(|id| !self.was_delivered(*id)));
         if missing.is_empty() {
             return self.deliver_now(cx, message, short);
@@ -141,10 +142,10 @@ impl<P: Peer> Broadcast<P> {
         sort(&mut missing);
         missing.dedup();
         let due = cx.now + cx.config.broadcast.ordered_wait;
-        self.order.hold(Waiting { message, short, missing, due });
+        self.order.hold(Buffered { message, short, missing, due });
         while self.order.bytes > cx.config.broadcast.ordered_bytes {
             let Some((_, oldest)) = self.order.due.first().copied() else { break };
-            self.give_up_waiting(cx, oldest);
+            self.skip_dependencies(cx, oldest);
         }
         self.order.peak = self.order.peak.max(self.order.bytes);
     }
@@ -154,14 +155,14 @@ impl<P: Peer> Broadcast<P> {
     /// Each message refers only to its immediate predecessor, and that chain breaks at a restart or at a message
     /// without content. A message therefore never overtakes a buffered one from the same origin. If its predecessor's
     /// content was omitted, it also waits for earlier missing messages.
-    fn unnamed_predecessors(&self, cx: &Cx<'_, P>, message: &Message) -> SmallVec<[ShortId; 1]> {
+    fn implicit_dependencies(&self, cx: &Cx<'_, P>, message: &Message) -> SmallVec<[ShortId; 1]> {
         let mut earlier: SmallVec<[ShortId; 1]> = SmallVec::new();
         earlier.extend(self.order.last_before(message.id));
 
         let previous = message.order().and_then(|(previous, _)| previous);
-        if let Some(of) = previous.filter(|id| self.find_left_out(*id).is_some()) {
+        if let Some(of) = previous.filter(|id| self.find_omitted(*id).is_some()) {
             let awaited = self.awaited_before(of).map(|id| id.sequence);
-            let unknown = self.log.missing_before(of).take(MAX_HIDDEN);
+            let unknown = self.log.missing_before(of).take(MAX_IMPLICIT_DEPENDENCIES);
             let origin = cx.hashes.short(of.origin());
             earlier.extend(awaited.chain(unknown).map(|sequence| ShortId::of(origin, sequence)));
         }
@@ -169,7 +170,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     fn was_delivered(&self, short: ShortId) -> bool {
-        let id = self.log.history.find_short(short).and_then(|place| self.log.history.id(place));
+        let id = self.log.history.find_short(short).and_then(|index| self.log.history.id(index));
         id.is_some_and(|id| !self.is_awaited(id))
     }
 
@@ -179,45 +180,45 @@ impl<P: Peer> Broadcast<P> {
     }
 
     fn deliver_now(&mut self, cx: &mut Cx<'_, P>, message: Message, short: ShortId) {
-        self.deliver_freed(cx, message);
+        self.deliver_unblocked(cx, message);
         self.release_dependents(cx, short);
     }
 
     /// Delivers the messages that waited only for this one, which was delivered or never will be.
     pub(super) fn release_dependents(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
-        if self.order.on.is_empty() {
+        if self.order.dependents.is_empty() {
             return;
         }
         let mut settled: Vec<ShortId> = alloc::vec![short];
         while let Some(short) = settled.pop() {
-            for id in self.order.settle(short) {
+            for id in self.order.resolve(short) {
                 let Some(waiting) = self.order.release(id) else { continue };
-                let missing = self.unnamed_predecessors(cx, &waiting.message);
+                let missing = self.implicit_dependencies(cx, &waiting.message);
                 if !missing.is_empty() {
-                    self.order.hold(Waiting { missing, ..waiting });
+                    self.order.hold(Buffered { missing, ..waiting });
                     continue;
                 }
-                self.deliver_freed(cx, waiting.message);
+                self.deliver_unblocked(cx, waiting.message);
                 settled.push(waiting.short);
             }
         }
     }
 
-    fn deliver_freed(&mut self, cx: &mut Cx<'_, P>, message: Message) {
-        self.log.note_ordered(message.id);
+    fn deliver_unblocked(&mut self, cx: &mut Cx<'_, P>, message: Message) {
+        self.log.record_ordered(message.id);
         // The message may have been replaced, cancelled or expired while it waited.
-        let withdrawn = self.log.history.find(message.id).is_some_and(|place| self.log.history.get(place).is_none());
+        let withdrawn = self.log.history.find(message.id).is_some_and(|index| self.log.history.get(index).is_none());
         if withdrawn {
             cx.stats.broadcast_withdrawn += 1;
         } else {
-            self.tell(cx, message);
+            self.deliver_if_subscribed(cx, message);
         }
     }
 
     /// Delivers a message and its origin's earlier buffered messages, skipping their missing dependencies.
-    fn give_up_waiting(&mut self, cx: &mut Cx<'_, P>, id: MessageId) {
+    fn skip_dependencies(&mut self, cx: &mut Cx<'_, P>, id: MessageId) {
         while let Some(first) = self.order.first_up_to(id) {
-            let Some(Waiting { message, short, .. }) = self.order.release(first) else { return };
+            let Some(Buffered { message, short, .. }) = self.order.release(first) else { return };
             let previous = message.order().and_then(|(previous, _)| previous);
             let gap = previous.and_then(|previous| Some((previous, self.log.ordered_gap(first, previous)?)));
             if let Some((previous, last)) = gap {
@@ -228,7 +229,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Delivers a message if this node subscribes to its topic. Messages on other topics still take part in ordering.
-    fn tell(&mut self, cx: &mut Cx<'_, P>, message: Message) {
+    fn deliver_if_subscribed(&mut self, cx: &mut Cx<'_, P>, message: Message) {
         if self.topics.wants(&message) {
             self.report(cx, message);
         }
@@ -252,12 +253,12 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Handles buffered messages whose wait has timed out.
-    pub(super) fn tend_order(&mut self, cx: &mut Cx<'_, P>) {
+    pub(super) fn handle_order_timeouts(&mut self, cx: &mut Cx<'_, P>) {
         while let Some((_, id)) = self.order.due.first().copied().filter(|(due, _)| *due <= cx.now) {
             if !self.is_being_repaired(cx, id) {
-                self.give_up_waiting(cx, id);
+                self.skip_dependencies(cx, id);
             } else if let Some(waiting) = self.order.release(id) {
-                self.order.hold(Waiting { due: cx.now + cx.config.broadcast.ordered_wait, ..waiting });
+                self.order.hold(Buffered { due: cx.now + cx.config.broadcast.ordered_wait, ..waiting });
             }
         }
     }
@@ -280,15 +281,15 @@ mod tests {
     #[test]
     fn a_message_that_comes_again_while_it_waits_waits_once() {
         let id = MessageId { origin: NodeId::from_name("a"), generation: 1, sequence: 2 };
-        let mut order = Order::default();
+        let mut order = ReorderBuffer::default();
         for due in [1, 2] {
             let message =
                 Message::new(id, Class::Normal, &Content { topic: b"t", payload: b"p", ..Content::default() });
             let missing = SmallVec::from_slice(&[ShortId(7)]);
-            order.hold(Waiting { message, short: ShortId(9), missing, due: Instant::from_micros(due) });
+            order.hold(Buffered { message, short: ShortId(9), missing, due: Instant::from_micros(due) });
         }
         assert_eq!((order.due.len(), order.poll_timeout()), (1, Some(Instant::from_micros(2))));
         assert!(order.release(id).is_some());
-        assert!(order.due.is_empty() && order.on.is_empty() && order.bytes == 0);
+        assert!(order.due.is_empty() && order.dependents.is_empty() && order.bytes == 0);
     }
 }

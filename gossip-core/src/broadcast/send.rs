@@ -12,7 +12,7 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use super::error::BroadcastError;
-use super::message::{Held, MessageId, SendOptions};
+use super::message::{MessageId, SendOptions, StoredMessage};
 use super::{Broadcast, LastSent};
 use crate::payload::Payload;
 use crate::peer::Peer;
@@ -92,7 +92,7 @@ impl<P: Peer> Broadcast<P> {
             return Err(BroadcastError::TooLarge { max: max_bytes });
         }
 
-        self.bulk.make_own_room(cx, payload.len()).map_err(|retry_after| busy_error(cx, retry_after))?;
+        self.bulk.reserve_own(cx, payload.len()).map_err(|retry_after| busy_error(cx, retry_after))?;
         self.skip_colliding_ids(cx, options.class);
 
         let manifest = Manifest::of(cx.hashes, part_len, &payload);
@@ -109,7 +109,7 @@ impl<P: Peer> Broadcast<P> {
     fn skip_colliding_ids(&mut self, cx: &mut Cx<'_, P>, class: Class) {
         while self.bulk.knows(ShortId::of(cx.hashes.short(*cx.me), self.next_sequence(cx))) {
             let id = self.next_id(cx);
-            self.accept_message(cx, Held::Withdrawn { id, class, back: 0 }, 0, None);
+            self.accept_message(cx, StoredMessage::Withdrawn { id, class, back: 0 }, 0, None);
         }
     }
 
@@ -136,7 +136,7 @@ impl<P: Peer> Broadcast<P> {
             payload,
             ..Content::default()
         });
-        self.accept_message(cx, Held::new(cx.now, id, options.class, &body), 0, None);
+        self.accept_message(cx, StoredMessage::new(cx.now, id, options.class, &body), 0, None);
         id
     }
 
@@ -144,10 +144,10 @@ impl<P: Peer> Broadcast<P> {
     /// longer has the content of `target`.
     pub(super) fn cancel(&mut self, cx: &mut Cx<'_, P>, target: MessageId) -> Result<MessageId, BroadcastError> {
         self.check_backpressure(cx, Class::Urgent, false)?;
-        let canceled = self.log.history.find(target).and_then(|place| self.log.history.get(place));
+        let canceled = self.log.history.find(target).and_then(|index| self.log.history.get(index));
         let class = canceled.ok_or(BroadcastError::Gone)?.class;
         let id = self.next_id(cx);
-        let cancellation = Held::Withdrawn { id, class, back: id.sequence - target.sequence };
+        let cancellation = StoredMessage::Withdrawn { id, class, back: id.sequence - target.sequence };
         self.accept_message(cx, cancellation, 0, None);
         self.follow_manifests(cx);
         Ok(id)
@@ -155,7 +155,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Returns the 4-byte wire form of a message's id, or `None` if the message has left the history.
     fn encode_short_id(&self, id: MessageId) -> Option<[u8; 4]> {
-        let short = self.log.history.find(id).and_then(|place| self.log.history.short(place))?;
+        let short = self.log.history.find(id).and_then(|index| self.log.history.short(index))?;
         Some(short.0.to_be_bytes())
     }
 

@@ -9,23 +9,23 @@ use crate::protocol::Cx;
 
 /// Approximate number of typical round trips after which a message has reached all members.
 const ROUND_TRIPS_TO_REACH_ALL: u32 = 7;
-/// Lower bound of [`reach`]. A shorter timer would send more packets without noticeably reducing latency.
-const MIN_REACH: Duration = Duration::from_millis(100);
-/// Upper bound of [`reach`], regardless of the RTT.
-pub(crate) const MAX_REACH: Duration = Duration::from_secs(10);
+/// Lower bound of [`propagation_time`]. A shorter timer would send more packets without noticeably reducing latency.
+const MIN_PROPAGATION_TIME: Duration = Duration::from_millis(100);
+/// Upper bound of [`propagation_time`], regardless of the RTT.
+pub(crate) const MAX_PROPAGATION_TIME: Duration = Duration::from_secs(10);
 
 /// Minimum time for which a message counts as recent. Most clusters send few enough in that time to list their ids.
 const MIN_RECENT: Duration = Duration::from_secs(4);
 
 /// Returns how long a message may take to reach all members. After that, a member without it has missed it.
-pub(crate) fn reach<P: Peer>(table: &Table<P>) -> Duration {
-    (table.typical_round_trip() * ROUND_TRIPS_TO_REACH_ALL).clamp(MIN_REACH, MAX_REACH)
+pub(crate) fn propagation_time<P: Peer>(table: &Table<P>) -> Duration {
+    (table.typical_round_trip() * ROUND_TRIPS_TO_REACH_ALL).clamp(MIN_PROPAGATION_TIME, MAX_PROPAGATION_TIME)
 }
 
 /// Returns the age at which anti-entropy starts to cover a message. This is `broadcast.announce_after`, doubled until
 /// it allows for propagation. Doubling makes most members choose the same value even though their RTTs differ.
 pub(crate) fn settled_after<P: Peer>(cx: &Cx<'_, P>) -> Duration {
-    let needed = reach(cx.table) / 2;
+    let needed = propagation_time(cx.table) / 2;
     let mut after = cx.config.broadcast.announce_after;
     while after < needed {
         after *= 2;
@@ -40,12 +40,12 @@ pub(crate) fn skew(settled_after: Duration) -> Duration {
 
 /// Returns how long messages stay in the history: `broadcast.history`, extended if necessary to allow for
 /// retransmissions and one anti-entropy exchange.
-pub(crate) fn kept_for<P: Peer>(cx: &Cx<'_, P>) -> Duration {
-    kept_for_given(cx, settled_after(cx))
+pub(crate) fn retention_time<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+    retention_time_given(cx, settled_after(cx))
 }
 
-/// Like [`kept_for`], with a precomputed [`settled_after`].
-pub(crate) fn kept_for_given<P: Peer>(cx: &Cx<'_, P>, settled_after: Duration) -> Duration {
+/// Like [`retention_time`], with a precomputed [`settled_after`].
+pub(crate) fn retention_time_given<P: Peer>(cx: &Cx<'_, P>, settled_after: Duration) -> Duration {
     cx.config.broadcast.history.max(settled_after * 8)
 }
 

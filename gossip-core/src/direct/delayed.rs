@@ -24,13 +24,13 @@ pub(super) fn delay(config: &Config) -> Duration {
 
 /// Acks to one sender that share a packet.
 #[derive(Clone, Debug)]
-pub(crate) struct Batch {
+pub(crate) struct AckBatch {
     /// The sender's short name.
     pub(super) to: u32,
     pub(super) answers: SmallVec<[Answer; MAX_WAITING]>,
 }
 
-impl Batch {
+impl AckBatch {
     pub(super) fn new(to: u32, answer: Answer) -> Self {
         Self { to, answers: SmallVec::from_iter([answer]) }
     }
@@ -44,14 +44,14 @@ impl Batch {
 }
 
 #[derive(Debug)]
-pub(super) struct Delayed<P> {
+pub(super) struct DelayedAcks<P> {
     /// The port that uses delayed acks.
     pub(super) port: Option<u8>,
     /// Ordered by the deadline at which each batch is sent in a packet of its own.
-    waiting: Vec<(Instant, Target<P>, Batch)>,
+    waiting: Vec<(Instant, Target<P>, AckBatch)>,
 }
 
-impl<P: PartialEq> Delayed<P> {
+impl<P: PartialEq> DelayedAcks<P> {
     pub(super) fn new() -> Self {
         Self { port: None, waiting: Vec::new() }
     }
@@ -62,8 +62,8 @@ impl<P: PartialEq> Delayed<P> {
         now: Instant,
         config: &Config,
         target: Target<P>,
-        new: Batch,
-    ) -> Option<(Target<P>, Batch)> {
+        new: AckBatch,
+    ) -> Option<(Target<P>, AckBatch)> {
         let known = self.waiting.iter().position(|(_, other, batch)| other.addr == target.addr && batch.to == new.to);
         let index = known.unwrap_or(self.waiting.len());
         match self.waiting.get_mut(index) {
@@ -85,11 +85,11 @@ impl<P: PartialEq> Delayed<P> {
         self.waiting.first().map(|(at, ..)| *at)
     }
 
-    pub(super) fn pop_due(&mut self, now: Instant) -> Option<(Target<P>, Batch)> {
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<(Target<P>, AckBatch)> {
         (self.poll_timeout()? <= now).then(|| self.remove(0))
     }
 
-    fn remove(&mut self, index: usize) -> (Target<P>, Batch) {
+    fn remove(&mut self, index: usize) -> (Target<P>, AckBatch) {
         let (_, target, batch) = self.waiting.remove(index);
         (target, batch)
     }

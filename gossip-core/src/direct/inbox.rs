@@ -18,7 +18,7 @@ use crate::wire::direct::{Message, PORTS};
 pub(super) struct Inbox {
     senders: BTreeMap<NodeId, Sender>,
     /// Remaining capacity of each port, in messages. With `usize::MAX`, only the event queue's limit applies.
-    rooms: [usize; PORTS as usize],
+    capacities: [usize; PORTS as usize],
     /// Ports that reject all messages, regardless of capacity.
     closed: [bool; PORTS as usize],
     /// The last sender considered for eviction. The next search resumes after it.
@@ -38,7 +38,7 @@ impl Inbox {
     pub(super) fn new() -> Self {
         Self {
             senders: BTreeMap::new(),
-            rooms: [usize::MAX; PORTS as usize],
+            capacities: [usize::MAX; PORTS as usize],
             closed: [false; PORTS as usize],
             checked: NodeId::from_bytes([0; 16]),
             unsaved: Unsaved::default(),
@@ -52,7 +52,7 @@ impl Inbox {
     }
 
     pub(super) fn set_room(&mut self, port: u8, room: usize) {
-        if let Some(known) = self.rooms.get_mut(usize::from(port)) {
+        if let Some(known) = self.capacities.get_mut(usize::from(port)) {
             *known = room;
         }
     }
@@ -88,7 +88,7 @@ impl Inbox {
 
     /// Delivers a message to the application. Returns false if the port is full or closed.
     pub(super) fn take<P>(&mut self, cx: &mut Cx<'_, P>, from: Identity, port: u8, data: &[u8]) -> bool {
-        let room = &mut self.rooms[usize::from(port)];
+        let room = &mut self.capacities[usize::from(port)];
         let is_refusing = self.closed[usize::from(port)] || self.unsaved.refuses(port);
         if *room == 0 || is_refusing || !cx.events.has_room(Kind::Direct, data.len()) {
             cx.stats.direct_refused += 1;
@@ -104,13 +104,13 @@ impl Inbox {
 
     fn sender<P>(&mut self, cx: &Cx<'_, P>, from: Identity) -> Option<&mut Sender> {
         if self.senders.len() >= cx.config.direct.max_senders && !self.senders.contains_key(&from.id) {
-            self.forget_one(cx)?;
+            self.evict_idle_sender(cx)?;
         }
         Some(self.senders.entry(from.id).or_insert_with(|| Sender::new(from.generation, cx.now)))
     }
 
     /// Checks the next few senders, and evicts the first that has been idle for too long to retransmit anything.
-    fn forget_one<P>(&mut self, cx: &Cx<'_, P>) -> Option<()> {
+    fn evict_idle_sender<P>(&mut self, cx: &Cx<'_, P>) -> Option<()> {
         let silence = cx.config.direct.timeout * 2;
         let after = (Bound::Excluded(self.checked), Bound::Unbounded);
         for (id, sender) in self.senders.range(after).chain(self.senders.iter()).take(32) {

@@ -7,18 +7,18 @@
 mod delayed;
 mod facade;
 mod inbox;
-mod lane_watch;
 mod message;
 mod outbox;
 mod pending;
 mod receiver;
 mod send_queue;
+mod stall_detector;
 mod unsaved;
 
 pub use facade::Directs;
 pub use message::{Direct, DirectId, Undelivered};
 
-use self::delayed::{Batch, Delayed, MAX_WAITING};
+use self::delayed::{AckBatch, DelayedAcks, MAX_WAITING};
 use self::inbox::Inbox;
 use self::outbox::Outbox;
 use crate::budget::Budget;
@@ -55,7 +55,7 @@ pub(crate) enum Intent {
     },
     /// A liveness probe on the stream lane.
     Ping(NodeId),
-    Answers(Batch),
+    Answers(AckBatch),
     Held(Held),
 }
 
@@ -70,7 +70,7 @@ impl Urgency for Intent {
 pub(crate) struct DirectState<P> {
     /// Acks are sent before messages, because delaying them causes retransmissions.
     answers: Intents<P, Intent>,
-    delayed: Delayed<P>,
+    delayed: DelayedAcks<P>,
     outbox: Outbox<P>,
     inbox: Inbox,
     /// Whether the current packet has already triggered a `DIRECT_HELD`. Allowing only one prevents amplification.
@@ -81,7 +81,7 @@ impl<P: Peer> DirectState<P> {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
             answers: Intents::new(MAX_ANSWERS),
-            delayed: Delayed::new(),
+            delayed: DelayedAcks::new(),
             outbox: Outbox::new(config),
             inbox: Inbox::new(),
             has_sent_held: false,
@@ -126,7 +126,7 @@ impl<P: Peer> DirectState<P> {
                 settle(cx, DirectId { to: sender.id, sequence }, Ok(()));
             } else if let Some(row) = cx.table.find(sender.id) {
                 let target = Target::member(cx.table, row);
-                self.queue_answer(cx, target, cx.hashes.short(sender), Answer { sequence, taken: true });
+                self.queue_ack(cx, target, cx.hashes.short(sender), Answer { sequence, taken: true });
             }
         }
     }
@@ -171,9 +171,9 @@ impl<P: Peer> DirectState<P> {
         let id = self.outbox.next_own(to);
         let taken = self.inbox.take(cx, *cx.me, port, &data);
         cx.stats.direct_sent += 1;
-        let name = (*cx.me, id.sequence);
-        if taken && self.inbox.unsaved.hold(port, name) {
-            self.inbox.unsaved.set_own_deadline(name, cx.now + cx.config.direct.timeout);
+        let key = (*cx.me, id.sequence);
+        if taken && self.inbox.unsaved.hold(port, key) {
+            self.inbox.unsaved.set_own_deadline(key, cx.now + cx.config.direct.timeout);
         } else {
             settle(cx, id, if taken { Ok(()) } else { Err(Undelivered::InboxFull) });
         }
@@ -185,12 +185,12 @@ impl<P: Peer> DirectState<P> {
         let to = cx.hashes.short(from.sender);
         let sequence = message.sequence;
         if self.delayed.port == Some(message.port) && message.payload.len() <= max_len(cx.config, Lane::Datagram) {
-            let batch = Batch::new(to, Answer { sequence, taken });
+            let batch = AckBatch::new(to, Answer { sequence, taken });
             if let Some((target, full)) = self.delayed.add(cx.now, cx.config, Target::answer(from), batch) {
                 self.answers.push(cx.stats, target, Intent::Answers(full));
             }
         } else if !self.inbox.unsaved.contains((from.sender, sequence)) {
-            self.queue_answer(cx, Target::answer(from), to, Answer { sequence, taken });
+            self.queue_ack(cx, Target::answer(from), to, Answer { sequence, taken });
         } else if !core::mem::replace(&mut self.has_sent_held, true) {
             // Without a response, the sender would mistake a slow disk for a network failure.
             self.answers.push(cx.stats, Target::answer(from), Intent::Held(Held { to, sequence }));
@@ -206,15 +206,15 @@ impl<P: Peer> DirectState<P> {
         }
     }
 
-    fn queue_answer(&mut self, cx: &mut Cx<'_, P>, target: Target<P>, to: u32, answer: Answer) {
+    fn queue_ack(&mut self, cx: &mut Cx<'_, P>, target: Target<P>, to: u32, answer: Answer) {
         // Acks for a burst of messages share one packet.
-        if let Some((queued, Intent::Answers(Batch { to: same, answers }))) = self.answers.last_mut() {
+        if let Some((queued, Intent::Answers(AckBatch { to: same, answers }))) = self.answers.last_mut() {
             if *same == to && queued.addr == target.addr && answers.len() < MAX_WAITING {
                 answers.push(answer);
                 return;
             }
         }
-        self.answers.push(cx.stats, target, Intent::Answers(Batch::new(to, answer)));
+        self.answers.push(cx.stats, target, Intent::Answers(AckBatch::new(to, answer)));
     }
 
     fn handle_answers(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, answers: List<'_, Answer>) {

@@ -109,7 +109,7 @@ impl<P: Peer> Outbox<P> {
             return Err(CommandError::TooManyPending { max: self.total.len });
         }
         if let Some(Err(reason)) = receiver.map(|receiver| receiver.row(cx)) {
-            self.give_up(cx, to, reason);
+            self.fail_all(cx, to, reason);
         }
 
         self.total.len += 1;
@@ -217,7 +217,7 @@ impl<P: Peer> Outbox<P> {
     }
 
     /// Fails all pending messages to a member.
-    fn give_up(&mut self, cx: &mut Cx<'_, P>, to: NodeId, reason: Undelivered) {
+    fn fail_all(&mut self, cx: &mut Cx<'_, P>, to: NodeId, reason: Undelivered) {
         let Some(mut receiver) = self.receivers.remove(&to) else { return };
         for at in 0..receiver.messages.len() {
             self.total.settle(cx, &mut receiver, at, Err(reason));

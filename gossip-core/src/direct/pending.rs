@@ -35,7 +35,7 @@ pub(super) struct Pending {
     /// Whether the message bypasses the limit on bytes in flight.
     pub(super) is_exempt: bool,
     /// Whether the message is only waiting behind others, in which case their progress extends its deadline.
-    pub(super) is_in_line: bool,
+    pub(super) is_behind_others: bool,
     pub(super) deadline: Instant,
     pub(super) stage: Stage,
     pub(super) transmissions: u8,
@@ -45,7 +45,7 @@ pub(super) struct Pending {
     /// Total bytes delivered to the receiver at that time, for estimating the delivery rate.
     pub(super) delivered_before: usize,
     /// The receiver's reason for not acknowledging the last transmission, if it gave one.
-    pub(super) obstacle: Option<Undelivered>,
+    pub(super) rejection: Option<Undelivered>,
 }
 
 impl Pending {
@@ -55,14 +55,14 @@ impl Pending {
             data,
             lane,
             is_exempt,
-            is_in_line: !is_exempt,
+            is_behind_others: !is_exempt,
             deadline,
             stage: Stage::Waiting,
             transmissions: 0,
             sent_at: Instant::ZERO,
             order: 0,
             delivered_before: 0,
-            obstacle: None,
+            rejection: None,
         }
     }
 

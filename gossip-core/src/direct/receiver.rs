@@ -9,9 +9,9 @@ use core::time::Duration;
 use bytes::Bytes;
 use gossip_collections::VecDeque;
 
-use super::lane_watch::LaneWatch;
 use super::pending::{Pending, Stage, retransmit_timeout};
 use super::send_queue::{Round, SendQueue};
+use super::stall_detector::StallDetector;
 use super::{DirectId, Undelivered, max_len};
 use crate::identity::Identity;
 use crate::lane::Lane;
@@ -33,7 +33,7 @@ const FRAMES: usize = Lane::Stream as usize;
 
 /// The state of the non-exempt messages on one lane.
 #[derive(Clone, Copy, Debug, Default)]
-struct Line {
+struct LaneState {
     in_flight: usize,
     /// When one of these messages was last acked.
     progress_at: Instant,
@@ -43,7 +43,7 @@ struct Line {
 
 /// An outstanding ping on the stream lane, and its position in the transmission order.
 #[derive(Clone, Copy, Debug)]
-struct OpenPing {
+struct PendingPing {
     number: u32,
     order: u64,
 }
@@ -61,21 +61,21 @@ pub(super) struct Receiver {
     /// No timer is due before this time.
     pub(super) timer: Option<Instant>,
     last_round: Round,
-    lines: [Line; 2],
+    lanes: [LaneState; 2],
     /// Number of exempt messages. `waiting` counts the messages in [`Stage::Waiting`].
     exempt: usize,
     waiting: usize,
     transmissions: u64,
     /// Total bytes delivered, wrapping on overflow.
     delivered: usize,
-    /// When the last response arrived. `obstacle` is set if it reported a full inbox.
+    /// When the last response arrived. `rejection` is set if it reported a full inbox.
     answered_at: Instant,
-    obstacle: Option<Undelivered>,
+    rejection: Option<Undelivered>,
     /// The congestion window for datagrams. Frames rely on TCP's congestion control.
     limit: Limit,
     sensor: QueueSensor,
-    watch: Option<LaneWatch>,
-    ping: Option<OpenPing>,
+    stall_detector: Option<StallDetector>,
+    ping: Option<PendingPing>,
     /// Whether the member has answered a ping over the stream lane.
     is_connected: bool,
 }
@@ -92,16 +92,16 @@ impl Receiver {
             used: cx.now,
             timer: None,
             last_round: 0,
-            lines: Default::default(),
+            lanes: Default::default(),
             exempt: 0,
             waiting: 0,
             transmissions: 0,
             delivered: 0,
             answered_at: Instant::ZERO,
-            obstacle: None,
+            rejection: None,
             limit: Limit::new(INITIAL_LIMIT),
             sensor: QueueSensor::NEW,
-            watch: None,
+            stall_detector: None,
             ping: None,
             is_connected: false,
         }
@@ -141,7 +141,7 @@ impl Receiver {
     /// Removes a message without shifting the others.
     pub(super) fn remove(&mut self, at: usize) -> Option<Pending> {
         let message = self.messages[at].take()?;
-        self.lines[message.lane as usize].in_flight -= message.bytes_in_flight();
+        self.lanes[message.lane as usize].in_flight -= message.bytes_in_flight();
         self.exempt -= usize::from(message.is_exempt);
         self.waiting -= usize::from(message.stage == Stage::Waiting);
         Some(message)
@@ -149,17 +149,17 @@ impl Receiver {
 
     fn set_stage(&mut self, at: usize, stage: Stage) {
         let Some(message) = &mut self.messages[at] else { return };
-        let line = &mut self.lines[message.lane as usize];
-        line.in_flight -= message.bytes_in_flight();
+        let state = &mut self.lanes[message.lane as usize];
+        state.in_flight -= message.bytes_in_flight();
         self.waiting -= usize::from(message.stage == Stage::Waiting);
         message.stage = stage;
-        line.in_flight += message.bytes_in_flight();
+        state.in_flight += message.bytes_in_flight();
         self.waiting += usize::from(stage == Stage::Waiting);
 
-        if !matches!(stage, Stage::Queued | Stage::Sent(_)) && core::mem::take(&mut message.is_in_line) {
-            message.deadline = message.deadline.max(line.deadline);
+        if !matches!(stage, Stage::Queued | Stage::Sent(_)) && core::mem::take(&mut message.is_behind_others) {
+            message.deadline = message.deadline.max(state.deadline);
         }
-        self.timer = earliest([self.timer, self.repeat_at(at)]);
+        self.timer = earliest([self.timer, self.retransmit_at(at)]);
     }
 
     fn wake_by(&mut self, at: Instant) {
@@ -167,12 +167,12 @@ impl Receiver {
     }
 
     /// Returns when to retransmit a message if it is still unacknowledged.
-    fn repeat_at(&self, at: usize) -> Option<Instant> {
+    fn retransmit_at(&self, at: usize) -> Option<Instant> {
         let message = self.messages[at].as_ref()?;
         match message.stage {
             Stage::Sent(wait) if message.is_exempt => Some(message.sent_at + wait),
             Stage::Sent(wait) if message.lane == Lane::Datagram => {
-                Some(message.sent_at.max(self.lines[DATAGRAMS].progress_at) + wait)
+                Some(message.sent_at.max(self.lanes[DATAGRAMS].progress_at) + wait)
             }
             Stage::Overtaken(at) | Stage::Paused(at) => Some(at),
             Stage::Waiting | Stage::Queued | Stage::Sent(_) => None,
@@ -183,13 +183,14 @@ impl Receiver {
     /// those ahead of it.
     pub(super) fn overdue(&self, now: Instant, at: usize) -> Option<Undelivered> {
         let message = self.messages[at].as_ref()?;
-        let obstacle = if message.transmissions == 0 { self.obstacle } else { message.obstacle };
-        (self.deadline(at)? <= now).then_some(obstacle.unwrap_or(Undelivered::NoAnswer))
+        let rejection = if message.transmissions == 0 { self.rejection } else { message.rejection };
+        (self.deadline(at)? <= now).then_some(rejection.unwrap_or(Undelivered::NoAnswer))
     }
 
     fn deadline(&self, at: usize) -> Option<Instant> {
         let message = self.messages[at].as_ref()?;
-        let postponed = if message.is_in_line { self.lines[message.lane as usize].deadline } else { Instant::ZERO };
+        let postponed =
+            if message.is_behind_others { self.lanes[message.lane as usize].deadline } else { Instant::ZERO };
         Some(message.deadline.max(postponed))
     }
 
@@ -200,7 +201,7 @@ impl Receiver {
             self.messages.pop_front();
             self.first += 1;
         }
-        if self.waiting == 0 && self.watch.is_none() && self.lines[FRAMES].in_flight == 0 {
+        if self.waiting == 0 && self.stall_detector.is_none() && self.lanes[FRAMES].in_flight == 0 {
             return;
         }
         let Some(row) = cx.table.find(self.to.id) else { return };
@@ -217,7 +218,7 @@ impl Receiver {
         for at in 0..self.messages.len() {
             let Some(message) = self.messages[at].as_ref().filter(|it| it.stage == Stage::Waiting) else { continue };
             let lane = message.lane;
-            if !message.is_exempt && self.lines[lane as usize].in_flight >= limits[lane as usize] {
+            if !message.is_exempt && self.lanes[lane as usize].in_flight >= limits[lane as usize] {
                 continue;
             }
             let id = DirectId { to: self.to.id, sequence: self.first + at as u64 };
@@ -231,25 +232,25 @@ impl Receiver {
     }
 
     fn watch_frames<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, queue: &mut SendQueue<P>) {
-        let line = &mut self.lines[FRAMES];
-        if line.in_flight == 0 {
-            if self.watch.take().is_some() {
+        let state = &mut self.lanes[FRAMES];
+        if state.in_flight == 0 {
+            if self.stall_detector.take().is_some() {
                 cx.table.stream_mut(row).set_stall_time(None);
             }
             return;
         }
         let link = cx.table.link_to(Some(row));
         let is_proven = self.is_connected || cx.table.stream_mut(row).has_worked();
-        if !is_proven && self.watch.is_none() {
+        if !is_proven && self.stall_detector.is_none() {
             queue.push_ping(self.to.id, Target::member(cx.table, row));
         }
 
         let stream = cx.table.stream_mut(row);
-        let watch = self.watch.get_or_insert_with(|| LaneWatch::new(cx.now, stream.busy_until));
-        let deadline = watch.expect(cx.now, cx.config, &link, line.in_flight, is_proven);
-        stream.set_stall_time(Some(watch.stalls_at));
-        line.deadline = line.deadline.max(deadline);
-        self.timer = earliest([self.timer, Some(watch.poll_timeout())]);
+        let stall_detector = self.stall_detector.get_or_insert_with(|| StallDetector::new(cx.now, stream.busy_until));
+        let deadline = stall_detector.expect(cx.now, cx.config, &link, state.in_flight, is_proven);
+        stream.set_stall_time(Some(stall_detector.stalls_at));
+        state.deadline = state.deadline.max(deadline);
+        self.timer = earliest([self.timer, Some(stall_detector.poll_timeout())]);
     }
 
     /// Records a transmission and starts its timer.
@@ -260,7 +261,7 @@ impl Receiver {
             cx.table.request_mtu_probe(row);
         }
         let link = cx.table.link_to(row);
-        let bytes = if message.is_exempt { 0 } else { self.lines[FRAMES].in_flight + message.packet_len() };
+        let bytes = if message.is_exempt { 0 } else { self.lanes[FRAMES].in_flight + message.packet_len() };
         let wait =
             retransmit_timeout(cx.config, link.response_timeout() + link.send_time(bytes), message.transmissions);
 
@@ -269,35 +270,35 @@ impl Receiver {
         message.transmissions = message.transmissions.saturating_add(1);
         message.sent_at = cx.now;
         message.delivered_before = self.delivered;
-        message.obstacle = None;
+        message.rejection = None;
         // The round trip begins when the packet has left the queue of this node's uplink.
         let queued_for = cx.uplink.backlog.leaves_at(cx.now, 0).since(cx.now);
         self.set_stage(at, Stage::Sent(queued_for + wait));
     }
 
-    /// Handles a response to a message. If `obstacle` is set, the message remains pending.
-    pub(super) fn on_answer<P: Peer>(&mut self, cx: &mut Cx<'_, P>, at: usize, obstacle: Option<Undelivered>) {
+    /// Handles a response to a message. If `rejection` is set, the message remains pending.
+    pub(super) fn on_answer<P: Peer>(&mut self, cx: &mut Cx<'_, P>, at: usize, rejection: Option<Undelivered>) {
         self.answered_at = cx.now;
-        self.obstacle = obstacle.filter(|it| *it == Undelivered::InboxFull);
+        self.rejection = rejection.filter(|it| *it == Undelivered::InboxFull);
         let Some(row) = cx.table.find(self.to.id) else { return };
         let Some(message) = &mut self.messages[at] else { return };
         let Pending { lane, order, transmissions, sent_at, is_exempt, .. } = *message;
-        if !is_exempt && obstacle.is_none() {
-            self.lines[lane as usize].deadline = cx.now + cx.config.direct.timeout;
+        if !is_exempt && rejection.is_none() {
+            self.lanes[lane as usize].deadline = cx.now + cx.config.direct.timeout;
         }
-        if core::mem::replace(&mut message.obstacle, obstacle).is_some() {
+        if core::mem::replace(&mut message.rejection, rejection).is_some() {
             return;
         }
 
         // The ack of a retransmitted message is ambiguous, so it yields no RTT sample (Karn's algorithm).
-        let took = (transmissions == 1).then(|| cx.now.since(sent_at));
+        let rtt = (transmissions == 1).then(|| cx.now.since(sent_at));
         if !is_exempt {
-            self.measure(cx, row, at, took);
+            self.measure(cx, row, at, rtt);
         }
-        if took.is_some() {
+        if rtt.is_some() {
             self.overtake(cx, lane, order, at);
         }
-        if obstacle.is_some() {
+        if rejection.is_some() {
             let least = if lane == Lane::Stream { cx.config.membership.probe_interval } else { Duration::ZERO };
             let pause = retransmit_timeout(cx.config, least, transmissions.saturating_sub(1));
             self.set_stage(at, Stage::Paused(cx.now + pause));
@@ -305,23 +306,23 @@ impl Receiver {
     }
 
     /// Updates the rate estimate, the congestion window and the lane's health after a message has arrived.
-    fn measure<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, at: usize, took: Option<Duration>) {
+    fn measure<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, at: usize, rtt: Option<Duration>) {
         let Some(message) = &self.messages[at] else { return };
-        let line = &mut self.lines[message.lane as usize];
-        line.progress_at = cx.now;
+        let state = &mut self.lanes[message.lane as usize];
+        state.progress_at = cx.now;
         self.delivered = self.delivered.wrapping_add(message.packet_len());
-        if let Some(took) = took {
-            cx.table.rates_mut(row).outbound.sample(self.delivered.wrapping_sub(message.delivered_before), took);
+        if let Some(rtt) = rtt {
+            cx.table.rates_mut(row).outbound.sample(self.delivered.wrapping_sub(message.delivered_before), rtt);
         }
 
         if message.lane == Lane::Stream {
             let stream = cx.table.stream_mut(row);
             stream.handle_acknowledged();
-            self.watch = Some(LaneWatch::new(cx.now, stream.busy_until));
+            self.stall_detector = Some(StallDetector::new(cx.now, stream.busy_until));
             self.ping = None;
         } else {
-            took.into_iter().for_each(|took| self.sensor.sample(took));
-            self.limit.on_arrival(message.packet_len(), line.in_flight, self.sensor.has_queue());
+            rtt.into_iter().for_each(|rtt| self.sensor.sample(rtt));
+            self.limit.on_arrival(message.packet_len(), state.in_flight, self.sensor.has_queue());
         }
     }
 
@@ -333,7 +334,7 @@ impl Receiver {
             if self.messages[at].as_ref().is_some_and(is_earlier) {
                 let wait =
                     cx.table.link_to(cx.table.find(self.to.id)).response_timeout() + super::delayed::delay(cx.config);
-                let lost_at = self.repeat_at(at).unwrap_or(Instant::FAR_FUTURE).min(cx.now + wait);
+                let lost_at = self.retransmit_at(at).unwrap_or(Instant::FAR_FUTURE).min(cx.now + wait);
                 self.set_stage(at, Stage::Overtaken(lost_at));
             }
         }
@@ -343,21 +344,23 @@ impl Receiver {
     /// transmission order.
     pub(super) fn on_ping_sent<P>(&mut self, cx: &mut Cx<'_, P>) -> u32 {
         self.transmissions += 1;
-        self.ping.get_or_insert_with(|| OpenPing { number: cx.rng.u32(), order: self.transmissions }).number
+        self.ping.get_or_insert_with(|| PendingPing { number: cx.rng.u32(), order: self.transmissions }).number
     }
 
     pub(super) fn on_ping_ack<P: Peer>(&mut self, cx: &Cx<'_, P>, number: u32) {
         let Some(ping) = self.ping.take_if(|ping| ping.number == number) else { return };
-        if let (false, Some(watch)) = (core::mem::replace(&mut self.is_connected, true), &mut self.watch) {
-            watch.on_connected(cx.now);
+        if let (false, Some(stall_detector)) =
+            (core::mem::replace(&mut self.is_connected, true), &mut self.stall_detector)
+        {
+            stall_detector.on_connected(cx.now);
         }
         self.overtake(cx, Lane::Stream, ping.order, self.messages.len());
     }
 
     pub(super) fn on_broken_connection(&mut self, now: Instant) {
         self.ping = None;
-        if let Some(watch) = &mut self.watch {
-            watch.stall(now);
+        if let Some(stall_detector) = &mut self.stall_detector {
+            stall_detector.stall(now);
         }
     }
 
@@ -372,10 +375,10 @@ impl Receiver {
 
     /// Schedules lost messages for retransmission, and signals an unresponsive member or a stalled lane.
     pub(super) fn handle_timeout<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, queue: &mut SendQueue<P>) {
-        let in_flight = self.lines[DATAGRAMS].in_flight;
+        let in_flight = self.lanes[DATAGRAMS].in_flight;
         let mut is_silent = false;
         for at in 0..self.messages.len() {
-            let is_due = self.repeat_at(at).is_some_and(|due| due <= cx.now);
+            let is_due = self.retransmit_at(at).is_some_and(|due| due <= cx.now);
             if let Some(message) = self.messages[at].as_ref().filter(|_| is_due) {
                 is_silent |= matches!(message.stage, Stage::Sent(_)) && self.answered_at <= message.sent_at;
                 // A first timeout does not imply loss (RFC 9002 §6.2), since the ack may be queued on the member's
@@ -392,15 +395,15 @@ impl Receiver {
                 }
                 self.set_stage(at, Stage::Waiting);
             }
-            self.timer = earliest([self.timer, self.repeat_at(at), self.deadline(at)]);
+            self.timer = earliest([self.timer, self.retransmit_at(at), self.deadline(at)]);
         }
 
         let link = cx.table.link_to(Some(row));
-        if let Some(watch) = &mut self.watch {
-            if watch.take_ping(cx.now, cx.config, &link) {
+        if let Some(stall_detector) = &mut self.stall_detector {
+            if stall_detector.take_ping(cx.now, cx.config, &link) {
                 queue.push_ping(self.to.id, Target::member(cx.table, row));
             }
-            if watch.take_stall(cx.now, &link) {
+            if stall_detector.take_stall(cx.now, &link) {
                 cx.table.signals.raise(Signal::FrameLost(row));
                 is_silent = true;
             }

@@ -9,18 +9,18 @@ use crate::time::Instant;
 const MAX_UNSAVED: usize = 4096;
 
 /// The sender of a message, and its sequence number.
-type Name = (Identity, u64);
+type MessageKey = (Identity, u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Unsaved {
     /// The port whose messages are saved.
     pub(super) port: Option<u8>,
     /// The unsaved messages, in order of delivery to the application.
-    arrivals: VecDeque<Name>,
+    arrivals: VecDeque<MessageKey>,
     /// The messages whose senders are still waiting for a result.
-    open: BTreeSet<Name>,
+    open: BTreeSet<MessageKey>,
     /// Deadlines of pending messages from this node to itself, which bypass the outbox.
-    own: VecDeque<(Instant, Name)>,
+    own: VecDeque<(Instant, MessageKey)>,
 }
 
 impl Unsaved {
@@ -29,43 +29,43 @@ impl Unsaved {
     }
 
     /// Records an accepted message, and returns whether its ack must be deferred.
-    pub(super) fn hold(&mut self, port: u8, name: Name) -> bool {
+    pub(super) fn hold(&mut self, port: u8, key: MessageKey) -> bool {
         if self.port != Some(port) {
             return false;
         }
-        self.arrivals.push_back(name);
-        self.open.insert(name);
+        self.arrivals.push_back(key);
+        self.open.insert(key);
         true
     }
 
-    pub(super) fn set_own_deadline(&mut self, name: Name, deadline: Instant) {
-        self.own.push_back((deadline, name));
+    pub(super) fn set_own_deadline(&mut self, key: MessageKey, deadline: Instant) {
+        self.own.push_back((deadline, key));
     }
 
-    pub(super) fn contains(&self, name: Name) -> bool {
-        self.open.contains(&name)
+    pub(super) fn contains(&self, key: MessageKey) -> bool {
+        self.open.contains(&key)
     }
 
     /// Returns the pending messages from this node to itself.
-    pub(super) fn own(&self) -> impl Iterator<Item = Name> {
-        self.own.iter().map(|(_, name)| *name)
+    pub(super) fn own(&self) -> impl Iterator<Item = MessageKey> {
+        self.own.iter().map(|(_, key)| *key)
     }
 
     /// Removes the oldest message. Returns it if its sender still needs the result.
-    pub(super) fn pop_saved(&mut self) -> Option<Name> {
-        let name = self.arrivals.pop_front()?;
-        if self.own().next() == Some(name) {
+    pub(super) fn pop_saved(&mut self) -> Option<MessageKey> {
+        let key = self.arrivals.pop_front()?;
+        if self.own().next() == Some(key) {
             self.own.pop_front();
         }
-        self.open.remove(&name).then_some(name)
+        self.open.remove(&key).then_some(key)
     }
 
     /// Removes and returns the next timed-out message from this node to itself.
-    pub(super) fn pop_overdue(&mut self, now: Instant) -> Option<Name> {
+    pub(super) fn pop_overdue(&mut self, now: Instant) -> Option<MessageKey> {
         self.poll_timeout().filter(|deadline| *deadline <= now)?;
-        let (_, name) = self.own.pop_front()?;
-        self.open.remove(&name);
-        Some(name)
+        let (_, key) = self.own.pop_front()?;
+        self.open.remove(&key);
+        Some(key)
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {

@@ -16,7 +16,7 @@ use gossip_collections::{BTreeMap, VecDeque};
 
 pub use facade::{Lag, Monitor};
 
-use self::reports::{Budget, Reports};
+use self::reports::{ByteBudget, Reports};
 use crate::event::Event;
 use crate::identity::NodeId;
 use crate::kv::KvState;
@@ -28,9 +28,9 @@ use crate::wire::progress::Progress;
 use crate::wire::{Writer, tag};
 
 /// Number of probe intervals for which probes carry this node's progress after a change.
-const AWAKE: u32 = 3;
+const ACTIVE_INTERVALS: u32 = 3;
 /// Number of checks that may pass between a member's failure and the first sign of it.
-const BLIND: usize = 3;
+const DETECTION_CHECKS: usize = 3;
 /// Maximum number of entries in [`MonitorState::ahead`].
 const MAX_AHEAD: usize = 16;
 
@@ -40,26 +40,27 @@ pub(crate) struct MonitorState {
     /// Fingerprint of the key-value store, and the number of writes that this node had seen then.
     seen: (u64, u64),
     /// Number of writes seen at the last checks, the oldest first.
-    former: [u64; BLIND],
-    /// Number of writes that a member is assumed to have when it is found silent. It advances only after [`BLIND`] checks
-    /// without a sign of failure, because detecting every member behind a partition can take much longer than that.
+    former: [u64; DETECTION_CHECKS],
+    /// Number of writes that a member is assumed to have when it is found silent. It advances only after
+    /// [`DETECTION_CHECKS`] checks without a sign of failure, because detecting every member behind a partition can
+    /// take much longer than that.
     replicated: u64,
     /// Number of consecutive checks without a sign of failure.
     healthy_checks: usize,
     checked: Instant,
     /// Until when probes carry this node's progress.
-    awake_until: Instant,
+    active_until: Instant,
     /// Write counts reported by other members that exceed this node's, in ascending order, each with its arrival time.
     ahead: VecDeque<(Instant, u64)>,
     /// When this node was last known to be up to date with another member.
-    level: Instant,
+    up_to_date_at: Instant,
     /// The members that are suspected or down, as of the member table's `revision`.
     silent: BTreeMap<NodeId, Silent>,
     revision: u64,
     reports: Reports,
     /// Whether a report has arrived since the last check.
-    has_news: bool,
-    budget: Budget,
+    has_new_report: bool,
+    budget: ByteBudget,
     has_diverged: bool,
 }
 
@@ -71,9 +72,9 @@ struct Silent {
     /// Number of writes that the member is known to have seen.
     seen: u64,
     /// When this node first noticed a write that the member may be missing.
-    lacks: Option<Instant>,
-    /// The member is reported once, when this node has seen more writes than this. Doubts about earlier writes stay local:
-    /// this node may be the isolated one, and would spread false reports when the partition heals.
+    lagging_since: Option<Instant>,
+    /// The member is reported once, when this node has seen more writes than this. Doubts about earlier writes stay
+    /// local: this node may be the isolated one, and would spread false reports when the partition heals.
     report_above: Option<u64>,
 }
 
@@ -81,18 +82,18 @@ impl MonitorState {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             seen: (0, 0),
-            former: [0; BLIND],
+            former: [0; DETECTION_CHECKS],
             replicated: 0,
             healthy_checks: 0,
             checked: now,
-            awake_until: now,
+            active_until: now,
             ahead: VecDeque::new(),
-            level: now,
+            up_to_date_at: now,
             silent: BTreeMap::new(),
             revision: 0,
             reports: Reports::default(),
-            has_news: false,
-            budget: Budget::default(),
+            has_new_report: false,
+            budget: ByteBudget::default(),
             has_diverged: false,
         }
     }
@@ -115,13 +116,13 @@ impl MonitorState {
     }
 
     fn wake<P: Peer>(&mut self, cx: &Cx<'_, P>) {
-        self.awake_until = cx.now + cx.config.membership.probe_interval * AWAKE;
+        self.active_until = cx.now + cx.config.membership.probe_interval * ACTIVE_INTERVALS;
     }
 
     /// Handles the fingerprint of another member's store.
     pub(crate) fn hear_summary<P: Peer>(&mut self, cx: &Cx<'_, P>, kv: &KvState<P>, fingerprint: u64) {
         if fingerprint == kv.fingerprint() {
-            self.level = cx.now;
+            self.up_to_date_at = cx.now;
             self.ahead.clear();
         } else {
             self.wake(cx);
@@ -139,7 +140,7 @@ impl MonitorState {
         };
         self.count(cx, kv);
         if progress.seen <= self.seen.1 {
-            self.level = cx.now;
+            self.up_to_date_at = cx.now;
         } else if self.ahead.back().is_none_or(|(_, seen)| *seen < progress.seen) {
             if self.ahead.len() == MAX_AHEAD {
                 self.ahead.pop_back();
@@ -149,7 +150,7 @@ impl MonitorState {
         for report in progress.reports.iter() {
             // Accept reports about this node too, so that it can correct them.
             if let Some(row) = cx.table.find_short(report.member, from.addr) {
-                self.has_news |= self.reports.hear(cx.now, cx.table.row(row).member.id, &report);
+                self.has_new_report |= self.reports.merge(cx.now, cx.table.row(row).member.id, &report);
             }
         }
     }
@@ -157,24 +158,24 @@ impl MonitorState {
     /// Adds this node's write count and a few lag reports to a ping or an ack.
     pub(crate) fn piggyback_on_probe<P: Peer>(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>, packet: &mut Writer<'_>) {
         self.count(cx, kv);
-        if !cx.config.kv.enabled || cx.now >= self.awake_until && !self.reports.has_news() {
+        if !cx.config.kv.enabled || cx.now >= self.active_until && !self.reports.has_pending() {
             return;
         }
         let before = packet.len();
         let budget = self.budget.at(cx.now);
-        let news = self.reports.news(cx, budget);
-        if news.is_empty() && budget < Budget::MAX / 2 {
+        let pending = self.reports.pending(cx, budget);
+        if pending.is_empty() && budget < ByteBudget::MAX / 2 {
             return;
         }
         let written = packet.section(tag::PROGRESS, |w| {
             w.varint(self.seen.1)?;
-            news.iter().try_for_each(|(_, report)| w.item(report))
+            pending.iter().try_for_each(|(_, report)| w.item(report))
         });
         if written.is_ok() {
             let bytes = packet.len() - before;
             self.budget.spend(cx.now, bytes);
             cx.stats.monitor_bytes += bytes as u64;
-            news.iter().for_each(|(member, _)| self.reports.note_sent(*member));
+            pending.iter().for_each(|(member, _)| self.reports.record_sent(*member));
         }
     }
 
@@ -184,20 +185,20 @@ impl MonitorState {
         let interval = cx.config.membership.probe_interval;
         let is_behind = !self.has_diverged && self.own_lag(cx.now, interval).is_some();
         let is_due = is_behind || cx.now >= self.checked + interval;
-        if !is_due && !self.has_news || !cx.config.kv.enabled {
+        if !is_due && !self.has_new_report || !cx.config.kv.enabled {
             return;
         }
-        self.has_news = false;
+        self.has_new_report = false;
         if is_due {
             let silent_before = self.silent.len();
             self.count(cx, kv);
             self.check_silent(cx);
             self.former.rotate_left(1);
-            self.former[BLIND - 1] = self.seen.1;
+            self.former[DETECTION_CHECKS - 1] = self.seen.1;
 
             let is_healthy = self.silent.len() <= silent_before && membership.seems_connected(cx, self.checked);
             self.healthy_checks = if is_healthy { self.healthy_checks.saturating_add(1) } else { 0 };
-            if self.healthy_checks >= BLIND {
+            if self.healthy_checks >= DETECTION_CHECKS {
                 self.replicated = self.former[0];
             }
             self.checked = cx.now;
@@ -205,11 +206,11 @@ impl MonitorState {
             let lag = self.own_lag(cx.now, interval);
             self.reports.report(cx, lag);
         }
-        self.tell(cx, interval);
+        self.emit_events(cx, interval);
     }
 
     /// Emits `Diverged` when the first member starts to lag, and `Converged` when all have caught up.
-    fn tell<P: Peer>(&mut self, cx: &mut Cx<'_, P>, interval: Duration) {
+    fn emit_events<P: Peer>(&mut self, cx: &mut Cx<'_, P>, interval: Duration) {
         let lagging = self.lags(cx.now, cx.me.id, interval).count();
         if self.has_diverged != (lagging > 0) {
             self.has_diverged = lagging > 0;
@@ -225,10 +226,11 @@ impl MonitorState {
             self.revision = cx.table.revision();
         }
         for (id, silent) in self.silent.iter_mut().filter(|(_, silent)| silent.not_before <= cx.now) {
-            if silent.lacks.is_none() {
+            if silent.lagging_since.is_none() {
                 // The member's observers may have noticed its silence long before this node did.
                 silent.seen = silent.seen.min(self.seen.1.saturating_sub(self.reports.missing_writes(*id)));
-                silent.lacks = (silent.seen < self.seen.1).then(|| self.reports.lacks_since(*id).unwrap_or(cx.now));
+                silent.lagging_since =
+                    (silent.seen < self.seen.1).then(|| self.reports.lagging_since(*id).unwrap_or(cx.now));
             }
             if let Some(seen) = silent.report_above.take_if(|seen| *seen < self.seen.1) {
                 let lag = Lag { writes: self.seen.1 - seen, bytes: 0, time: Duration::ZERO };
@@ -261,7 +263,7 @@ impl MonitorState {
                 self.silent.entry(id).or_insert(Silent {
                     not_before: cx.now,
                     seen: self.replicated,
-                    lacks: None,
+                    lagging_since: None,
                     report_above: Some(self.former[0]),
                 });
             }
@@ -285,10 +287,14 @@ impl MonitorState {
         let silent = self.silent.iter().filter_map(move |(id, silent)| {
             Some((
                 *id,
-                Lag { writes: self.seen.1.saturating_sub(silent.seen), bytes: 0, time: now.since(silent.lacks?) },
+                Lag {
+                    writes: self.seen.1.saturating_sub(silent.seen),
+                    bytes: 0,
+                    time: now.since(silent.lagging_since?),
+                },
             ))
         });
-        let told = self.reports.lags(now).filter(move |(id, _)| *id != me && !self.silent.contains_key(id));
-        own.into_iter().chain(silent).chain(told)
+        let was_lagging = self.reports.lags(now).filter(move |(id, _)| *id != me && !self.silent.contains_key(id));
+        own.into_iter().chain(silent).chain(was_lagging)
     }
 }

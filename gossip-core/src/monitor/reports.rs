@@ -20,14 +20,14 @@ const LIFETIME_REPEATS: u32 = 3;
 /// Approximate length of a report in bytes.
 const LENGTH: usize = 14;
 /// Maximum number of reports in a packet.
-const MAX_NEWS: usize = 8;
+const MAX_REPORTS: usize = 8;
 
 /// The latest report for each member that has lagged recently.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     of: BTreeMap<NodeId, Report>,
     /// Number of reports that still need to be forwarded.
-    news: usize,
+    pending: usize,
 }
 
 #[derive(Debug)]
@@ -36,30 +36,30 @@ struct Report {
     lag: Lag,
     heard: Instant,
     /// Remaining number of transmissions.
-    passes: u8,
+    transmissions_left: u8,
 }
 
 impl Reports {
     /// Stores a report if it is the newest for its member, and returns whether it was.
-    pub(super) fn hear(&mut self, now: Instant, member: NodeId, report: &Lagging) -> bool {
+    pub(super) fn merge(&mut self, now: Instant, member: NodeId, report: &Lagging) -> bool {
         let is_new = self.of.get(&member).is_none_or(|known| known.at < report.at);
         if is_new {
             let lag = Lag { writes: report.writes, bytes: 0, time: Duration::from_millis(report.millis) };
-            self.set(member, Report { at: report.at, lag, heard: now, passes: TRANSMISSIONS });
+            self.set(member, Report { at: report.at, lag, heard: now, transmissions_left: TRANSMISSIONS });
         }
         is_new
     }
 
     fn set(&mut self, member: NodeId, report: Report) {
         let former = self.of.insert(member, report);
-        self.news += usize::from(former.is_none_or(|former| former.passes == 0));
+        self.pending += usize::from(former.is_none_or(|former| former.transmissions_left == 0));
     }
 
     /// Reports the start, continuation or end of this node's own lag, and removes expired reports.
     pub(super) fn report<P: Peer>(&mut self, cx: &Cx<'_, P>, lag: Option<Lag>) {
         let repeat = cx.config.membership.probe_interval * REPEAT;
         self.of.retain(|_, report| report.heard + repeat * LIFETIME_REPEATS > cx.now);
-        self.news = self.of.values().filter(|report| report.passes > 0).count();
+        self.pending = self.of.values().filter(|report| report.transmissions_left > 0).count();
         let is_old = self.of.get(&cx.me.id).is_some_and(|last| last.heard + repeat <= cx.now);
         self.update(cx, cx.me.id, lag, is_old);
     }
@@ -67,33 +67,33 @@ impl Reports {
     /// Reports that a member has started or stopped lagging. Ongoing lag is reported again only if `is_old` is set.
     pub(super) fn update<P: Peer>(&mut self, cx: &Cx<'_, P>, member: NodeId, lag: Option<Lag>, is_old: bool) {
         let last = self.of.get(&member);
-        let told = last.is_some_and(|last| last.lag.writes > 0);
-        if told != lag.is_some() || told && is_old {
+        let was_lagging = last.is_some_and(|last| last.lag.writes > 0);
+        if was_lagging != lag.is_some() || was_lagging && is_old {
             let at = last.map_or(0, |last| last.at.saturating_add(1)).max(cx.unix_ms() / 1000);
             let lag = lag.unwrap_or_default();
-            self.set(member, Report { at, lag, heard: cx.now, passes: TRANSMISSIONS });
+            self.set(member, Report { at, lag, heard: cx.now, transmissions_left: TRANSMISSIONS });
         }
     }
 
-    pub(super) fn has_news(&self) -> bool {
-        self.news > 0
+    pub(super) fn has_pending(&self) -> bool {
+        self.pending > 0
     }
 
     /// Returns the reports to forward that fit into `budget` bytes, each with its member.
-    pub(super) fn news<P: Peer>(&self, cx: &Cx<'_, P>, budget: usize) -> SmallVec<[(NodeId, Lagging); 2]> {
-        let count = if self.news == 0 { 0 } else { (budget / LENGTH).min(MAX_NEWS) };
-        let news = self.of.iter().filter(|(_, report)| report.passes > 0).filter_map(|(id, report)| {
+    pub(super) fn pending<P: Peer>(&self, cx: &Cx<'_, P>, budget: usize) -> SmallVec<[(NodeId, Lagging); 2]> {
+        let count = if self.pending == 0 { 0 } else { (budget / LENGTH).min(MAX_REPORTS) };
+        let pending = self.of.iter().filter(|(_, report)| report.transmissions_left > 0).filter_map(|(id, report)| {
             let member = cx.hashes.short(cx.table.row(cx.table.find(*id)?).member);
             let millis = report.time(cx.now).as_millis() as u64;
             Some((*id, Lagging { member, at: report.at, writes: report.lag.writes, millis }))
         });
-        news.take(count).collect()
+        pending.take(count).collect()
     }
 
-    pub(super) fn note_sent(&mut self, member: NodeId) {
+    pub(super) fn record_sent(&mut self, member: NodeId) {
         if let Some(report) = self.of.get_mut(&member) {
-            report.passes -= 1;
-            self.news -= usize::from(report.passes == 0);
+            report.transmissions_left -= 1;
+            self.pending -= usize::from(report.transmissions_left == 0);
         }
     }
 
@@ -103,7 +103,7 @@ impl Reports {
     }
 
     /// Returns when a member's latest report arrived, if it shows lag.
-    pub(super) fn lacks_since(&self, member: NodeId) -> Option<Instant> {
+    pub(super) fn lagging_since(&self, member: NodeId) -> Option<Instant> {
         self.of.get(&member).filter(|report| report.lag.writes > 0).map(|report| report.heard)
     }
 
@@ -122,9 +122,9 @@ impl Report {
 
 /// A token bucket that limits monitoring traffic.
 #[derive(Debug, Default)]
-pub(super) struct Budget(Throttle);
+pub(super) struct ByteBudget(Throttle);
 
-impl Budget {
+impl ByteBudget {
     /// Refill time per byte.
     const BYTE: Duration = Duration::from_millis(125);
     /// Bucket capacity in bytes. Half of it is reserved for lag reports.

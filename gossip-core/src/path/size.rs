@@ -14,7 +14,7 @@ use crate::time::Instant;
 /// Target datagram size on a narrow path. This is also the lowest valid `transport.datagram_mtu`.
 pub(crate) const SHORT: usize = 508;
 /// Time after which longer datagrams are tried again on a path (RFC 8899, section 5.1.1: PMTU_RAISE_TIMER).
-const LIFE: Duration = Duration::from_secs(600);
+const RAISE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Maximum number of narrow paths tracked. At the limit, the oldest is evicted.
 const MAX: usize = 256;
 
@@ -74,7 +74,7 @@ impl<P: Peer> PacketSizes<P> {
         if self.narrow.is_empty() {
             return false;
         }
-        let is_narrow = self.narrow.get(peer).is_some_and(|since| now < *since + LIFE);
+        let is_narrow = self.narrow.get(peer).is_some_and(|since| now < *since + RAISE_TIMEOUT);
         if !is_narrow {
             self.narrow.remove(peer);
         }

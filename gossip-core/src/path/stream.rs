@@ -10,7 +10,7 @@ use crate::time::Instant;
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 /// How long frames are fragmented into datagrams after one goes unanswered. This gives the transport time to report a
 /// dead connection.
-const DOUBT: Duration = Duration::from_secs(10);
+const FRAGMENT_PERIOD: Duration = Duration::from_secs(10);
 
 /// The health of the stream lane to a member, as observed by direct messages. Returned by
 /// [`Node::stream_health`](crate::Node::stream_health).
@@ -38,7 +38,7 @@ pub(crate) struct Stream {
     /// The end of the backoff after a failed connection attempt.
     refused_until: Instant,
     /// Until this time, frames are fragmented into datagrams because the stream is unresponsive.
-    doubted_until: Instant,
+    fragment_until: Instant,
     /// When a frame was last sent to the member as datagram fragments, without a relay.
     #[cfg(feature = "kv")]
     pub(crate) in_pieces_at: Option<Instant>,
@@ -75,17 +75,17 @@ impl Stream {
 
     /// Records that frames are going unanswered. They are fragmented into datagrams until a connection test succeeds.
     pub(crate) fn handle_unanswered(&mut self, now: Instant) {
-        self.doubted_until = now + DOUBT;
+        self.fragment_until = now + FRAGMENT_PERIOD;
     }
 
     /// Records a successful connection test.
     pub(crate) fn handle_tested(&mut self) {
-        self.doubted_until = Instant::ZERO;
+        self.fragment_until = Instant::ZERO;
     }
 
     /// Whether frames should be fragmented into datagrams.
     pub(crate) fn is_doubted(&self, now: Instant) -> bool {
-        now < self.doubted_until
+        now < self.fragment_until
     }
 }
 

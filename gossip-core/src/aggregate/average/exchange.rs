@@ -25,15 +25,15 @@ pub(crate) struct Flow {
 #[derive(Clone, Debug)]
 pub(crate) struct Exchange {
     estimate: Sums,
-    given: BTreeMap<NodeId, Flow>,
-    taken: BTreeMap<NodeId, Flow>,
+    sent: BTreeMap<NodeId, Flow>,
+    received: BTreeMap<NodeId, Flow>,
     /// Relative differences between this member's mean and those of its last two partners.
     gaps: [f64; 2],
 }
 
 impl Exchange {
     pub(crate) fn new(own: Sums) -> Self {
-        Self { estimate: own, given: BTreeMap::new(), taken: BTreeMap::new(), gaps: [f64::INFINITY; 2] }
+        Self { estimate: own, sent: BTreeMap::new(), received: BTreeMap::new(), gaps: [f64::INFINITY; 2] }
     }
 
     pub(crate) fn estimate(&self) -> &Sums {
@@ -47,21 +47,21 @@ impl Exchange {
 
     /// Returns the latest version of the flow received from a member.
     pub(crate) fn version(&self, of: NodeId) -> u32 {
-        self.taken.get(&of).map_or(0, |flow| flow.version)
+        self.received.get(&of).map_or(0, |flow| flow.version)
     }
 
     /// Returns the flow sent to a member.
-    pub(crate) fn given(&self, to: NodeId) -> Option<&Flow> {
-        self.given.get(&to)
+    pub(crate) fn sent(&self, to: NodeId) -> Option<&Flow> {
+        self.sent.get(&to)
     }
 
     /// Transfers half of the difference to a requester that has applied flow `version`. If that version is stale, the
     /// flow is left unchanged so that it can be resent. Returns whether to respond.
-    pub(crate) fn answer(&mut self, asker: NodeId, version: u32, theirs: &Sums) -> bool {
-        if self.given.len() >= MAX_PARTNERS && !self.given.contains_key(&asker) {
+    pub(crate) fn answer(&mut self, requester: NodeId, version: u32, theirs: &Sums) -> bool {
+        if self.sent.len() >= MAX_PARTNERS && !self.sent.contains_key(&requester) {
             return false;
         }
-        let flow = self.given.entry(asker).or_default();
+        let flow = self.sent.entry(requester).or_default();
         if flow.version == version {
             let before = flow.total.clone();
             flow.total.add(&self.estimate, 0.5);
@@ -77,13 +77,13 @@ impl Exchange {
 
     /// Applies a flow received from a member, unless it is stale.
     pub(crate) fn take(&mut self, from: NodeId, version: u32, total: Sums) {
-        let has_room = self.taken.len() < MAX_PARTNERS || self.taken.contains_key(&from);
+        let has_room = self.received.len() < MAX_PARTNERS || self.received.contains_key(&from);
         if !has_room || version <= self.version(from) {
             return;
         }
         let before = self.estimate.clone();
         self.estimate.add(&total, 1.0);
-        if let Some(former) = self.taken.insert(from, Flow { version, total }) {
+        if let Some(former) = self.received.insert(from, Flow { version, total }) {
             self.estimate.add(&former.total, -1.0);
         }
         self.gaps = [self.gaps[1], 2.0 * gap(&before, &self.estimate)];
@@ -91,8 +91,8 @@ impl Exchange {
 
     /// Reverts the exchanges with members that are no longer live.
     pub(crate) fn keep(&mut self, is_live: impl Fn(NodeId) -> bool) {
-        let Self { estimate, given, taken, .. } = self;
-        for (flows, factor) in [(given, 1.0), (taken, -1.0)] {
+        let Self { estimate, sent, received, .. } = self;
+        for (flows, factor) in [(sent, 1.0), (received, -1.0)] {
             flows.retain(|member, flow| {
                 let keep = is_live(*member);
                 if !keep {
@@ -150,7 +150,7 @@ mod tests {
                     if rng.below(1000) < loss {
                         continue;
                     }
-                    let Flow { version, total } = all[to].0.given(id(*from)).unwrap().clone();
+                    let Flow { version, total } = all[to].0.sent(id(*from)).unwrap().clone();
                     all[*from].0.take(id(to), version, total);
                     all[*from].1 = None;
                     break;
@@ -202,13 +202,13 @@ mod tests {
         let [mut a, mut b, mut c] = [2.0, 4.0, 9.0].map(|load| Exchange::new(Sums::of(load)));
         let early = a.estimate().clone();
         assert!(b.answer(id(1), 0, &early));
-        let first = b.given(id(1)).unwrap().clone();
+        let first = b.sent(id(1)).unwrap().clone();
         assert!(b.answer(id(1), 0, &early), "the question comes again");
-        assert_eq!(b.given(id(1)), Some(&first));
+        assert_eq!(b.sent(id(1)), Some(&first));
         a.take(id(2), first.version, first.total.clone());
         assert_eq!((a.estimate().mean(), b.estimate().mean()), (3.0, 3.0));
         assert!(c.answer(id(1), 0, a.estimate()));
-        let flow = c.given(id(1)).unwrap().clone();
+        let flow = c.sent(id(1)).unwrap().clone();
         a.take(id(3), flow.version, flow.total);
         a.take(id(2), first.version, first.total);
         assert_eq!(a.estimate().mean(), 6.0);

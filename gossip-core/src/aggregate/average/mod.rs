@@ -19,7 +19,7 @@ pub use self::extremes::Extremes;
 pub(crate) use self::extremes::{MAX_HASHES, MAX_TOP};
 pub(crate) use self::sums::MAX_BUCKETS;
 pub use self::sums::Sums;
-use super::{Contribution, Found, PREFIX, find};
+use super::{Contribution, PREFIX, StoredContribution, find};
 use crate::budget::Budget;
 use crate::identity::NodeId;
 use crate::kv::{Kv, KvState, Scope};
@@ -33,9 +33,9 @@ use crate::wire::{Writer, tag};
 /// Number of probe intervals in a period. Without loss, the error falls below 1e-6 after 26 rounds.
 const ROUNDS: u64 = 32;
 /// Number of requests to an unresponsive partner before choosing another.
-const MAX_ASKS: u8 = 4;
+const MAX_ATTEMPTS: u8 = 4;
 /// Maximum number of unresponsive partners to keep retrying.
-const MAX_OWING: usize = 8;
+const MAX_UNRESPONSIVE: usize = 8;
 /// A period's result is used only if the remaining relative difference between members is at most this.
 const MAX_GAP: f64 = 0.02;
 /// Maximum number of aggregates that are averaged at the same time.
@@ -48,8 +48,8 @@ const MAX_INTENTS: usize = 512;
 /// A packet to send. Its content is written when it is polled.
 #[derive(Clone, Debug)]
 pub(crate) enum Intent {
-    Ask { name: String, partner: NodeId },
-    Answer { name: String, asker: NodeId },
+    Request { name: String, partner: NodeId },
+    Response { name: String, requester: NodeId },
 }
 
 impl Urgency for Intent {}
@@ -62,7 +62,7 @@ struct Run {
     /// The partner whose response is outstanding, and the number of requests sent to it.
     partner: Option<(NodeId, u8)>,
     /// Earlier partners that never responded.
-    owing: Vec<NodeId>,
+    unresponsive: Vec<NodeId>,
 }
 
 /// The result of a period.
@@ -76,7 +76,7 @@ pub(crate) struct Averaged {
 
 impl Averaged {
     /// Whether the result is plausible. A faulty member may have sent sums that no set of values could produce.
-    fn is_possible(&self) -> bool {
+    fn is_plausible(&self) -> bool {
         let [count, sum, squares] = self.sums.totals;
         let Extremes { lowest, top, .. } = &self.extremes;
         count > 0.0
@@ -91,7 +91,7 @@ impl Averaged {
 pub(crate) struct Averages<P> {
     intents: Intents<P, Intent>,
     /// Local contributions that have not been written to the store yet, each with its Unix time in milliseconds.
-    newer: BTreeMap<String, (f64, u64)>,
+    deferred: BTreeMap<String, (f64, u64)>,
     period: u64,
     runs: BTreeMap<String, Run>,
     results: BTreeMap<String, Averaged>,
@@ -106,7 +106,7 @@ impl<P: Peer> Averages<P> {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             intents: Intents::new(MAX_INTENTS),
-            newer: BTreeMap::new(),
+            deferred: BTreeMap::new(),
             period: 0,
             runs: BTreeMap::new(),
             results: BTreeMap::new(),
@@ -118,12 +118,12 @@ impl<P: Peer> Averages<P> {
 
     /// Records a local contribution whose write to the store is deferred.
     pub(crate) fn keep(&mut self, name: &str, number: f64, unix_ms: u64) {
-        self.newer.insert(name.into(), (number, unix_ms));
+        self.deferred.insert(name.into(), (number, unix_ms));
     }
 
     /// Discards a deferred contribution that has been written or withdrawn.
-    pub(crate) fn drop_newer(&mut self, name: &str) {
-        self.newer.remove(name);
+    pub(crate) fn remove_deferred(&mut self, name: &str) {
+        self.deferred.remove(name);
     }
 
     /// Returns the last period's result, which exists only if the store was out of date.
@@ -153,7 +153,7 @@ impl<P: Peer> Averages<P> {
             self.begin(cx, kv, period);
             let (live, limit) = (cx.table.live().len(), cx.config.kv.exact_aggregates);
             if cx.rng.below(live) < limit {
-                outdated.extend(self.newer.iter().map(|(name, (number, _))| (name.clone(), *number)));
+                outdated.extend(self.deferred.iter().map(|(name, (number, _))| (name.clone(), *number)));
             }
         }
         if !self.runs.is_empty() && cx.now >= self.turn {
@@ -174,14 +174,14 @@ impl<P: Peer> Averages<P> {
             if is_next && gap <= MAX_GAP && run.extremes.is_new {
                 let sums = run.exchange.estimate().clone();
                 let averaged = Averaged { sums, extremes: run.extremes, gap };
-                if averaged.is_possible() {
+                if averaged.is_plausible() {
                     self.results.insert(name, averaged);
                 }
             }
         }
         // Skip the first period after startup, in which other members may still count this node's previous generation.
         if is_next {
-            let names: Vec<String> = self.results.keys().chain(self.newer.keys()).cloned().collect();
+            let names: Vec<String> = self.results.keys().chain(self.deferred.keys()).cloned().collect();
             names.into_iter().for_each(|name| self.start(cx, kv, name));
         }
     }
@@ -199,16 +199,20 @@ impl<P: Peer> Averages<P> {
             let interval = cx.config.membership.probe_interval;
             self.turn = cx.now + interval.mul_f64(f64::from(cx.rng.u32() >> 8) / f64::from(1_u32 << 24));
         }
-        let (me, newer) = (*cx.me, self.newer.get(&name).copied());
-        let own = newer.or_else(|| match find(&kv.facade(cx.now), cx.unix_ms(), me.id, &[PREFIX, &name].concat())? {
-            Found { value: Some(Contribution::Number(number)), written, .. } => Some((number, written)),
-            _ => None,
-        });
+        let (me, deferred) = (*cx.me, self.deferred.get(&name).copied());
+        let own =
+            deferred.or_else(|| match find(&kv.facade(cx.now), cx.unix_ms(), me.id, &[PREFIX, &name].concat())? {
+                StoredContribution { value: Some(Contribution::Number(number)), written, .. } => {
+                    Some((number, written))
+                }
+                _ => None,
+            });
         let (sums, extremes) = own.map_or_else(Default::default, |(number, since)| {
             let hash = (cx.hashes.body(&number.to_bits().to_be_bytes()) >> 32) as u32;
-            (Sums::of(number), Extremes::of(number, me.id, hash, since, newer.is_some()))
+            (Sums::of(number), Extremes::of(number, me.id, hash, since, deferred.is_some()))
         });
-        self.runs.insert(name, Run { exchange: Exchange::new(sums), extremes, partner: None, owing: Vec::new() });
+        self.runs
+            .insert(name, Run { exchange: Exchange::new(sums), extremes, partner: None, unresponsive: Vec::new() });
     }
 
     /// Sends a request for each aggregate. The first half of a round picks a random partner, unless the previous one
@@ -218,10 +222,10 @@ impl<P: Peer> Averages<P> {
         for (name, run) in &mut self.runs {
             let is_live = |id| cx.table.find(id).is_some_and(|row| cx.table.row(row).status.is_live());
             run.exchange.keep(is_live);
-            run.owing.retain(|id| is_live(*id));
-            if let Some((id, _)) = run.partner.take_if(|(id, asks)| *asks == MAX_ASKS || !is_live(*id)) {
-                run.owing.truncate(MAX_OWING - 1);
-                run.owing.push(id);
+            run.unresponsive.retain(|id| is_live(*id));
+            if let Some((id, _)) = run.partner.take_if(|(id, attempts)| *attempts == MAX_ATTEMPTS || !is_live(*id)) {
+                run.unresponsive.truncate(MAX_UNRESPONSIVE - 1);
+                run.unresponsive.push(id);
             }
             let partner = match run.partner {
                 Some((id, _)) => id,
@@ -230,17 +234,17 @@ impl<P: Peer> Averages<P> {
                     cx.table.row(row).member.id
                 }
                 None => {
-                    let Some(id) = run.owing.first().copied() else { continue };
-                    run.owing.rotate_left(1);
+                    let Some(id) = run.unresponsive.first().copied() else { continue };
+                    run.unresponsive.rotate_left(1);
                     id
                 }
             };
             let Some(row) = cx.table.find(partner) else { continue };
             if self.is_half || run.partner.is_some() {
-                run.partner = Some((partner, run.partner.map_or(1, |(_, asks)| asks + 1)));
+                run.partner = Some((partner, run.partner.map_or(1, |(_, attempts)| attempts + 1)));
             }
             let to = Target::member(cx.table, row);
-            self.intents.push(cx.stats, to, Intent::Ask { name: name.clone(), partner });
+            self.intents.push(cx.stats, to, Intent::Request { name: name.clone(), partner });
         }
     }
 
@@ -264,13 +268,13 @@ impl<P: Peer> Averages<P> {
         run.extremes.add(&average.extremes);
         if tag == tag::AVERAGE_ASK {
             if run.exchange.answer(sender, average.version, &average.sums) {
-                let intent = Intent::Answer { name: average.name.into(), asker: sender };
+                let intent = Intent::Response { name: average.name.into(), requester: sender };
                 self.intents.push(cx.stats, Target::answer(from), intent);
             }
         } else {
             run.exchange.take(sender, average.version, average.sums);
             run.partner = run.partner.filter(|(partner, _)| *partner != sender);
-            run.owing.retain(|owing| *owing != sender);
+            run.unresponsive.retain(|unresponsive| *unresponsive != sender);
         }
     }
 
@@ -290,12 +294,12 @@ impl<P: Peer> Averages<P> {
     }
 
     pub(crate) fn write(&self, intent: &Intent, packet: &mut Writer<'_>) {
-        let (Intent::Ask { name, .. } | Intent::Answer { name, .. }) = intent;
+        let (Intent::Request { name, .. } | Intent::Response { name, .. }) = intent;
         let Some(Run { exchange, extremes, .. }) = self.runs.get(name) else { return };
         let (tag, version, sums) = match intent {
-            Intent::Ask { partner, .. } => (tag::AVERAGE_ASK, exchange.version(*partner), exchange.estimate()),
-            Intent::Answer { asker, .. } => {
-                let Some(flow) = exchange.given(*asker) else { return };
+            Intent::Request { partner, .. } => (tag::AVERAGE_ASK, exchange.version(*partner), exchange.estimate()),
+            Intent::Response { requester, .. } => {
+                let Some(flow) = exchange.sent(*requester) else { return };
                 (tag::AVERAGE_ANSWER, flow.version, &flow.total)
             }
         };

@@ -16,7 +16,7 @@ const MAX_DEFERRED: usize = 1 << 16;
 #[derive(Debug)]
 pub(super) struct Deferred {
     pub(super) short: ShortId,
-    pub(super) head: Message,
+    pub(super) message: Message,
     pub(super) manifest: Manifest,
     /// When the manifest or the latest part arrived.
     pub(super) progress: Instant,
@@ -26,12 +26,12 @@ pub(super) struct Deferred {
 
 /// The sort key: whether the payload is stale, then its order of arrival. Stale payloads come last, because they may no
 /// longer be available anywhere.
-type Turn = (bool, u64);
+type QueueKey = (bool, u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    queue: BTreeMap<Turn, Deferred>,
-    turns: BTreeMap<ShortId, Turn>,
+    queue: BTreeMap<QueueKey, Deferred>,
+    keys: BTreeMap<ShortId, QueueKey>,
     pushed: u64,
 }
 
@@ -46,7 +46,7 @@ impl Backlog {
     }
 
     pub(super) fn contains(&self, short: ShortId) -> bool {
-        self.turns.contains_key(&short)
+        self.keys.contains_key(&short)
     }
 
     pub(super) fn first(&self) -> Option<&Deferred> {
@@ -58,13 +58,13 @@ impl Backlog {
         let has_room = self.queue.len() < budget.cap(MAX_DEFERRED);
         if has_room {
             self.pushed += 1;
-            self.turns.insert(deferred.short, (stale, self.pushed));
+            self.keys.insert(deferred.short, (stale, self.pushed));
             self.queue.insert((stale, self.pushed), deferred);
         }
         has_room
     }
 
     pub(super) fn remove(&mut self, short: ShortId) -> Option<Deferred> {
-        self.queue.remove(&self.turns.remove(&short)?)
+        self.queue.remove(&self.keys.remove(&short)?)
     }
 }

@@ -3,13 +3,13 @@
 use gossip_collections::SmallVec;
 
 #[derive(Clone, Debug)]
-pub(super) struct Bits {
+pub(super) struct BitSet {
     words: SmallVec<[u64; 2]>,
     len: u32,
     ones: u32,
 }
 
-impl Bits {
+impl BitSet {
     pub(super) fn new(len: u32) -> Self {
         let mut words = SmallVec::new();
         words.resize(len.div_ceil(64) as usize, 0);
@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn a_range_is_each_of_its_parts() {
         for (first, end) in [(0, 0), (0, 1), (3, 64), (63, 65), (64, 128), (1, 199), (150, 500)] {
-            let (mut range, mut each) = (Bits::new(200), Bits::new(200));
+            let (mut range, mut each) = (BitSet::new(200), BitSet::new(200));
             range.insert(70);
             each.insert(70);
             range.insert_range(first..end);

@@ -15,10 +15,10 @@ const MAX_BODIES: usize = 8192;
 const MAX_OWN: usize = 4096;
 
 #[derive(Debug, Default)]
-pub(super) struct Bodies {
+pub(super) struct BodyStore {
     all: BTreeMap<ShortId, Box<Body>>,
     /// Active transfers: payloads being downloaded from partners, and local payloads still being super-seeded.
-    unsettled: Vec<ShortId>,
+    active: Vec<ShortId>,
     /// Payloads published by this node, in order of publication.
     own: BTreeSet<(u64, ShortId)>,
     published: u64,
@@ -32,7 +32,7 @@ pub(super) struct Bodies {
     own_bytes: usize,
 }
 
-impl Bodies {
+impl BodyStore {
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -78,7 +78,7 @@ impl Bodies {
 
     /// Inserts a payload whose short id is unused. A payload that is already complete must be this node's own.
     pub(super) fn insert(&mut self, short: ShortId, mut body: Body) {
-        if body.is_whole() {
+        if body.is_complete() {
             self.published += 1;
             body.rank = self.published;
             self.own.insert((body.rank, short));
@@ -86,17 +86,17 @@ impl Bodies {
         }
         self.bytes += body.manifest.len as usize;
         self.ordered += usize::from(body.is_ordered);
-        body.is_listed = if body.is_whole() { !body.open } else { !body.is_ordered };
-        self.unsettled.extend(body.is_listed.then_some(short));
+        body.is_active = if body.is_complete() { !body.open } else { !body.is_ordered };
+        self.active.extend(body.is_active.then_some(short));
         self.all.insert(short, Box::new(body));
     }
 
     /// Switches a payload from streaming to downloading from partners.
     pub(super) fn cancel_order(&mut self, now: Instant, short: ShortId) {
         let Some(body) = self.all.get_mut(&short).filter(|body| body.is_ordered) else { return };
-        (body.is_ordered, body.is_listed, body.touched) = (false, true, now);
+        (body.is_ordered, body.is_active, body.touched) = (false, true, now);
         self.ordered -= 1;
-        self.unsettled.push(short);
+        self.active.push(short);
     }
 
     /// Adds another member's complete payload to the LRU index, or updates its position there.
@@ -111,7 +111,7 @@ impl Bodies {
 
     /// Records that all downstream members have a payload.
     pub(super) fn confirm(&mut self, now: Instant, short: ShortId) {
-        let Some(body) = self.all.get_mut(&short).filter(|body| body.is_whole()) else { return };
+        let Some(body) = self.all.get_mut(&short).filter(|body| body.is_complete()) else { return };
         (body.is_confirmed, body.open, body.touched) = (true, true, now);
         if self.cached[0].remove(&(body.rank, short)) {
             body.rank = now.as_micros();
@@ -121,7 +121,7 @@ impl Bodies {
 
     /// Records that a member still needs a payload. Returns whether this node has all of it.
     pub(super) fn remind(&mut self, now: Instant, short: ShortId) -> bool {
-        let Some(body) = self.all.get_mut(&short).filter(|body| body.is_whole()) else { return false };
+        let Some(body) = self.all.get_mut(&short).filter(|body| body.is_complete()) else { return false };
         (body.is_confirmed, body.touched) = (false, now);
         if self.cached[1].remove(&(body.rank, short)) {
             self.cached[0].insert((body.rank, short));
@@ -137,40 +137,40 @@ impl Bodies {
             self.own_bytes -= body.manifest.len as usize;
         }
         self.cached[usize::from(body.is_confirmed)].remove(&(body.rank, short));
-        if let Some(at) = body.is_listed.then(|| self.position(short)).flatten() {
-            self.unsettled.remove(at);
+        if let Some(at) = body.is_active.then(|| self.position(short)).flatten() {
+            self.active.remove(at);
         }
         Some(*body)
     }
 
-    /// Removes complete payloads from `unsettled`, unless they are still being super-seeded.
-    pub(super) fn settle(&mut self) {
+    /// Removes complete payloads from `active`, unless they are still being super-seeded.
+    pub(super) fn prune_active(&mut self) {
         let all = &mut self.all;
-        self.unsettled.retain(|short| {
+        self.active.retain(|short| {
             all.get_mut(short).is_some_and(|body| {
-                body.is_listed = !body.is_whole() || !body.open;
-                body.is_listed
+                body.is_active = !body.is_complete() || !body.open;
+                body.is_active
             })
         });
     }
 
     /// Returns the position of a payload among the active transfers.
     pub(super) fn position(&self, short: ShortId) -> Option<usize> {
-        self.unsettled.iter().position(|unsettled| *unsettled == short)
+        self.active.iter().position(|active| *active == short)
     }
 
-    /// Number of active transfers, which bounds the index for [`Self::unsettled_mut`].
-    pub(super) fn unsettled_len(&self) -> usize {
-        self.unsettled.len()
+    /// Number of active transfers, which bounds the index for [`Self::active_mut`].
+    pub(super) fn active_len(&self) -> usize {
+        self.active.len()
     }
 
-    pub(super) fn unsettled_mut(&mut self, at: usize) -> Option<(ShortId, &mut Body)> {
-        let short = *self.unsettled.get(at)?;
+    pub(super) fn active_mut(&mut self, at: usize) -> Option<(ShortId, &mut Body)> {
+        let short = *self.active.get(at)?;
         self.get_mut(short).map(|body| (short, body))
     }
 
-    pub(super) fn unsettled(&self) -> impl Iterator<Item = (ShortId, &Body)> {
-        self.unsettled.iter().filter_map(|short| Some((*short, self.get(*short)?)))
+    pub(super) fn active(&self) -> impl Iterator<Item = (ShortId, &Body)> {
+        self.active.iter().filter_map(|short| Some((*short, self.get(*short)?)))
     }
 
     /// Returns the oldest payload published by this node. These are evicted in order, because a member that requests

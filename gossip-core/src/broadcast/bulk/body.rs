@@ -6,7 +6,7 @@ use core::ops::Range;
 use bytes::Bytes;
 use gossip_collections::SmallVec;
 
-use super::bits::Bits;
+use super::bits::BitSet;
 use super::partners::PartnerSlot;
 use super::pushed::is_pushed;
 use crate::broadcast::message::Message;
@@ -23,13 +23,13 @@ enum Content {
     /// No buffer is allocated until the first part arrives.
     Nothing,
     Some(Vec<u8>),
-    Whole(Message),
+    Complete(Message),
 }
 
 #[derive(Debug)]
 pub(super) struct Body {
     /// The broadcast message, which carries the manifest instead of the payload.
-    pub(super) head: Message,
+    pub(super) message: Message,
     pub(super) manifest: Manifest,
     content: Content,
     /// Whether the payload is being streamed from a neighbour, rather than requested from partners.
@@ -37,16 +37,16 @@ pub(super) struct Body {
     /// Whether all downstream members have the payload.
     pub(super) is_confirmed: bool,
     /// Whether the payload is in the store's list of active transfers.
-    pub(super) is_listed: bool,
+    pub(super) is_active: bool,
     /// Number of parts that were sent in frames.
     pub(super) streamed: u32,
-    pub(super) have: Bits,
+    pub(super) have: BitSet,
     /// Parts requested from partners. At the origin, the parts that partners have requested.
-    pub(super) asked: Bits,
+    pub(super) asked: BitSet,
     /// Parts whose requests timed out.
-    pub(super) lost: Bits,
+    pub(super) lost: BitSet,
     /// Parts that each partner has.
-    held: Vec<Option<Bits>>,
+    held: Vec<Option<BitSet>>,
     /// Bit mask of the partners to which parts are forwarded on arrival.
     pub(super) pushed_to: u32,
     /// When to start requesting parts from members other than the pushing neighbour.
@@ -54,7 +54,7 @@ pub(super) struct Body {
     /// Number of parts offered so far while super-seeding, to the local zone and to remote zones. Each part is offered
     /// to one partner, so that the origin uploads it once and the partners exchange it. The counts are separate so that
     /// the local zone need not fetch parts back from remote zones.
-    shown: [u32; 2],
+    offered: [u32; 2],
     /// Whether parts may be requested from other zones.
     pub(super) crosses_zones: bool,
     /// When the manifest arrived.
@@ -74,33 +74,33 @@ pub(super) struct Body {
     /// Bit mask of the partners that have reported which parts they have.
     pub(super) answered: u32,
     /// Whether the origin has reported that it evicted the payload.
-    pub(super) disowned: bool,
+    pub(super) is_evicted_by_origin: bool,
     /// Members that sent corrupt parts. After the first checksum failure, all parts are requested from a single partner
     /// to identify the culprit.
-    pub(super) spoilers: SmallVec<[MemberIndex; 0]>,
-    pub(super) spoiled: bool,
-    pub(super) only: Option<(PartnerSlot, Instant)>,
+    pub(super) corrupt_sources: SmallVec<[MemberIndex; 0]>,
+    pub(super) is_corrupt: bool,
+    pub(super) sole_source: Option<(PartnerSlot, Instant)>,
 }
 
 /// State of a payload after a part was added.
 pub(super) enum Completion {
     Missing,
-    Whole(Message),
-    Spoiled,
+    Complete(Message),
+    Corrupt,
 }
 
 impl Body {
     /// Creates an empty payload from its manifest.
-    pub(super) fn wanted(now: Instant, head: Message, manifest: Manifest) -> Self {
+    pub(super) fn wanted(now: Instant, message: Message, manifest: Manifest) -> Self {
         let parts = manifest.parts();
-        let [have, asked, lost] = [(); 3].map(|()| Bits::new(parts));
+        let [have, asked, lost] = [(); 3].map(|()| BitSet::new(parts));
         Self {
-            head,
+            message,
             manifest,
             content: Content::Nothing,
             is_ordered: false,
             is_confirmed: false,
-            is_listed: false,
+            is_active: false,
             streamed: 0,
             have,
             asked,
@@ -108,7 +108,7 @@ impl Body {
             held: Vec::new(),
             pushed_to: 0,
             ask_at: now,
-            shown: [parts; 2],
+            offered: [parts; 2],
             crosses_zones: is_pushed(&manifest),
             announced: now,
             open: true,
@@ -117,24 +117,24 @@ impl Body {
             progress: now,
             rank: 0,
             answered: 0,
-            disowned: false,
-            spoilers: SmallVec::new(),
-            spoiled: false,
-            only: None,
+            is_evicted_by_origin: false,
+            corrupt_sources: SmallVec::new(),
+            is_corrupt: false,
+            sole_source: None,
         }
     }
 
     /// Creates a complete payload published by this node.
-    pub(super) fn own(now: Instant, head: Message, manifest: Manifest, payload: Bytes) -> Self {
-        let whole = head.with_payload(payload);
-        let have = Bits::full(manifest.parts());
+    pub(super) fn own(now: Instant, message: Message, manifest: Manifest, payload: Bytes) -> Self {
+        let whole = message.with_payload(payload);
+        let have = BitSet::full(manifest.parts());
         // Pushed payloads are not super-seeded.
         let open = is_pushed(&manifest);
-        Self { content: Content::Whole(whole), have, shown: [0; 2], open, ..Self::wanted(now, head, manifest) }
+        Self { content: Content::Complete(whole), have, offered: [0; 2], open, ..Self::wanted(now, message, manifest) }
     }
 
-    pub(super) fn is_whole(&self) -> bool {
-        matches!(self.content, Content::Whole(_))
+    pub(super) fn is_complete(&self) -> bool {
+        matches!(self.content, Content::Complete(_))
     }
 
     pub(super) fn parts(&self) -> u32 {
@@ -152,7 +152,7 @@ impl Body {
         match &self.content {
             Content::Nothing => None,
             Content::Some(bytes) => bytes.get(self.range(first, count)),
-            Content::Whole(message) => message.payload().get(self.range(first, count)),
+            Content::Complete(message) => message.payload().get(self.range(first, count)),
         }
     }
 
@@ -188,37 +188,37 @@ impl Body {
         }
         if key.body(content) != self.manifest.check {
             // The checksum does not identify the corrupt part, so discard them all.
-            self.spoiled = true;
+            self.is_corrupt = true;
             self.crosses_zones = true;
             self.have.clear();
             self.asked.clear();
-            return Completion::Spoiled;
+            return Completion::Corrupt;
         }
-        let whole = self.head.with_payload(core::mem::take(content).into());
-        self.content = Content::Whole(whole.clone());
-        Completion::Whole(whole)
+        let whole = self.message.with_payload(core::mem::take(content).into());
+        self.content = Content::Complete(whole.clone());
+        Completion::Complete(whole)
     }
 
     /// Returns the next block of parts to offer to the local zone or to remote zones.
-    pub(super) fn show(&mut self, count: u32, is_abroad: bool) -> Option<Range<u32>> {
-        let shown = &mut self.shown[usize::from(is_abroad)];
-        let block = *shown..(*shown + count).min(self.manifest.parts());
-        *shown = block.end;
+    pub(super) fn offer(&mut self, count: u32, is_remote: bool) -> Option<Range<u32>> {
+        let offered = &mut self.offered[usize::from(is_remote)];
+        let block = *offered..(*offered + count).min(self.manifest.parts());
+        *offered = block.end;
         (!block.is_empty()).then_some(block)
     }
 
     /// Whether parts have been offered to both the local zone and a remote zone.
-    pub(super) fn is_shown_twice(&self) -> bool {
-        self.shown.iter().all(|shown| *shown > 0)
+    pub(super) fn is_offered_across_zones(&self) -> bool {
+        self.offered.iter().all(|offered| *offered > 0)
     }
 
     /// Records a request for a part while super-seeding. Returns whether that ends super-seeding.
-    pub(super) fn sends(&mut self, now: Instant, part: u32) -> bool {
+    pub(super) fn record_request(&mut self, now: Instant, part: u32) -> bool {
         if self.open || !self.asked.insert(part) {
             return false;
         }
         // Stop extending the timeout once all parts are offered, so that a slow partner cannot hold back the last ones.
-        if self.shown.iter().any(|shown| (1..self.parts()).contains(shown)) {
+        if self.offered.iter().any(|offered| (1..self.parts()).contains(offered)) {
             self.since = now;
         }
         self.open = self.asked.is_full();
@@ -227,20 +227,20 @@ impl Body {
 
     /// Whether a partner may be asked for parts.
     pub(super) fn may_ask(&self, of: PartnerSlot) -> bool {
-        !self.is_whole() && (!self.spoiled || self.only.is_some_and(|(only, _)| only == of))
+        !self.is_complete() && (!self.is_corrupt || self.sole_source.is_some_and(|(sole_source, _)| sole_source == of))
     }
 
     /// Whether parts should be requested from members other than the pushing neighbour.
     pub(super) fn is_asked_for(&self, now: Instant) -> bool {
-        !self.is_whole() && now >= self.ask_at
+        !self.is_complete() && now >= self.ask_at
     }
 
     /// Returns the parts that a partner is known to have.
-    pub(super) fn held_by(&self, partner: PartnerSlot) -> Option<&Bits> {
+    pub(super) fn held_by(&self, partner: PartnerSlot) -> Option<&BitSet> {
         self.held.get(usize::from(partner))?.as_ref()
     }
 
-    pub(super) fn held_by_mut(&mut self, partner: PartnerSlot) -> &mut Option<Bits> {
+    pub(super) fn held_by_mut(&mut self, partner: PartnerSlot) -> &mut Option<BitSet> {
         let at = usize::from(partner);
         if at >= self.held.len() {
             self.held.resize(at + 1, None);
@@ -255,7 +255,7 @@ impl Body {
 
     /// Whether a partner is known to have all parts.
     pub(super) fn is_held_by(&self, partner: PartnerSlot) -> bool {
-        self.held_by(partner).is_some_and(Bits::is_full)
+        self.held_by(partner).is_some_and(BitSet::is_full)
     }
 
     /// Clears a partner's state so that its slot can be reused.
@@ -265,7 +265,7 @@ impl Body {
         }
         self.pushed_to &= !(1 << partner);
         self.answered &= !(1 << partner);
-        self.only.take_if(|(only, _)| *only == partner);
+        self.sole_source.take_if(|(sole_source, _)| *sole_source == partner);
     }
 
     /// Chooses a part to request from a partner: the rarest of the first few candidates from `start`.

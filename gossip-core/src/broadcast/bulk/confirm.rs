@@ -11,7 +11,7 @@ use gossip_collections::BTreeMap;
 
 use super::Bulk;
 use super::body::Body;
-use super::room::{IDLE, patience};
+use super::capacity::{IDLE, base_timeout};
 use crate::broadcast::overlay::slots::{LinkSlot, Slots};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -20,24 +20,24 @@ use crate::wire::broadcast::ShortId;
 use crate::wire::streamed::Status;
 
 /// Maximum number of payloads with pending confirmations.
-const MAX_OPEN: usize = 1 << 16;
+const MAX_PENDING: usize = 1 << 16;
 /// How long to wait for a confirmation. A neighbour that has the manifest by then sends its own reminders to the
 /// origin.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Delay before querying a neighbour for a missing confirmation, in multiples of [`patience`].
-const QUESTION_WAITS: u32 = 4;
+/// Delay before querying a neighbour for a missing confirmation, in multiples of [`base_timeout`].
+const QUERY_TIMEOUTS: u32 = 4;
 /// How long a neighbour must still confirm after its link leaves the tree. While changing parents, it could miss a
 /// manifest from both.
 const FORMER_BRANCH: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
-struct Open {
+struct PendingConfirmation {
     /// The neighbour that pushed the manifest. The confirmation to it covers this node's entire subtree.
-    bearer: Option<LinkSlot>,
+    upstream: Option<LinkSlot>,
     /// Other neighbours awaiting a confirmation, which covers only this node.
-    askers: Slots,
+    requesters: Slots,
     /// Neighbours that have not confirmed yet.
-    lacking: Slots,
+    unconfirmed: Slots,
     is_doubtful: bool,
     since: Instant,
     ask_at: Instant,
@@ -46,7 +46,7 @@ struct Open {
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
     /// Entries with a doubtful result are kept after it is sent, so that it can be retransmitted.
-    open: BTreeMap<ShortId, Open>,
+    pending: BTreeMap<ShortId, PendingConfirmation>,
     /// Payloads whose state has changed.
     pub(super) changed: Vec<ShortId>,
 }
@@ -54,20 +54,20 @@ pub(super) struct Confirmations {
 impl Confirmations {
     /// Whether a neighbour has yet to confirm a payload.
     pub(super) fn is_awaited(&self, short: ShortId) -> bool {
-        self.open.get(&short).is_some_and(|open| open.lacking != Slots::default())
+        self.pending.get(&short).is_some_and(|pending| pending.unconfirmed != Slots::default())
     }
 
     pub(super) fn remove(&mut self, short: ShortId) {
-        self.open.remove(&short);
+        self.pending.remove(&short);
     }
 
     pub(super) fn forget_link(&mut self, slot: LinkSlot) {
-        for (short, open) in self.open.iter_mut() {
-            open.bearer.take_if(|bearer| *bearer == slot);
-            open.askers.remove(slot);
-            if open.lacking.contains(slot) {
-                open.lacking.remove(slot);
-                open.is_doubtful = true;
+        for (short, pending) in self.pending.iter_mut() {
+            pending.upstream.take_if(|upstream| *upstream == slot);
+            pending.requesters.remove(slot);
+            if pending.unconfirmed.contains(slot) {
+                pending.unconfirmed.remove(slot);
+                pending.is_doubtful = true;
                 self.changed.push(*short);
             }
         }
@@ -80,56 +80,66 @@ impl<P: Peer> Bulk<P> {
         &mut self,
         cx: &Cx<'_, P>,
         short: ShortId,
-        bearer: Option<LinkSlot>,
+        upstream: Option<LinkSlot>,
         branches: Slots,
     ) {
-        if self.confirmations.open.len() >= cx.budget.cap(MAX_OPEN) {
+        if self.confirmations.pending.len() >= cx.budget.cap(MAX_PENDING) {
             return;
         }
-        let mut lacking = Slots::default();
+        let mut unconfirmed = Slots::default();
         for slot in self.neighbours.all().iter() {
             let Some(neighbour) = self.neighbours.get_mut(slot) else { continue };
             if branches.contains(slot) {
                 neighbour.was_branch = Some(cx.now);
-            } else if Some(slot) != bearer && neighbour.was_branch.is_some_and(|at| cx.now < at + FORMER_BRANCH) {
-                lacking.insert(slot);
+            } else if Some(slot) != upstream && neighbour.was_branch.is_some_and(|at| cx.now < at + FORMER_BRANCH) {
+                unconfirmed.insert(slot);
             }
         }
-        let (ask_at, is_doubtful) = (cx.now + patience(cx) * QUESTION_WAITS, branches == Slots::default());
-        let open = Open { bearer, askers: Slots::default(), lacking, is_doubtful, since: cx.now, ask_at };
-        self.confirmations.open.insert(short, open);
+        let (ask_at, is_doubtful) = (cx.now + base_timeout(cx) * QUERY_TIMEOUTS, branches == Slots::default());
+        let pending = PendingConfirmation {
+            upstream,
+            requesters: Slots::default(),
+            unconfirmed,
+            is_doubtful,
+            since: cx.now,
+            ask_at,
+        };
+        self.confirmations.pending.insert(short, pending);
         self.confirmations.changed.push(short);
         self.neighbours.review_by(ask_at);
     }
 
     /// Records that a manifest was pushed to a neighbour, which must now confirm the payload.
     pub(in crate::broadcast) fn await_confirmation(&mut self, short: ShortId, slot: LinkSlot) {
-        let Some(open) = self.confirmations.open.get_mut(&short).filter(|open| open.bearer != Some(slot)) else {
+        let Some(pending) = self.confirmations.pending.get_mut(&short).filter(|pending| pending.upstream != Some(slot))
+        else {
             return;
         };
         match self.neighbours.get(slot) {
-            Some(_) => open.lacking.insert(slot),
-            None => open.is_doubtful = true,
+            Some(_) => pending.unconfirmed.insert(slot),
+            None => pending.is_doubtful = true,
         }
     }
 
     pub(super) fn handle_confirmation(&mut self, slot: LinkSlot, short: ShortId, is_doubtful: bool) {
-        if let Some(open) = self.confirmations.open.get_mut(&short).filter(|open| open.lacking.contains(slot)) {
-            open.lacking.remove(slot);
-            open.is_doubtful |= is_doubtful;
+        if let Some(pending) =
+            self.confirmations.pending.get_mut(&short).filter(|pending| pending.unconfirmed.contains(slot))
+        {
+            pending.unconfirmed.remove(slot);
+            pending.is_doubtful |= is_doubtful;
             self.confirmations.changed.push(short);
         }
     }
 
     /// Handles a neighbour's query about a known manifest. The response is deferred until the payload can be confirmed.
-    pub(in crate::broadcast) fn handle_question(&mut self, now: Instant, slot: LinkSlot, short: ShortId) {
-        if let Some(open) = self.confirmations.open.get_mut(&short) {
-            if open.bearer != Some(slot) {
-                open.askers.insert(slot);
+    pub(in crate::broadcast) fn handle_confirmation_query(&mut self, now: Instant, slot: LinkSlot, short: ShortId) {
+        if let Some(pending) = self.confirmations.pending.get_mut(&short) {
+            if pending.upstream != Some(slot) {
+                pending.requesters.insert(slot);
             }
             self.confirmations.changed.push(short);
         } else if !self.lacks(short) {
-            self.neighbours.note(now, slot, Status::Confirmed, short);
+            self.neighbours.queue_status(now, slot, Status::Confirmed, short);
         }
     }
 
@@ -144,30 +154,33 @@ impl<P: Peer> Bulk<P> {
 
     /// Whether a member may still need a payload from this node.
     pub(in crate::broadcast) fn is_in_demand(&self, now: Instant, short: ShortId) -> bool {
-        let is_open = |body: &Body| !body.is_confirmed || self.witnesses.lack(body.rank, short);
+        let is_open = |body: &Body| !body.is_confirmed || self.confirmers.is_unconfirmed(body.rank, short);
         self.confirmations.is_awaited(short)
             || self.bodies.get(short).is_some_and(|body| is_open(body) && now < body.touched + IDLE)
     }
 
     pub(super) fn lacks(&self, short: ShortId) -> bool {
-        self.bodies.get(short).map_or_else(|| self.backlog.contains(short), |body| !body.is_whole())
+        self.bodies.get(short).map_or_else(|| self.backlog.contains(short), |body| !body.is_complete())
     }
 
     /// Sends the confirmations that have become due. New manifests must be in the store or the backlog by now.
     pub(super) fn confirm(&mut self, now: Instant) {
         while let Some(short) = self.confirmations.changed.pop() {
             let lacks = self.lacks(short);
-            let Some(open) = self.confirmations.open.get_mut(&short).filter(|_| !lacks) else { continue };
-            for asker in core::mem::take(&mut open.askers).iter() {
-                self.neighbours.note(now, asker, Status::Confirmed, short);
+            let Some(pending) = self.confirmations.pending.get_mut(&short).filter(|_| !lacks) else { continue };
+            for requester in core::mem::take(&mut pending.requesters).iter() {
+                self.neighbours.queue_status(now, requester, Status::Confirmed, short);
             }
-            if open.lacking != Slots::default() {
+            if pending.unconfirmed != Slots::default() {
                 continue;
             }
-            let status = if open.is_doubtful { Status::Doubtful } else { Status::Confirmed };
-            open.bearer.into_iter().for_each(|bearer| self.neighbours.note(now, bearer, status, short));
-            if open.is_doubtful {
-                open.ask_at = open.since + TIMEOUT;
+            let status = if pending.is_doubtful { Status::Doubtful } else { Status::Confirmed };
+            pending
+                .upstream
+                .into_iter()
+                .for_each(|upstream| self.neighbours.queue_status(now, upstream, status, short));
+            if pending.is_doubtful {
+                pending.ask_at = pending.since + TIMEOUT;
             } else {
                 self.confirmations.remove(short);
                 self.bodies.confirm(now, short);
@@ -177,14 +190,17 @@ impl<P: Peer> Bulk<P> {
 
     /// Queries neighbours for overdue confirmations and discards expired entries. Returns the next deadline.
     pub(super) fn review_confirmations(&mut self, cx: &Cx<'_, P>) -> Option<Instant> {
-        self.confirmations.open.retain(|_, open| cx.now < open.since + TIMEOUT);
+        self.confirmations.pending.retain(|_, pending| cx.now < pending.since + TIMEOUT);
         let mut next: Option<Instant> = None;
-        for (short, open) in self.confirmations.open.iter_mut() {
-            if open.ask_at <= cx.now {
-                open.lacking.iter().for_each(|slot| self.neighbours.note(cx.now, slot, Status::Question, *short));
-                open.ask_at = (cx.now + cx.now.since(open.since) / 2).min(open.since + TIMEOUT);
+        for (short, pending) in self.confirmations.pending.iter_mut() {
+            if pending.ask_at <= cx.now {
+                pending
+                    .unconfirmed
+                    .iter()
+                    .for_each(|slot| self.neighbours.queue_status(cx.now, slot, Status::Question, *short));
+                pending.ask_at = (cx.now + cx.now.since(pending.since) / 2).min(pending.since + TIMEOUT);
             }
-            next = Some(next.map_or(open.ask_at, |next| next.min(open.ask_at)));
+            next = Some(next.map_or(pending.ask_at, |next| next.min(pending.ask_at)));
         }
         next
     }

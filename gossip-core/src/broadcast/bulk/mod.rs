@@ -12,24 +12,24 @@
 //! `confirm` and `confirmers` detect when all members have a payload, and `capacity` decides what to evict. `zone`
 //! decides which members download from other zones.
 
-mod arrival;
-mod asking;
+mod admission;
 mod backlog;
 mod bits;
 mod bodies;
 mod body;
+mod capacity;
 mod confirm;
+mod confirmers;
 mod downlink;
+mod download;
+mod loss;
 mod neighbours;
 mod partners;
 mod payloads;
 mod pushed;
-mod room;
 mod skipped;
 mod stream;
-mod telling;
-mod waits;
-mod witnesses;
+mod upload;
 mod zone;
 
 use alloc::vec::Vec;
@@ -39,19 +39,19 @@ use bytes::Bytes;
 use gossip_collections::{BTreeMap, VecDeque};
 
 use self::backlog::Backlog;
-use self::bodies::Bodies;
+use self::bodies::BodyStore;
 use self::body::Body;
+use self::capacity::IDLE;
 use self::confirm::Confirmations;
+use self::confirmers::Confirmers;
+pub(super) use self::confirmers::MAX_ASKED;
 use self::downlink::Downlink;
+use self::loss::{Jitter, MinTimeout, PushBackoff};
 use self::neighbours::Neighbours;
 use self::partners::{Partner, PartnerSlot, Partners};
-use self::pushed::{Early, is_pushed};
-use self::room::IDLE;
+use self::pushed::{EarlyPart, is_pushed};
 pub(super) use self::skipped::Skipped;
-pub(super) use self::telling::MAX_WANTED;
-use self::waits::{Jitter, Lenience, Slack};
-pub(super) use self::witnesses::MAX_ASKED;
-use self::witnesses::Witnesses;
+pub(super) use self::upload::MAX_WANTED;
 use self::zone::Zone;
 use super::message::{Message, MessageId};
 use super::overlay::estimate::Path;
@@ -61,7 +61,7 @@ use crate::budget::Budget;
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
-use crate::path::congestion::fetch_window::Window;
+use crate::path::congestion::fetch_window::FetchWindow;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Protocol, Source, Target, Urgency};
 use crate::time::{Instant, earliest};
@@ -75,33 +75,33 @@ const SHORTEST_TICK: Duration = Duration::from_millis(10);
 /// Interval between ticks while no transfer is likely to make progress.
 const SLOW_TICK: Duration = Duration::from_secs(2);
 /// How long a partner may neither send nor request anything before it is replaced, in typical response timeouts.
-const USELESS: u32 = 32;
+const PARTNER_IDLE_TIMEOUTS: u32 = 32;
 /// How long a download may receive no parts before it counts as stalled, in typical response timeouts.
-const STALL: u32 = 16;
+const DOWNLOAD_STALL_TIMEOUTS: u32 = 16;
 /// Maximum number of received parts waiting to be announced to partners.
-const MAX_NEWS: usize = 8192;
+const MAX_ANNOUNCEMENTS: usize = 8192;
 /// The part number that announces a complete payload.
-const ALL: u32 = u32::MAX;
+const ALL_PARTS: u32 = u32::MAX;
 
 /// A packet that is queued for sending.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Intent {
     /// Requests and announcements for a partner.
-    Talk(PartnerSlot),
+    Control(PartnerSlot),
     /// A part for a partner.
     Part(PartnerSlot),
     /// Reminds the origin that this node still needs a payload.
-    Keep(ShortId),
+    Reminder(ShortId),
     /// Confirmations for a neighbour. On the stream lane, the packet also carries orders and payload data.
     Neighbour(LinkSlot),
     /// Asks a member directly whether it has this node's payloads.
-    Witness(MemberIndex),
+    Confirmer(MemberIndex),
 }
 
 impl Urgency for Intent {
     fn rank(&self) -> usize {
         match self {
-            Self::Talk(_) | Self::Keep(_) | Self::Neighbour(_) | Self::Witness(_) => 1,
+            Self::Control(_) | Self::Reminder(_) | Self::Neighbour(_) | Self::Confirmer(_) => 1,
             Self::Part(_) => 2,
         }
     }
@@ -111,10 +111,10 @@ impl Urgency for Intent {
 #[derive(Debug)]
 pub(super) struct Bulk<P> {
     intents: Intents<P, Intent>,
-    bodies: Bodies,
+    bodies: BodyStore,
     backlog: Backlog,
     /// Whether the last attempt to admit another member's payload found the store full.
-    is_cramped: bool,
+    is_store_full: bool,
     /// When the last new part arrived.
     received_at: Instant,
     /// When a download for the key-value store last started or made progress. Pushed payloads do not count.
@@ -125,18 +125,18 @@ pub(super) struct Bulk<P> {
     is_filtered: bool,
     neighbours: Neighbours<P>,
     confirmations: Confirmations,
-    witnesses: Witnesses,
+    confirmers: Confirmers,
     /// Payloads whose stream transfer was abandoned, and that must be fetched from partners instead.
-    orphans: Vec<ShortId>,
+    abandoned_orders: Vec<ShortId>,
     /// Application messages whose payloads are incomplete or deferred, with the arrival time of each manifest.
     awaited: BTreeMap<MessageId, (ShortId, Instant)>,
     review_at: Instant,
     remind_at: Instant,
     partners: Partners<P>,
-    /// Received parts to announce, oldest first. `first_news` is the sequence number of the first entry.
-    news: VecDeque<(ShortId, u32)>,
-    first_news: u64,
-    max_news: usize,
+    /// Received parts to announce, oldest first. `first_announcement` is the sequence number of the first entry.
+    announcements: VecDeque<(ShortId, u32)>,
+    first_announcement: u64,
+    max_announcements: usize,
     next_tick: Option<Instant>,
     forget_at: Instant,
     /// When the next outstanding request times out.
@@ -145,10 +145,10 @@ pub(super) struct Bulk<P> {
     paced_at: Option<Instant>,
     downlink: Downlink,
     jitter: Jitter,
-    lenience: Lenience,
-    slack: Slack,
+    push_backoff: PushBackoff,
+    min_timeout: MinTimeout,
     /// Parts that arrived before their manifest.
-    early: Vec<Early>,
+    early: Vec<EarlyPart>,
     /// Reassembled messages that are ready for delivery.
     pub(super) complete: Vec<Message>,
     /// Application messages whose downloads were abandoned.
@@ -159,9 +159,9 @@ impl<P: Peer> Bulk<P> {
     pub(super) fn new() -> Self {
         Self {
             intents: Intents::new(MAX_INTENTS),
-            bodies: Bodies::default(),
+            bodies: BodyStore::default(),
             backlog: Backlog::default(),
-            is_cramped: false,
+            is_store_full: false,
             received_at: Instant::ZERO,
             writes_at: None,
             skipped: Skipped::default(),
@@ -169,23 +169,23 @@ impl<P: Peer> Bulk<P> {
             is_filtered: false,
             neighbours: Neighbours::new(),
             confirmations: Confirmations::default(),
-            witnesses: Witnesses::default(),
-            orphans: Vec::new(),
+            confirmers: Confirmers::default(),
+            abandoned_orders: Vec::new(),
             awaited: BTreeMap::default(),
             review_at: Instant::ZERO,
             remind_at: Instant::ZERO,
             partners: Partners::new(),
-            news: VecDeque::new(),
-            first_news: 0,
-            max_news: MAX_NEWS,
+            announcements: VecDeque::new(),
+            first_announcement: 0,
+            max_announcements: MAX_ANNOUNCEMENTS,
             next_tick: None,
             forget_at: Instant::ZERO,
             lost_at: None,
             paced_at: None,
             downlink: Downlink::new(),
             jitter: Jitter::default(),
-            lenience: Lenience::default(),
-            slack: Slack::default(),
+            push_backoff: PushBackoff::default(),
+            min_timeout: MinTimeout::default(),
             early: Vec::new(),
             complete: Vec::new(),
             lost: Vec::new(),
@@ -194,7 +194,7 @@ impl<P: Peer> Bulk<P> {
 
     pub(super) fn keep_to(&mut self, budget: &Budget) {
         self.intents.keep_to(budget);
-        self.max_news = budget.cap_small(MAX_NEWS);
+        self.max_announcements = budget.cap_small(MAX_ANNOUNCEMENTS);
         self.neighbours.keep_to(budget);
         self.partners.keep_to(budget);
     }
@@ -207,9 +207,9 @@ impl<P: Peer> Bulk<P> {
     /// Whether a payload from this origin and topic is being downloaded and has not stalled.
     #[cfg(feature = "kv")]
     pub(super) fn is_arriving(&self, cx: &Cx<'_, P>, origin: NodeId, topic: &[u8]) -> bool {
-        let stalled = cx.table.typical_response_timeout() * STALL;
-        let is_this = |body: &Body| body.head.id.origin == origin && body.head.topic() == topic;
-        let mut arriving = self.bodies.unsettled().map(|(_, body)| body).filter(|body| !body.is_whole());
+        let stalled = cx.table.typical_response_timeout() * DOWNLOAD_STALL_TIMEOUTS;
+        let is_this = |body: &Body| body.message.id.origin == origin && body.message.topic() == topic;
+        let mut arriving = self.bodies.active().map(|(_, body)| body).filter(|body| !body.is_complete());
         let ordered = self.neighbours.iter().flat_map(|(_, neighbour)| neighbour.orders.bodies());
         arriving.any(|body| is_this(body) && cx.now < body.touched + stalled)
             || ordered.filter_map(|short| self.bodies.get(short)).any(|body| body.is_ordered && is_this(body))
@@ -224,7 +224,7 @@ impl<P: Peer> Bulk<P> {
     #[inline]
     fn has_work(&self) -> bool {
         let has_outcomes = !self.complete.is_empty() || !self.lost.is_empty() || !self.confirmations.changed.is_empty();
-        has_outcomes || !self.orphans.is_empty() || self.lost_at.is_some() || self.is_busy()
+        has_outcomes || !self.abandoned_orders.is_empty() || self.lost_at.is_some() || self.is_busy()
     }
 
     /// Whether a payload with this short id is in the store or the backlog.
@@ -232,19 +232,19 @@ impl<P: Peer> Bulk<P> {
         self.bodies.get(short).is_some() || self.backlog.contains(short)
     }
 
-    /// Stores and offers a payload published by this node. Its short id must be unused. Call [`Self::make_own_room`]
+    /// Stores and offers a payload published by this node. Its short id must be unused. Call [`Self::reserve_own`]
     /// first.
     pub(super) fn publish(
         &mut self,
         cx: &mut Cx<'_, P>,
         short: ShortId,
-        head: Message,
+        message: Message,
         manifest: Manifest,
         payload: Bytes,
     ) {
-        self.bodies.insert(short, Body::own(cx.now, head, manifest, payload));
+        self.bodies.insert(short, Body::own(cx.now, message, manifest, payload));
         if let Some(body) = self.bodies.get(short) {
-            self.witnesses.watch(cx, body.rank, short);
+            self.confirmers.watch(cx, body.rank, short);
         }
         self.tick_soon(cx);
     }
@@ -263,8 +263,8 @@ impl<P: Peer> Bulk<P> {
             self.remove(short).into_iter().for_each(|id| _ = self.awaited.remove(&id));
             self.confirmations.remove(short);
         }
-        if !self.orphans.is_empty() {
-            self.adopt_orphans(cx);
+        if !self.abandoned_orders.is_empty() {
+            self.fall_back_to_partners(cx);
         }
         self.confirm(cx.now);
         self.update_loss_deadline(cx);
@@ -284,17 +284,17 @@ impl<P: Peer> Bulk<P> {
 
     /// Removes a payload from the store or the backlog. Returns its message's id if it was incomplete.
     fn remove(&mut self, short: ShortId) -> Option<MessageId> {
-        let incomplete = self.forget(short).filter(|body| !body.is_whole()).map(|body| body.head.id);
-        incomplete.or_else(|| self.backlog.remove(short).map(|deferred| deferred.head.id))
+        let incomplete = self.forget(short).filter(|body| !body.is_complete()).map(|body| body.message.id);
+        incomplete.or_else(|| self.backlog.remove(short).map(|deferred| deferred.message.id))
     }
 
     fn forget(&mut self, short: ShortId) -> Option<Body> {
         let body = self.bodies.remove(short)?;
-        self.witnesses.forget(body.rank, short);
+        self.confirmers.forget(body.rank, short);
         for (_, partner) in self.partners.iter_mut() {
             partner.withdraw_requests(short);
-            partner.hide(short);
-            partner.to_tell.retain(|(body, _)| *body != short);
+            partner.withdraw_offers(short);
+            partner.pending_reports.retain(|(body, _)| *body != short);
             partner.served.remove(&short);
         }
         Some(body)
@@ -309,8 +309,8 @@ impl<P: Peer> Bulk<P> {
         self.next_tick = Some(self.next_tick.map_or(soon, |at| at.min(soon)));
     }
 
-    fn is_asking(&self, now: Instant) -> bool {
-        self.bodies.unsettled().any(|(_, body)| body.is_asked_for(now))
+    fn is_downloading(&self, now: Instant) -> bool {
+        self.bodies.active().any(|(_, body)| body.is_asked_for(now))
     }
 
     #[inline(never)]
@@ -318,56 +318,57 @@ impl<P: Peer> Bulk<P> {
         self.forget_old(cx);
         self.drop_early(cx);
         self.drop_partners(cx);
-        self.tend_backlog(cx);
-        if self.is_asking(cx.now) {
+        self.process_backlog(cx);
+        if self.is_downloading(cx.now) {
             self.review_zone(cx, self.is_filtered);
             self.choose_sources(cx);
             self.find_partners(cx);
-            self.ask_all(cx);
+            self.request_from_all(cx);
         }
-        self.open_stuck(cx);
-        self.tell_news(cx);
-        self.ask_witnesses(cx);
-        self.bodies.settle();
+        self.end_stalled_seeding(cx);
+        self.announce_parts(cx);
+        self.query_confirmers(cx);
+        self.bodies.prune_active();
         let busy = !self.early.is_empty()
             || !self.backlog.is_empty()
-            || self.bodies.unsettled_len() > 0
+            || self.bodies.active_len() > 0
             || self.is_busy()
-            || self.awaits_witnesses(cx);
-        let period = if self.has_only_waits(cx) { Self::period(cx).max(SLOW_TICK) } else { Self::period(cx) };
+            || self.awaits_confirmers(cx);
+        let period = if self.is_idle(cx) { Self::period(cx).max(SLOW_TICK) } else { Self::period(cx) };
         self.next_tick = if busy { Some(cx.now + period) } else { (!self.bodies.is_empty()).then_some(self.forget_at) };
     }
 
     /// Whether no transfer is likely to make progress: all parts have been announced, and all downloads have long been
     /// idle.
-    fn has_only_waits(&self, cx: &Cx<'_, P>) -> bool {
+    fn is_idle(&self, cx: &Cx<'_, P>) -> bool {
         let is_receiving = cx.now < self.received_at + IDLE;
         let is_offered = |body: &Body| is_receiving && self.partners.iter().any(|(slot, _)| body.is_held_by(slot));
-        let is_lost = |body: &Body| !body.is_whole() && cx.now >= body.progress + IDLE && !is_offered(body);
+        let is_lost = |body: &Body| !body.is_complete() && cx.now >= body.progress + IDLE && !is_offered(body);
         self.early.is_empty()
             && self.backlog.is_empty()
-            && self.partners.iter().all(|(_, partner)| partner.told >= self.end_of_news())
-            && self.bodies.unsettled().all(|(_, body)| is_lost(body))
-            && !self.awaits_witnesses(cx)
+            && self.partners.iter().all(|(_, partner)| partner.next_announcement >= self.announcements_end())
+            && self.bodies.active().all(|(_, body)| is_lost(body))
+            && !self.awaits_confirmers(cx)
     }
 
-    fn add_news(&mut self, short: ShortId, part: u32) {
-        if self.news.len() >= self.max_news {
-            self.news.pop_front();
-            self.first_news += 1;
+    fn queue_announcement(&mut self, short: ShortId, part: u32) {
+        if self.announcements.len() >= self.max_announcements {
+            self.announcements.pop_front();
+            self.first_announcement += 1;
         }
-        self.news.push_back((short, part));
+        self.announcements.push_back((short, part));
     }
 
-    fn end_of_news(&self) -> u64 {
-        self.first_news + self.news.len() as u64
+    fn announcements_end(&self) -> u64 {
+        self.first_announcement + self.announcements.len() as u64
     }
 
     fn add_partner(&mut self, cx: &Cx<'_, P>, row: MemberIndex) -> Option<PartnerSlot> {
         let member = cx.table.row(row);
-        let window = Window::new(cx.now, cx.table.variation());
-        let mut partner = Partner::new(cx.now, row, member.member, member.addr.clone(), window, self.end_of_news());
-        partner.is_abroad = cx.table.is_abroad(row);
+        let window = FetchWindow::new(cx.now, cx.table.variation());
+        let mut partner =
+            Partner::new(cx.now, row, member.member, member.addr.clone(), window, self.announcements_end());
+        partner.is_remote = cx.table.is_abroad(row);
         self.partners.insert(partner)
     }
 
@@ -390,12 +391,14 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Queues a packet of requests and announcements for a partner, unless one is already queued.
-    fn talk(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot) {
+    fn queue_control(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot) {
         let full = self.intents.is_full(Lane::Datagram);
-        let Some(partner) = self.partners.get_mut(slot).filter(|partner| !partner.talks && !full) else { return };
-        partner.talks = true;
+        let Some(partner) = self.partners.get_mut(slot).filter(|partner| !partner.is_control_queued && !full) else {
+            return;
+        };
+        partner.is_control_queued = true;
         let to = partner.target();
-        self.intents.push(cx.stats, to, Intent::Talk(slot));
+        self.intents.push(cx.stats, to, Intent::Control(slot));
     }
 }
 
@@ -414,17 +417,17 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
             (Section::Have(have), Some(slot)) => self.handle_have(cx, slot, &have),
             (Section::Get(get), _) if get.runs.bytes() == 0 && self.bodies.remind(cx.now, get.body) => (),
             (Section::Get(get), Some(slot)) => self.handle_get(cx, slot, &get),
-            (Section::Part(part), _) => self.take_part(cx, row, &part),
+            (Section::Part(part), _) => self.receive_part(cx, row, &part),
             (_, None) => cx.stats.bulk_strangers += 1,
         }
         self.update_loss_deadline(cx);
     }
 
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>) {
-        self.replace_lost(cx);
-        self.ask_paced(cx);
-        self.tend_neighbours(cx);
-        self.adopt_orphans(cx);
+        self.retry_lost(cx);
+        self.resume_paced_requests(cx);
+        self.handle_neighbour_timers(cx);
+        self.fall_back_to_partners(cx);
         if self.next_tick.is_some_and(|at| at <= cx.now) {
             self.tick(cx);
         }
@@ -446,18 +449,18 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
     fn write(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, intent: Intent, packet: &mut Writer<'_>) {
         let is_partner = |slot| self.partners.get(slot).is_some_and(|partner| partner.addr == to.addr);
         match intent {
-            Intent::Talk(slot) if is_partner(slot) => self.write_talk(cx, slot, packet),
+            Intent::Control(slot) if is_partner(slot) => self.write_control(cx, slot, packet),
             Intent::Part(slot) if is_partner(slot) => self.write_part(cx, slot, packet),
-            Intent::Talk(_) | Intent::Part(_) => return,
+            Intent::Control(_) | Intent::Part(_) => return,
             Intent::Neighbour(slot) => return self.write_to_neighbour(cx, to, slot, packet),
-            Intent::Witness(row) => return self.write_to_witness(row, packet),
-            Intent::Keep(short) => _ = packet.section(tag::BODY_GET, |w| short.write(w)),
+            Intent::Confirmer(row) => return self.write_confirmer_query(row, packet),
+            Intent::Reminder(short) => _ = packet.section(tag::BODY_GET, |w| short.write(w)),
         }
         self.update_loss_deadline(cx);
     }
 }
 
 /// Whether a payload is a batch of key-value writes that is too large to be pushed.
-fn has_bulk_writes(head: &Message, manifest: &Manifest) -> bool {
-    head.topic() == crate::reserved::topic::KV && !is_pushed(manifest)
+fn has_bulk_writes(message: &Message, manifest: &Manifest) -> bool {
+    message.topic() == crate::reserved::topic::KV && !is_pushed(manifest)
 }

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::room::patience;
+use super::capacity::base_timeout;
 use super::stream::{Orders, Supply};
 use super::{Bulk, Intent};
 use crate::broadcast::overlay::slots::{LinkSlot, Slots};
@@ -18,11 +18,11 @@ use crate::wire::broadcast::ShortId;
 use crate::wire::streamed::Status;
 
 /// The kinds of status entries, in the order in which they are written.
-const NOTES: [Status; 3] = [Status::Confirmed, Status::Doubtful, Status::Question];
+const STATUS_KINDS: [Status; 3] = [Status::Confirmed, Status::Doubtful, Status::Question];
 /// Maximum number of status entries of each kind queued for a neighbour.
-const MAX_NOTES: usize = 8192;
+const MAX_STATUSES: usize = 8192;
 /// How long status entries are delayed for batching.
-const NOTE_DELAY: Duration = Duration::from_millis(10);
+const STATUS_DELAY: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
 pub(super) struct Neighbour<P> {
@@ -33,7 +33,7 @@ pub(super) struct Neighbour<P> {
     pub(super) supply: Supply,
     /// The last time that a manifest was handled while this link was part of the tree.
     pub(super) was_branch: Option<Instant>,
-    notes: [Vec<ShortId>; NOTES.len()],
+    statuses: [Vec<ShortId>; STATUS_KINDS.len()],
     /// Whether a packet is queued, by lane.
     queued: [bool; 2],
 }
@@ -42,7 +42,7 @@ pub(super) struct Neighbour<P> {
 #[derive(Debug)]
 pub(super) struct Neighbours<P> {
     slots: Vec<Option<Neighbour<P>>>,
-    max_notes: usize,
+    max_statuses: usize,
     /// When to send the batched status entries.
     pub(super) flush_at: Option<Instant>,
     /// When to check for overdue orders and confirmations.
@@ -51,11 +51,11 @@ pub(super) struct Neighbours<P> {
 
 impl<P: Peer> Neighbours<P> {
     pub(super) fn new() -> Self {
-        Self { slots: Vec::new(), max_notes: MAX_NOTES, flush_at: None, review_at: None }
+        Self { slots: Vec::new(), max_statuses: MAX_STATUSES, flush_at: None, review_at: None }
     }
 
     pub(super) fn keep_to(&mut self, budget: &Budget) {
-        self.max_notes = budget.cap_small(MAX_NOTES);
+        self.max_statuses = budget.cap_small(MAX_STATUSES);
     }
 
     pub(super) fn get(&self, slot: LinkSlot) -> Option<&Neighbour<P>> {
@@ -75,7 +75,7 @@ impl<P: Peer> Neighbours<P> {
     }
 
     /// Returns the neighbour of a link, and adds it if it is new.
-    pub(super) fn meet(&mut self, slot: LinkSlot, row: MemberIndex, addr: &P) -> &mut Neighbour<P> {
+    pub(super) fn get_or_insert(&mut self, slot: LinkSlot, row: MemberIndex, addr: &P) -> &mut Neighbour<P> {
         let at = usize::from(slot);
         if at >= self.slots.len() {
             self.slots.resize_with(at + 1, || None);
@@ -86,20 +86,20 @@ impl<P: Peer> Neighbours<P> {
             orders: Orders::new(),
             supply: Supply::default(),
             was_branch: None,
-            notes: Default::default(),
+            statuses: Default::default(),
             queued: [false; 2],
         })
     }
 
     /// Queues a status entry for a neighbour. If the queue is full, the entry is dropped and recovered like a lost
     /// packet.
-    pub(super) fn note(&mut self, now: Instant, slot: LinkSlot, status: Status, short: ShortId) {
-        let max_notes = self.max_notes;
+    pub(super) fn queue_status(&mut self, now: Instant, slot: LinkSlot, status: Status, short: ShortId) {
+        let max_statuses = self.max_statuses;
         let Some(neighbour) = self.get_mut(slot) else { return };
-        let notes = NOTES.iter().zip(&mut neighbour.notes).find(|(of, _)| **of == status);
-        if let Some((_, notes)) = notes.filter(|(_, notes)| notes.len() < max_notes) {
-            notes.push(short);
-            self.flush_at.get_or_insert(now + NOTE_DELAY);
+        let statuses = STATUS_KINDS.iter().zip(&mut neighbour.statuses).find(|(of, _)| **of == status);
+        if let Some((_, statuses)) = statuses.filter(|(_, statuses)| statuses.len() < max_statuses) {
+            statuses.push(short);
+            self.flush_at.get_or_insert(now + STATUS_DELAY);
         }
     }
 
@@ -110,7 +110,7 @@ impl<P: Peer> Neighbours<P> {
 
 impl<P> Neighbour<P> {
     fn has_control_entries(&self) -> bool {
-        self.notes.iter().any(|notes| !notes.is_empty())
+        self.statuses.iter().any(|statuses| !statuses.is_empty())
     }
 }
 
@@ -134,8 +134,10 @@ impl<P: Peer> Bulk<P> {
         let Some(neighbour) = self.neighbours.get_mut(slot).filter(|one| one.addr == to.addr) else { return };
         neighbour.queued[to.lane as usize] = false;
         let header = packet.len();
-        for (status, notes) in NOTES.iter().zip(&mut neighbour.notes).filter(|(_, notes)| !notes.is_empty()) {
-            notes.drain(..status.write(notes, packet));
+        for (status, statuses) in
+            STATUS_KINDS.iter().zip(&mut neighbour.statuses).filter(|(_, statuses)| !statuses.is_empty())
+        {
+            statuses.drain(..status.write(statuses, packet));
         }
         let mut has_more = neighbour.has_control_entries();
         if to.lane == Lane::Stream {
@@ -148,14 +150,14 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Handles the neighbours' expired timers.
-    pub(super) fn tend_neighbours(&mut self, cx: &mut Cx<'_, P>) {
+    pub(super) fn handle_neighbour_timers(&mut self, cx: &mut Cx<'_, P>) {
         if self.neighbours.review_at.take_if(|at| *at <= cx.now).is_some() {
             let mut is_streaming = false;
             for slot in self.neighbours.all().iter() {
                 is_streaming |= self.review_orders(cx, slot);
                 is_streaming |= self.review_supply(cx, slot);
             }
-            let (soon, next) = (cx.now + patience(cx), self.review_confirmations(cx));
+            let (soon, next) = (cx.now + base_timeout(cx), self.review_confirmations(cx));
             self.neighbours.review_at = if is_streaming { Some(soon) } else { next.map(|next| next.max(soon)) };
         }
         if self.neighbours.flush_at.take_if(|at| *at <= cx.now).is_some() {
@@ -168,7 +170,7 @@ impl<P: Peer> Bulk<P> {
     /// Clears a link's state so that its slot can be reused.
     pub(in crate::broadcast) fn forget_link(&mut self, slot: LinkSlot) {
         if let Some(neighbour) = self.neighbours.slots.get_mut(usize::from(slot)).and_then(Option::take) {
-            self.orphans.extend(neighbour.orders.bodies());
+            self.abandoned_orders.extend(neighbour.orders.bodies());
         }
         self.confirmations.forget_link(slot);
     }

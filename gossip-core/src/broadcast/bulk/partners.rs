@@ -10,8 +10,8 @@ use crate::budget::Budget;
 use crate::identity::Identity;
 use crate::membership::{MemberIndex, Table};
 use crate::path::RoundTrip;
-use crate::path::congestion::fetch_window::Window;
-use crate::path::congestion::tally::Tally;
+use crate::path::congestion::delivery_rate::DeliveryRate;
+use crate::path::congestion::fetch_window::FetchWindow;
 use crate::peer::Peer;
 use crate::protocol::Target;
 use crate::time::Instant;
@@ -26,13 +26,13 @@ const MAX_RECENT: usize = 32;
 /// Maximum number of parts queued for a partner, unless it downloads more than this per round trip.
 pub(super) const MAX_SERVED: usize = 256;
 /// Maximum number of full availability reports queued for a partner.
-pub(super) const MAX_TOLD: usize = 64;
+pub(super) const MAX_REPORTS: usize = 64;
 /// Number of recently offered blocks kept for each partner, so that a lost offer can be repeated.
 pub(super) const MAX_BLOCKS: usize = 4;
 
 /// An outstanding part: either requested from a partner, or expected to be pushed after its manifest.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asked {
+pub(super) struct PartRequest {
     pub(super) body: ShortId,
     pub(super) part: u32,
     pub(super) at: Instant,
@@ -52,20 +52,20 @@ pub(super) struct Partner<P> {
     pub(super) member: Identity,
     pub(super) addr: P,
     /// Whether the partner is in another zone.
-    pub(super) is_abroad: bool,
+    pub(super) is_remote: bool,
     /// Whether this node requests parts from the partner.
-    pub(super) mine: bool,
+    pub(super) is_source: bool,
     /// When the partner last expressed interest in a payload.
     pub(super) wanted: Option<Instant>,
     /// Sequence number of the next announcement to send to the partner.
-    pub(super) told: u64,
-    pub(super) window: Window,
+    pub(super) next_announcement: u64,
+    pub(super) window: FetchWindow,
     /// The RTT from requesting a part to receiving it.
-    pub(super) way: RoundTrip,
-    /// The backoff exponent of the part timeout. It last increased at `doubled`, and was reset at `flowed`.
-    pub(super) doublings: u8,
-    pub(super) doubled: Instant,
-    pub(super) flowed: Instant,
+    pub(super) rtt: RoundTrip,
+    /// The backoff exponent of the part timeout. It last increased at `backed_off_at`, and was reset at `last_part_at`.
+    pub(super) backoff_exponent: u8,
+    pub(super) backed_off_at: Instant,
+    pub(super) last_part_at: Instant,
     /// Send timestamp of the last received part, on the partner's clock.
     pub(super) sent: u16,
     /// The path as measured by broadcast, if the partner is a neighbour.
@@ -80,9 +80,9 @@ pub(super) struct Partner<P> {
     /// Whether to query before `ask_at`, because the last query did not cover all payloads.
     pub(super) ask_again: bool,
     /// When this node began to request parts from the partner.
-    pub(super) engaged: Instant,
+    pub(super) source_since: Instant,
     /// Outstanding requests, oldest first. `to_get` holds the requests that have not been sent yet.
-    pub(super) asked: VecDeque<Asked>,
+    pub(super) asked: VecDeque<PartRequest>,
     pub(super) to_get: Vec<(ShortId, u32)>,
     /// Number of parts in `asked` that belong to pushed payloads.
     pub(super) expected: usize,
@@ -90,40 +90,47 @@ pub(super) struct Partner<P> {
     /// Index of the first active transfer for which the partner may have useful parts.
     pub(super) cursor: usize,
     /// Pending full availability reports, each with the part at which to resume.
-    pub(super) to_tell: VecDeque<(ShortId, u32)>,
-    /// Super-seeding offers to this partner. The last `to_show` of them have not been sent yet.
+    pub(super) pending_reports: VecDeque<(ShortId, u32)>,
+    /// Super-seeding offers to this partner. The last `unsent_offers` of them have not been sent yet.
     pub(super) blocks: VecDeque<(ShortId, core::ops::Range<u32>)>,
-    pub(super) to_show: usize,
+    pub(super) unsent_offers: usize,
     /// Number of offered parts that the partner has not requested.
-    pub(super) shown: u32,
+    pub(super) offered: u32,
     /// Number of parts sent per payload. It is capped so that a partner cannot make this node upload indefinitely.
     pub(super) served: BTreeMap<ShortId, u32>,
     /// Recently sent parts, with their estimated departure times.
     pub(super) recent: VecDeque<(ShortId, u32, Instant)>,
     /// Number of parts sent to the partner per round trip.
-    pub(super) uptake: Tally,
+    pub(super) upload_rate: DeliveryRate,
     /// Parts to send.
     pub(super) serve: VecDeque<(ShortId, u32)>,
-    /// Whether a packet of requests and announcements is queued. `serves` is the equivalent for parts.
-    pub(super) talks: bool,
-    pub(super) serves: bool,
+    /// Whether a packet of requests and announcements is queued. `is_part_queued` is the equivalent for parts.
+    pub(super) is_control_queued: bool,
+    pub(super) is_part_queued: bool,
 }
 
 impl<P: Peer> Partner<P> {
-    pub(super) fn new(now: Instant, row: MemberIndex, member: Identity, addr: P, window: Window, told: u64) -> Self {
+    pub(super) fn new(
+        now: Instant,
+        row: MemberIndex,
+        member: Identity,
+        addr: P,
+        window: FetchWindow,
+        next_announcement: u64,
+    ) -> Self {
         Self {
             row,
             member,
             addr,
-            is_abroad: false,
-            mine: false,
+            is_remote: false,
+            is_source: false,
             wanted: None,
-            told,
+            next_announcement,
             window,
-            way: RoundTrip::default(),
-            doublings: 0,
-            doubled: Instant::ZERO,
-            flowed: Instant::ZERO,
+            rtt: RoundTrip::default(),
+            backoff_exponent: 0,
+            backed_off_at: Instant::ZERO,
+            last_part_at: Instant::ZERO,
             sent: 0,
             path: None,
             heard: now,
@@ -131,22 +138,22 @@ impl<P: Peer> Partner<P> {
             ask_at: now,
             unanswered: 0,
             ask_again: false,
-            engaged: now,
+            source_since: now,
             asked: VecDeque::new(),
             to_get: Vec::new(),
             expected: 0,
             to_want: false,
             cursor: 0,
-            to_tell: VecDeque::new(),
+            pending_reports: VecDeque::new(),
             blocks: VecDeque::new(),
-            to_show: 0,
-            shown: 0,
+            unsent_offers: 0,
+            offered: 0,
             served: BTreeMap::default(),
             recent: VecDeque::new(),
-            uptake: Tally::default(),
+            upload_rate: DeliveryRate::default(),
             serve: VecDeque::new(),
-            talks: false,
-            serves: false,
+            is_control_queued: false,
+            is_part_queued: false,
         }
     }
 
@@ -157,9 +164,9 @@ impl<P: Peer> Partner<P> {
     /// Returns how long to wait for a part that is requested now.
     pub(super) fn wait(&self, table: &Table<P>, pushed: bool) -> Duration {
         let measured =
-            if pushed { self.path.map(|path| path.patience) } else { self.way.smoothed().map(|_| self.way.timeout()) };
-        let doublings = if pushed { 0 } else { self.doublings };
-        measured.unwrap_or_else(|| table.response_timeout(self.row)) * (1 << doublings)
+            if pushed { self.path.map(|path| path.timeout) } else { self.rtt.smoothed().map(|_| self.rtt.timeout()) };
+        let backoff_exponent = if pushed { 0 } else { self.backoff_exponent };
+        measured.unwrap_or_else(|| table.response_timeout(self.row)) * (1 << backoff_exponent)
     }
 
     /// Returns how many more parts may be requested now.
@@ -171,7 +178,7 @@ impl<P: Peer> Partner<P> {
         (self.asked.len() + self.to_get.len()).saturating_sub(self.expected)
     }
 
-    pub(super) fn take_asked(&mut self, at: usize) -> Option<Asked> {
+    pub(super) fn take_request(&mut self, at: usize) -> Option<PartRequest> {
         let asked = self.asked.remove(at)?;
         self.expected -= usize::from(asked.pushed);
         Some(asked)
@@ -184,30 +191,30 @@ impl<P: Peer> Partner<P> {
     }
 
     /// Withdraws the offers for a payload that was removed or is no longer being super-seeded.
-    pub(super) fn hide(&mut self, short: ShortId) {
+    pub(super) fn withdraw_offers(&mut self, short: ShortId) {
         self.blocks.retain(|(body, _)| *body != short);
-        self.to_show = self.to_show.min(self.blocks.len());
-        self.shown = self.shown.min(self.blocks.iter().map(|(_, block)| block.end - block.start).sum());
+        self.unsent_offers = self.unsent_offers.min(self.blocks.len());
+        self.offered = self.offered.min(self.blocks.iter().map(|(_, block)| block.end - block.start).sum());
     }
 
     /// Queues a full availability report for a payload.
-    pub(super) fn tell(&mut self, short: ShortId) {
-        self.to_tell.retain(|(body, _)| *body != short);
-        if self.to_tell.len() < MAX_TOLD {
-            self.to_tell.push_back((short, 0));
+    pub(super) fn queue_report(&mut self, short: ShortId) {
+        self.pending_reports.retain(|(body, _)| *body != short);
+        if self.pending_reports.len() < MAX_REPORTS {
+            self.pending_reports.push_back((short, 0));
         }
     }
 
     /// Charges one part to the partner's quota for a payload, or returns false if it is exhausted. The quota is twice
     /// the number of parts plus [`MAX_SERVED`].
-    pub(super) fn may_have(&mut self, body: ShortId, parts: u32) -> bool {
+    pub(super) fn try_spend_quota(&mut self, body: ShortId, parts: u32) -> bool {
         let served = self.served.entry(body).or_insert(0);
         let may = *served < parts.saturating_mul(2).saturating_add(MAX_SERVED as u32);
         *served += u32::from(may);
         may
     }
 
-    pub(super) fn note_sent(&mut self, leaves_at: Instant, body: ShortId, part: u32) {
+    pub(super) fn record_sent(&mut self, leaves_at: Instant, body: ShortId, part: u32) {
         if self.recent.len() == MAX_RECENT {
             self.recent.pop_front();
         }
@@ -215,24 +222,24 @@ impl<P: Peer> Partner<P> {
     }
 
     /// Whether a part was still in flight when the partner requested it.
-    pub(super) fn is_on_way(&self, now: Instant, rtt: Duration, body: ShortId, part: u32) -> bool {
+    pub(super) fn is_in_flight(&self, now: Instant, rtt: Duration, body: ShortId, part: u32) -> bool {
         let mut recent = self.recent.iter().rev().take_while(|(.., at)| now < *at + rtt);
         recent.any(|(sent, number, _)| (*sent, *number) == (body, part))
     }
 
-    pub(super) fn show(&mut self, body: ShortId, block: core::ops::Range<u32>) {
-        self.shown += block.end - block.start;
+    pub(super) fn offer(&mut self, body: ShortId, block: core::ops::Range<u32>) {
+        self.offered += block.end - block.start;
         if let Some((_, last)) = self.blocks.back_mut().filter(|(of, last)| *of == body && last.end == block.start) {
             // The longer block also repeats an offer that may have been lost.
             last.end = block.end;
-            self.to_show = self.to_show.max(1);
+            self.unsent_offers = self.unsent_offers.max(1);
             return;
         }
         if self.blocks.len() == MAX_BLOCKS {
             self.blocks.pop_front();
         }
         self.blocks.push_back((body, block));
-        self.to_show = (self.to_show + 1).min(self.blocks.len());
+        self.unsent_offers = (self.unsent_offers + 1).min(self.blocks.len());
     }
 }
 

@@ -3,7 +3,7 @@
 use gossip_collections::{SmallVec, sort};
 
 use super::MAX_ASKED;
-use super::arrival::Circumstances;
+use super::admission::ManifestContext;
 use crate::broadcast::log::gaps::report_gap;
 use crate::broadcast::overlay::estimate::Path;
 use crate::broadcast::overlay::slots::LinkSlot;
@@ -30,11 +30,11 @@ impl<P: Peer> Broadcast<P> {
 
     /// Advertises to a neighbour whether this node confirms and streams payloads. While no payloads are stored, this is
     /// sent only on new links.
-    pub(in crate::broadcast) fn greet(&mut self, cx: &Cx<'_, P>, to: &Target<P>, packet: &mut Writer<'_>) {
+    pub(in crate::broadcast) fn write_capability(&mut self, cx: &Cx<'_, P>, to: &Target<P>, packet: &mut Writer<'_>) {
         let link = to.row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get_mut(slot));
-        if let Some(link) = link.filter(|link| link.greetings > 0 || self.bulk.bytes() > 0) {
-            link.greetings = link.greetings.saturating_sub(1);
-            super::stream::greeting(cx.config).write(&[], packet);
+        if let Some(link) = link.filter(|link| link.capability_adverts > 0 || self.bulk.bytes() > 0) {
+            link.capability_adverts = link.capability_adverts.saturating_sub(1);
+            super::stream::capability(cx.config).write(&[], packet);
         }
     }
 
@@ -47,7 +47,7 @@ impl<P: Peer> Broadcast<P> {
         };
         let Ok(section) = streamed::Section::read(tag, body) else { return };
         if let streamed::Section::Status(Status::Confirmed | Status::Doubtful, ids) = section {
-            self.bulk.hear_witness(cx.now, row, ids.iter());
+            self.bulk.handle_direct_confirmation(cx.now, row, ids.iter());
         }
         match (self.links.find(row), section) {
             (Some(slot), _) => self.handle_streamed_by_link(cx, from, slot, section),
@@ -61,7 +61,7 @@ impl<P: Peer> Broadcast<P> {
         let is_settled = |short: &ShortId| self.has_message(*short) && !self.bulk.lacks(*short);
         let settled: SmallVec<[ShortId; 1]> = asked.iter().take(MAX_ASKED).filter(is_settled).collect();
         if !settled.is_empty() {
-            self.intents.push(cx.stats, Target::answer(from), Intent::PayloadAnswer(settled));
+            self.intents.push(cx.stats, Target::answer(from), Intent::PayloadResponse(settled));
         }
     }
 
@@ -74,17 +74,17 @@ impl<P: Peer> Broadcast<P> {
     ) {
         let Some(link) = self.links.get_mut(slot) else { return };
         link.heard = cx.now;
-        let orders = &mut self.bulk.neighbours.meet(slot, link.row, &link.addr).orders;
+        let orders = &mut self.bulk.neighbours.get_or_insert(slot, link.row, &link.addr).orders;
         if from.lane == Lane::Stream {
-            orders.hear(cx.now, cx.table.stream_mut(link.row));
+            orders.on_frame(cx.now, cx.table.stream_mut(link.row));
         }
         match section {
             streamed::Section::Status(status @ (Status::Confirms | Status::Supplies), _) => {
-                orders.are_taken = status == Status::Supplies;
+                orders.are_accepted = status == Status::Supplies;
             }
             streamed::Section::Status(Status::Question, ids) => {
                 for short in ids.iter().filter(|short| self.log.history.find_short(*short).is_some()) {
-                    self.bulk.handle_question(cx.now, slot, short);
+                    self.bulk.handle_confirmation_query(cx.now, slot, short);
                 }
             }
             streamed::Section::Status(status, ids) => {
@@ -108,8 +108,9 @@ impl<P: Peer> Broadcast<P> {
         if self.bulk.skipped.is_due(cx.table) {
             self.fetch_skipped(cx);
         }
-        let has_news =
-            !self.manifests.is_empty() || !self.pushed_manifests.is_empty() || self.log.history.has_bodiless();
+        let has_news = !self.manifests.is_empty()
+            || !self.pushed_manifests.is_empty()
+            || self.log.history.has_withdrawn_payloads();
         if has_news || self.bulk.has_work() {
             self.advance_payloads(cx);
         }
@@ -120,32 +121,38 @@ impl<P: Peer> Broadcast<P> {
         if !self.manifests.is_empty() {
             self.begin_fetches(cx);
         }
-        self.bulk.follow(cx, &mut self.pushed_manifests, self.log.history.take_bodiless());
+        self.bulk.follow(cx, &mut self.pushed_manifests, self.log.history.take_withdrawn_payloads());
         self.report_complete(cx);
     }
 
     fn begin_fetches(&mut self, cx: &mut Cx<'_, P>) {
-        for head in core::mem::take(&mut self.manifests) {
+        for message in core::mem::take(&mut self.manifests) {
             // With topic filtering, the neighbours may not have the payload, so also request it from the origin.
-            let is_own = head.id.origin == cx.me.id;
-            let origin = cx.table.find(head.id.origin).filter(|_| self.topics.is_active() && !is_own);
-            let bearer = self.bearer(head.id);
+            let is_own = message.id.origin == cx.me.id;
+            let origin = cx.table.find(message.id.origin).filter(|_| self.topics.is_active() && !is_own);
+            let upstream = self.upstream(message.id);
             let (is_filtered, is_busy) = (origin.is_some(), self.flights.is_busy(cx.now));
             let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
-            let place = self.log.history.find(head.id);
-            let born = place.and_then(|place| self.log.history.born(place)).unwrap_or(cx.now);
+            let index = self.log.history.find(message.id);
+            let published_at = index.and_then(|index| self.log.history.published_at(index)).unwrap_or(cx.now);
             // Skip key-value writes from before the join, because the store's own anti-entropy transfers them.
-            if head.topic() == crate::reserved::topic::KV && !self.was_member_at(born) {
+            if message.topic() == crate::reserved::topic::KV && !self.was_member_at(published_at) {
                 continue;
             }
             // A restarted publisher never skips its own payloads, because other members rely on it to serve them.
-            if let Some(place) = place.filter(|_| !is_own && self.bulk.skipped.covers(cx.table, born)) {
-                self.bulk.skipped.insert(place, self.log.history.places().start);
+            if let Some(index) = index.filter(|_| !is_own && self.bulk.skipped.covers(cx.table, published_at)) {
+                self.bulk.skipped.insert(index, self.log.history.indices().start);
                 continue;
             }
-            let is_owed = self.was_member_at(born) || self.log.heads.is_owed(head.id.origin(), head.id.sequence);
-            let awaited = head.topic().first() != Some(&0) && is_owed && !is_own;
-            self.bulk.begin(cx, head, Circumstances { bearer, is_filtered, is_busy, born, awaited }, near);
+            let is_expected = self.was_member_at(published_at)
+                || self.log.heads.is_expected(message.id.origin(), message.id.sequence);
+            let awaited = message.topic().first() != Some(&0) && is_expected && !is_own;
+            self.bulk.begin(
+                cx,
+                message,
+                ManifestContext { upstream, is_filtered, is_busy, published_at, awaited },
+                near,
+            );
         }
     }
 
@@ -153,8 +160,8 @@ impl<P: Peer> Broadcast<P> {
     #[cold]
     pub(in crate::broadcast) fn fetch_skipped(&mut self, cx: &mut Cx<'_, P>) {
         if self.bulk.skipped.before.take().is_some() {
-            let heads = self.bulk.skipped.places.iter().filter_map(|place| self.log.history.get(*place));
-            self.manifests.extend(heads.filter(|head| self.topics.wants(head)).cloned());
+            let manifests = self.bulk.skipped.indices.iter().filter_map(|index| self.log.history.get(*index));
+            self.manifests.extend(manifests.filter(|message| self.topics.wants(message)).cloned());
             self.advance_payloads(cx);
         }
     }
@@ -163,10 +170,10 @@ impl<P: Peer> Broadcast<P> {
     pub(in crate::broadcast) fn skipped(&self) -> impl Iterator<Item = MessageId> {
         let history = &self.log.history;
         let is_waiting = self.bulk.skipped.before.is_some();
-        let places = self.bulk.skipped.places.iter().copied();
+        let indices = self.bulk.skipped.indices.iter().copied();
         let open =
-            places.filter(move |place| is_waiting || history.short(*place).is_some_and(|id| self.bulk.lacks(id)));
-        open.filter_map(|place| Some(history.get(place)?.id))
+            indices.filter(move |index| is_waiting || history.short(*index).is_some_and(|id| self.bulk.lacks(id)));
+        open.filter_map(|index| Some(history.get(index)?.id))
     }
 
     /// When a download for the key-value store last started or made progress. Pushed payloads do not count.
@@ -181,7 +188,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Returns the neighbour that delivered a message, if it came over a link.
-    fn bearer(&mut self, id: MessageId) -> Option<(LinkSlot, MemberIndex, Path)> {
+    fn upstream(&mut self, id: MessageId) -> Option<(LinkSlot, MemberIndex, Path)> {
         let have = self.flights.get_mut(self.log.history.find(id)?)?.holders;
         let links = have.iter().filter_map(|slot| Some((slot, self.links.get(slot)?)));
         // The origin is always listed as a holder, even if it was not the last hop, so prefer any other neighbour.

@@ -7,11 +7,11 @@ use core::ops::Range;
 use core::time::Duration;
 
 use super::Bulk;
-use super::bits::Bits;
+use super::bits::BitSet;
 use super::body::Body;
-use super::partners::{Asked, MAX_SERVED, PartnerSlot};
+use super::partners::{MAX_SERVED, PartRequest, PartnerSlot};
 use crate::broadcast::overlay::estimate::Path;
-use crate::broadcast::timing::MAX_REACH;
+use crate::broadcast::timing::MAX_PROPAGATION_TIME;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -29,7 +29,7 @@ const MAX_EARLY_BYTES: usize = 128 << 10;
 
 /// A part that arrived before its manifest.
 #[derive(Debug)]
-pub(super) struct Early {
+pub(super) struct EarlyPart {
     from: MemberIndex,
     at: Instant,
     body: ShortId,
@@ -48,15 +48,15 @@ pub(super) fn is_pushed(manifest: &Manifest) -> bool {
 /// This is four response timeouts, each extended because the neighbour sends about four copies of every part over an
 /// uplink that may be as slow as this node's. The result is capped, because a node overestimates RTTs for a while after
 /// it has lagged.
-pub(super) fn alone<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+pub(super) fn push_fallback_delay<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let copies = cx.uplink.backlog.time_for(4 * cx.config.transport.datagram_mtu as u64);
-    ((cx.table.typical_response_timeout() + copies) * 4).min(MAX_REACH)
+    ((cx.table.typical_response_timeout() + copies) * 4).min(MAX_PROPAGATION_TIME)
 }
 
 impl<P: Peer> Bulk<P> {
     /// Pushes the available parts to a neighbour that was sent the manifest. The rest are forwarded as they arrive.
     pub(super) fn push_parts(&mut self, cx: &mut Cx<'_, P>, short: ShortId, (row, path): (MemberIndex, Path)) {
-        let pushed = |body: &Body| is_pushed(&body.manifest) && !body.spoiled;
+        let pushed = |body: &Body| is_pushed(&body.manifest) && !body.is_corrupt;
         if !self.bodies.get(short).is_some_and(pushed) {
             return;
         }
@@ -71,7 +71,7 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Forwards new parts to the neighbours that were sent the manifest.
-    pub(super) fn pass_on(&mut self, cx: &mut Cx<'_, P>, short: ShortId, parts: Range<u32>) {
+    pub(super) fn forward_parts(&mut self, cx: &mut Cx<'_, P>, short: ShortId, parts: Range<u32>) {
         let mut pushed_to = self.bodies.get(short).map_or(0, |body| body.pushed_to);
         while pushed_to != 0 {
             let slot = pushed_to.trailing_zeros() as PartnerSlot;
@@ -92,21 +92,21 @@ impl<P: Peer> Bulk<P> {
 
     /// Waits for the parts of a pushed payload, which follow the manifest from the same neighbour.
     pub(super) fn expect(&mut self, cx: &mut Cx<'_, P>, short: ShortId, (from, path): (MemberIndex, Path)) {
-        self.engage_source(cx, from);
+        self.add_source(cx, from);
         let Some(slot) = self.partners.find(from) else { return };
-        let disorder = self.partners.get(slot).map_or(Duration::ZERO, |partner| self.disorder(cx, partner));
+        let reorder_window = self.partners.get(slot).map_or(Duration::ZERO, |partner| self.reorder_window(cx, partner));
         // Time out no later than the fallback, since parts still expected from the neighbour cannot be requested
         // elsewhere.
-        let wait = self.lenience.wait(disorder, path.patience).min(alone(cx));
+        let wait = self.push_backoff.wait(reorder_window, path.timeout).min(push_fallback_delay(cx));
         let (Some(body), Some(partner)) = (self.bodies.get_mut(short), self.partners.get_mut(slot)) else { return };
         partner.path = Some(path);
         let parts = body.parts();
-        body.ask_at = cx.now + alone(cx);
-        *body.held_by_mut(slot) = Some(Bits::full(parts));
+        body.ask_at = cx.now + push_fallback_delay(cx);
+        *body.held_by_mut(slot) = Some(BitSet::full(parts));
         partner.expected += parts as usize;
         for part in 0..parts {
             body.asked.insert(part);
-            partner.asked.push_back(Asked {
+            partner.asked.push_back(PartRequest {
                 body: short,
                 part,
                 at: cx.now,
@@ -119,7 +119,7 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Buffers a part that arrived before its manifest.
-    pub(super) fn keep_early(&mut self, cx: &mut Cx<'_, P>, from: MemberIndex, part: &Part<'_>) {
+    pub(super) fn buffer_early_part(&mut self, cx: &mut Cx<'_, P>, from: MemberIndex, part: &Part<'_>) {
         self.drop_early(cx);
         let bytes: usize = self.early.iter().map(|early| early.bytes.len()).sum();
         let fits = self.early.len() < MAX_EARLY && bytes + part.bytes.len() <= MAX_EARLY_BYTES.min(cx.budget.relay);
@@ -128,25 +128,25 @@ impl<P: Peer> Bulk<P> {
             return;
         }
         let Part { body, number, sent, bytes } = *part;
-        self.early.push(Early { from, at: cx.now, body, number, sent, bytes: bytes.into() });
+        self.early.push(EarlyPart { from, at: cx.now, body, number, sent, bytes: bytes.into() });
         self.tick_soon(cx);
     }
 
     /// Drops early parts whose manifest did not follow in time.
     pub(super) fn drop_early(&mut self, cx: &mut Cx<'_, P>) {
-        let patience = cx.table.typical_response_timeout() * 2;
+        let timeout = cx.table.typical_response_timeout() * 2;
         let before = self.early.len();
-        self.early.retain(|early| cx.now < early.at + patience);
+        self.early.retain(|early| cx.now < early.at + timeout);
         cx.stats.bulk_unasked += (before - self.early.len()) as u64;
     }
 
     /// Processes the parts that were buffered ahead of this manifest.
     pub(super) fn take_early(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
-        let (mine, others) = core::mem::take(&mut self.early).into_iter().partition(|early| early.body == short);
+        let (matching, others) = core::mem::take(&mut self.early).into_iter().partition(|early| early.body == short);
         self.early = others;
-        let mine: Vec<Early> = mine;
-        for Early { from, body, number, sent, bytes, .. } in &mine {
-            self.take_part(cx, *from, &Part { body: *body, number: *number, sent: *sent, bytes });
+        let matching: Vec<EarlyPart> = matching;
+        for EarlyPart { from, body, number, sent, bytes, .. } in &matching {
+            self.receive_part(cx, *from, &Part { body: *body, number: *number, sent: *sent, bytes });
         }
     }
 }

@@ -21,7 +21,7 @@ pub(in crate::broadcast) struct Skipped {
     /// Messages published before this time are skipped. `None` once their downloads have started.
     pub(super) before: Option<Instant>,
     /// History indices of the skipped messages. The size of the history bounds this queue.
-    pub(super) places: VecDeque<u64>,
+    pub(super) indices: VecDeque<u64>,
 }
 
 impl Skipped {
@@ -29,8 +29,8 @@ impl Skipped {
         Self { before: Some(time), ..Self::default() }
     }
 
-    pub(super) fn covers<P: Peer>(&self, table: &Table<P>, born: Instant) -> bool {
-        self.before.is_some_and(|before| born + AGE_TOLERANCE < before) && table.live().len() > MIN_HOLDERS
+    pub(super) fn covers<P: Peer>(&self, table: &Table<P>, published_at: Instant) -> bool {
+        self.before.is_some_and(|before| published_at + AGE_TOLERANCE < before) && table.live().len() > MIN_HOLDERS
     }
 
     /// Whether a member has departed, so that this node must download the payloads to replace its copies.
@@ -40,10 +40,10 @@ impl Skipped {
     }
 
     /// Records a skipped message, and removes those that have left the history.
-    pub(super) fn insert(&mut self, place: u64, first_kept: u64) {
-        while self.places.front().is_some_and(|oldest| *oldest < first_kept) {
-            self.places.pop_front();
+    pub(super) fn insert(&mut self, index: u64, first_kept: u64) {
+        while self.indices.front().is_some_and(|oldest| *oldest < first_kept) {
+            self.indices.pop_front();
         }
-        self.places.push_back(place);
+        self.indices.push_back(index);
     }
 }

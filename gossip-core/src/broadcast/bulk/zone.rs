@@ -9,9 +9,9 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-/// Duration of each stage while no parts arrive, in response timeouts of the origin. Otherwise `SLOW_WAITS` applies.
-const SILENT_WAITS: u32 = 6;
-const SLOW_WAITS: u32 = 24;
+/// Duration of each stage while no parts arrive, in response timeouts of the origin. Otherwise `SLOW_TIMEOUTS` applies.
+const SILENT_TIMEOUTS: u32 = 6;
+const SLOW_TIMEOUTS: u32 = 24;
 
 /// This node's view of its zone. `M` identifies a member.
 #[derive(Debug)]
@@ -52,16 +52,16 @@ impl<M: Copy> Zone<M> {
     /// Whether this node should now download a payload from remote zones.
     pub(super) fn has_turn(&self, transfer: &Transfer) -> bool {
         // An origin in the local zone acts as the gateway.
-        let rank = self.rank + usize::from(transfer.is_origin_home);
+        let rank = self.rank + usize::from(transfer.is_origin_local);
         let stage = usize::BITS - rank.leading_zeros();
         let unit = transfer.wait * stage;
-        !self.is_shared() || transfer.silence >= unit * SILENT_WAITS || transfer.age >= unit * SLOW_WAITS
+        !self.is_shared() || transfer.silence >= unit * SILENT_TIMEOUTS || transfer.age >= unit * SLOW_TIMEOUTS
     }
 }
 
 /// The state of an incomplete payload.
 pub(super) struct Transfer {
-    pub(super) is_origin_home: bool,
+    pub(super) is_origin_local: bool,
     /// The response timeout for the origin.
     pub(super) wait: Duration,
     /// Time since the manifest arrived.

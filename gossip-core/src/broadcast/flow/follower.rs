@@ -9,10 +9,10 @@ use crate::identity::NodeId;
 use crate::time::Instant;
 use crate::wire::flow::Report;
 
-/// The publisher stops waiting for a member after this long without progress, and at least `MIN_QUESTIONS` queries.
+/// The publisher stops waiting for a member after this long without progress, and at least `MIN_QUERIES` queries.
 /// Counting queries ensures that a local pause is not blamed on other members.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10);
-const MIN_QUESTIONS: u32 = 8;
+const MIN_QUERIES: u32 = 8;
 /// How long a member stays excluded from flow control if it kept responding but made no progress.
 const PROBATION: Duration = Duration::from_secs(60);
 /// Maximum backoff exponent for the query interval. The backoff is also capped at `MAX_INTERVAL`.
@@ -23,7 +23,8 @@ const LOSS_SHOWN: Duration = Duration::from_secs(300);
 /// How long a member must block the window before it is reported as a laggard.
 const WAIT_SHOWN: Duration = Duration::from_secs(1);
 
-/// A member that does not keep up with this node's messages, from [`Broadcasts::laggards`](crate::broadcast::Broadcasts::laggards).
+/// A member that does not keep up with this node's messages, from
+/// [`Broadcasts::laggards`](crate::broadcast::Broadcasts::laggards).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Laggard {
@@ -65,7 +66,7 @@ pub(super) struct Follower {
     /// The member's readers have consumed all messages up to this sequence number.
     pub(super) read: u64,
     /// Whether the member's readers are several windows behind, because many members are publishing.
-    pub(super) is_crowded: bool,
+    pub(super) is_overloaded: bool,
     /// Total messages missed by the member's readers as of its last report, or `None` before the first report.
     pub(super) dropped: Option<u64>,
     /// Incremented for each repair, so that stale reports cannot request the same messages again.
@@ -75,7 +76,7 @@ pub(super) struct Follower {
     pub(super) ask_at: Instant,
     /// Whether an intent for the member is queued.
     pub(super) is_queued: bool,
-    questions_since_mark: u32,
+    queries_since_mark: u32,
     stall: Option<Stall>,
     /// If the member has been left behind, the earliest time at which a report readmits it to flow control.
     readmit_at: Option<Instant>,
@@ -90,7 +91,7 @@ pub(super) struct Follower {
 #[derive(Debug)]
 struct Stall {
     since: Instant,
-    questions: u32,
+    queries: u32,
     answers: u32,
 }
 
@@ -104,34 +105,34 @@ impl Follower {
     }
 
     /// Whether the member needs to be queried. A member that was left behind is queried only once per mark.
-    pub(super) fn owes_report(&self, window: &Window) -> bool {
+    pub(super) fn needs_query(&self, window: &Window) -> bool {
         if self.is_awaited() {
-            self.read < window.mark || self.is_crowded && !window.is_empty()
+            self.read < window.mark || self.is_overloaded && !window.is_empty()
         } else {
-            self.questions_since_mark == 0
+            self.queries_since_mark == 0
         }
     }
 
     pub(super) fn on_new_mark(&mut self, now: Instant) {
-        self.questions_since_mark = 0;
+        self.queries_since_mark = 0;
         self.ask_at = now;
     }
 
     pub(super) fn on_asked(&mut self, now: Instant, interval: Duration) {
-        self.ask_at = now + backoff(interval, self.questions_since_mark, MAX_DOUBLINGS).min(MAX_INTERVAL).max(interval);
-        self.questions_since_mark = self.questions_since_mark.saturating_add(1);
-        let stall = self.stall.get_or_insert(Stall { since: now, questions: 0, answers: 0 });
-        stall.questions = stall.questions.saturating_add(1);
+        self.ask_at = now + backoff(interval, self.queries_since_mark, MAX_DOUBLINGS).min(MAX_INTERVAL).max(interval);
+        self.queries_since_mark = self.queries_since_mark.saturating_add(1);
+        let stall = self.stall.get_or_insert(Stall { since: now, queries: 0, answers: 0 });
+        stall.queries = stall.queries.saturating_add(1);
     }
 
     /// Restarts the progress timeout.
-    pub(super) fn excuse(&mut self) {
+    pub(super) fn reset_stall_timer(&mut self) {
         self.stall = None;
     }
 
     pub(super) fn on_report(&mut self, now: Instant, window: &Window, report: &Report<'_>) {
         if self.readmit_at.take_if(|at| *at <= now).is_some() {
-            self.excuse();
+            self.reset_stall_timer();
         }
         if !self.is_awaited() {
             return;
@@ -139,13 +140,13 @@ impl Follower {
         let received = report.received.clamp(window.released, window.last());
         // A member that has every message is waiting only for its readers, and applies its own timeout to them.
         if received > self.received || received >= window.mark {
-            self.excuse();
+            self.reset_stall_timer();
         } else if let Some(stall) = &mut self.stall {
             stall.answers = stall.answers.saturating_add(1);
         }
         self.received = self.received.max(received);
         self.read = self.read.max(received.saturating_sub(report.unread));
-        self.is_crowded = report.unread > 2 * MAX_MESSAGES;
+        self.is_overloaded = report.unread > 2 * MAX_MESSAGES;
     }
 
     /// Stops waiting for the member if it is down or has stalled.
@@ -153,11 +154,10 @@ impl Follower {
         if !self.is_awaited() {
             return;
         }
-        let stall =
-            self.stall.as_ref().filter(|it| now >= it.since + PROGRESS_TIMEOUT && it.questions >= MIN_QUESTIONS);
+        let stall = self.stall.as_ref().filter(|it| now >= it.since + PROGRESS_TIMEOUT && it.queries >= MIN_QUERIES);
         if !is_live || stall.is_some() {
-            let answers_in_vain = stall.is_some_and(|stall| stall.answers > stall.questions / 2);
-            self.readmit_at = Some(if answers_in_vain { now + PROBATION } else { now });
+            let responds_without_progress = stall.is_some_and(|stall| stall.answers > stall.queries / 2);
+            self.readmit_at = Some(if responds_without_progress { now + PROBATION } else { now });
             self.lags_since = None;
         } else {
             self.received = self.received.max(window.released);

@@ -21,7 +21,7 @@ pub(super) use self::state::Flow;
 use self::state::REVIEW_INTERVAL;
 use super::log::history::size;
 use super::log::retained::Retained;
-use super::message::{Held, MessageId};
+use super::message::{MessageId, StoredMessage};
 use super::{Broadcast, Intent, timing};
 use crate::event::Event;
 use crate::lane::Lane;
@@ -36,20 +36,20 @@ use crate::wire::tag;
 const MARK_PERCENT: u64 = 25;
 /// A member counts as lagging once its unread messages fill this percentage of the window.
 const LAG_PERCENT: u64 = 80;
-/// For ordered messages, the first mark is set after `broadcast.ordered_bytes / ORDERED_PART` bytes. Receivers must
+/// For ordered messages, the first mark is set after `broadcast.ordered_bytes / ORDERED_DIVISOR` bytes. Receivers must
 /// learn that they can fetch these messages again before their reorder buffers fill up.
-const ORDERED_PART: u64 = 16;
+const ORDERED_DIVISOR: u64 = 16;
 /// Maximum number of queries sent in one pass over the followers.
-const MAX_QUESTIONS: usize = 16;
+const MAX_QUERIES: usize = 16;
 /// Minimum interval between queries to a follower. It grows with the number of followers.
 const MIN_ASK_INTERVAL: Duration = Duration::from_millis(20);
 const ASK_INTERVAL_PER_FOLLOWER: Duration = Duration::from_millis(1);
 /// If `max_bytes_per_second` is set, at most one query is retried per this many bytes of the allowance.
-const BYTES_PER_QUESTION: u64 = 512;
+const BYTES_PER_QUERY: u64 = 512;
 
 impl<P: Peer> Broadcast<P> {
     /// Adds a newly published message to the window.
-    pub(super) fn enter_window(&mut self, cx: &mut Cx<'_, P>, message: &Held) {
+    pub(super) fn enter_window(&mut self, cx: &mut Cx<'_, P>, message: &StoredMessage) {
         self.reset_flow_if_renewed(cx);
         // A memory budget also limits the message count, so charge each message a minimum size.
         let bytes = size(message).max(cx.config.broadcast.history_bytes / (cx.budget.rows / 4 * 3));
@@ -59,7 +59,7 @@ impl<P: Peer> Broadcast<P> {
         let window = &self.flow.window;
         let unmarked = window.after(window.mark);
         let needs_early_mark = window.mark == 0
-            && unmarked.bytes >= cx.config.broadcast.ordered_bytes as u64 / ORDERED_PART
+            && unmarked.bytes >= cx.config.broadcast.ordered_bytes as u64 / ORDERED_DIVISOR
             && self.last_ordered == Some(message.id());
         if needs_early_mark || unmarked.fills(cx.config, MARK_PERCENT) {
             self.set_mark(cx);
@@ -77,7 +77,7 @@ impl<P: Peer> Broadcast<P> {
 
     pub(super) fn settle_flow(&mut self, cx: &mut Cx<'_, P>) {
         self.flow.is_in_packet = false;
-        self.flow.readers.note_node(cx.now, cx.events.take_arrears(cx.now));
+        self.flow.readers.record_node_backlog(cx.now, cx.events.take_arrears(cx.now));
         if self.flow.window.is_empty() {
             return;
         }
@@ -90,7 +90,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Releases the messages up to `through`, and any that are older than the retention period.
     fn slide_window(&mut self, cx: &Cx<'_, P>, through: u64) {
-        self.flow.window.release(through, cx.now.saturating_sub(timing::kept_for(cx)));
+        self.flow.window.release(through, cx.now.saturating_sub(timing::retention_time(cx)));
         self.log.retained.release(MessageId::new(*cx.me, self.flow.window.released));
     }
 
@@ -127,35 +127,35 @@ impl<P: Peer> Broadcast<P> {
         let slowest = followers.values().filter(|it| it.is_awaited()).map(|it| it.read).fold(window.mark, u64::min);
         self.slide_window(cx, slowest);
 
-        let Flow { window, followers, is_crowded, .. } = &mut self.flow;
-        *is_crowded = !window.is_empty() && followers.values().any(|it| it.is_awaited() && it.is_crowded);
+        let Flow { window, followers, is_overloaded, .. } = &mut self.flow;
+        *is_overloaded = !window.is_empty() && followers.values().any(|it| it.is_awaited() && it.is_overloaded);
         for (id, follower) in followers.iter_mut() {
             let missed = follower.take_missed(window.released, self.log.retained.evicted);
             if follower.missed.add(cx.now, missed) {
                 cx.events.push(Event::LeftBehind(*id));
             }
-            let holds_window = follower.is_crowded || window.after(follower.read).fills(cx.config, LAG_PERCENT);
-            let lags = holds_window && follower.is_awaited() && follower.owes_report(window);
+            let holds_window = follower.is_overloaded || window.after(follower.read).fills(cx.config, LAG_PERCENT);
+            let lags = holds_window && follower.is_awaited() && follower.needs_query(window);
             follower.lags_since = lags.then(|| follower.lags_since.unwrap_or(cx.now));
         }
-        self.ask_followers(cx);
+        self.query_followers(cx);
     }
 
     /// Queues the queries that are due, and schedules the next pass.
-    fn ask_followers(&mut self, cx: &mut Cx<'_, P>) {
+    fn query_followers(&mut self, cx: &mut Cx<'_, P>) {
         let Flow { window, followers, review_at, .. } = &mut self.flow;
-        let paced = (BYTES_PER_QUESTION * 1_000_000).checked_div(cx.config.max_bytes_per_second).unwrap_or(0);
+        let paced = (BYTES_PER_QUERY * 1_000_000).checked_div(cx.config.max_bytes_per_second).unwrap_or(0);
         let per_follower = ASK_INTERVAL_PER_FOLLOWER.max(Duration::from_micros(paced));
         let min_interval = MIN_ASK_INTERVAL + per_follower * followers.len() as u32;
         let mut asked = 0;
         *review_at = None;
-        for (id, follower) in followers.iter_mut().filter(|(_, follower)| follower.owes_report(window)) {
+        for (id, follower) in followers.iter_mut().filter(|(_, follower)| follower.needs_query(window)) {
             let Some(row) = cx.table.find(*id).filter(|row| cx.table.row(*row).status.is_live()) else { continue };
-            if follower.ask_at <= cx.now && asked < MAX_QUESTIONS {
+            if follower.ask_at <= cx.now && asked < MAX_QUERIES {
                 asked += 1;
                 follower.on_asked(cx.now, cx.table.response_timeout(row).max(min_interval));
                 if !self.intents.is_full(Lane::Datagram) && !core::mem::replace(&mut follower.is_queued, true) {
-                    self.intents.push(cx.stats, Target::member(cx.table, row), Intent::FlowQuestion(*id));
+                    self.intents.push(cx.stats, Target::member(cx.table, row), Intent::FlowQuery(*id));
                 }
             }
             *review_at = earliest([*review_at, Some(follower.ask_at.max(cx.now + REVIEW_INTERVAL))]);

@@ -54,14 +54,15 @@ impl<P: Peer> Broadcast<P> {
         let member = from.sender.id;
         let Flow { followers, repairs, .. } = &mut self.flow;
         let Some(follower) = followers.get_mut(&member) else { return };
-        let was_in_vain = repairs.iter().any(|repair| repair.member == member && repair.received == report.received);
+        let made_no_progress =
+            repairs.iter().any(|repair| repair.member == member && repair.received == report.received);
         repairs.retain(|repair| repair.member != member && cx.now < repair.until);
         // If the last repair made no progress, wait for the query timer before trying again.
-        if report.wanted.is_empty() || was_in_vain {
+        if report.wanted.is_empty() || made_no_progress {
             return;
         }
         if repairs.len() >= MAX_REPAIRS || self.intents.is_full(Lane::Datagram) {
-            return follower.excuse();
+            return follower.reset_stall_timer();
         }
 
         follower.token += 1;
@@ -69,7 +70,7 @@ impl<P: Peer> Broadcast<P> {
         report.sequences().for_each(|sequence| unsent.push_back(sequence));
         repairs.push(Repair { member, received: report.received, unsent, packets: 0, until: cx.now + REPAIR_TIMEOUT });
         if !core::mem::replace(&mut follower.is_queued, true) {
-            self.intents.push(cx.stats, Target::answer(from), Intent::FlowQuestion(member));
+            self.intents.push(cx.stats, Target::answer(from), Intent::FlowQuery(member));
         }
     }
 
@@ -82,7 +83,7 @@ impl<P: Peer> Broadcast<P> {
         packet: &mut Writer<'_>,
     ) {
         if self.write_repair(cx, member, packet) {
-            return self.intents.push(cx.stats, to.clone(), Intent::FlowQuestion(member));
+            return self.intents.push(cx.stats, to.clone(), Intent::FlowQuery(member));
         }
         let Flow { followers, window, .. } = &mut self.flow;
         let Some(follower) = followers.get_mut(&member) else { return };

@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use crate::broadcast::log::Keeping;
+use crate::broadcast::log::Retention;
 use crate::broadcast::log::gaps::CHECK_INTERVAL;
 use crate::broadcast::log::origin::Origin;
 use crate::broadcast::{Broadcast, timing};
@@ -35,10 +35,10 @@ impl<P: Peer> Broadcast<P> {
         let mut report =
             Report { token: question.token, received: question.mark, unread, dropped: readers.dropped, wanted: &[] };
 
-        let usual_bytes = self.log.history.usual_bytes();
+        let average_bytes = self.log.history.average_bytes();
         let takes_part = cx.config.broadcast.enabled && cx.config.broadcast.repair;
-        if let Some(origin) = takes_part.then(|| self.log.origin(cx.now, &Keeping::new(cx), true, of)).flatten() {
-            let (received, repair_through) = note_question(cx, origin, question);
+        if let Some(origin) = takes_part.then(|| self.log.origin(cx.now, &Retention::new(cx), true, of)).flatten() {
+            let (received, repair_through) = record_query(cx, origin, question);
             let last = repair_through.min(received.saturating_add(8 * MAX_WANTED_BYTES as u64));
             let stalled_since = origin.progress.as_ref().and_then(|progress| progress.stalled_since);
             let bytes = match stalled_since {
@@ -46,14 +46,14 @@ impl<P: Peer> Broadcast<P> {
                 Some(since) if cx.now >= since + STARVED_AFTER => MIN_REQUESTED_BYTES,
                 _ => 0,
             };
-            let most = bytes.div_ceil(usual_bytes);
+            let most = bytes.div_ceil(average_bytes);
             let mut len = 0;
             for sequence in (received..last).map(|before| before + 1).filter(|it| !origin.contains(*it)).take(most) {
                 let bit = (sequence - received - 1) as usize;
                 wanted[bit / 8] |= 1 << (bit % 8);
                 len = bit / 8 + 1;
                 cx.stats.broadcast_pulls += 1;
-                self.pull_rate_limit.spend(usual_bytes);
+                self.pull_rate_limit.spend(average_bytes);
             }
             if len > 0 {
                 origin.asked = Some(cx.now);
@@ -70,7 +70,7 @@ impl<P: Peer> Broadcast<P> {
 
 /// Records a progress query. Returns the sequence number up to which all retained messages have arrived, and the one up
 /// to which missing messages are overdue.
-fn note_question<P: Peer>(cx: &Cx<'_, P>, origin: &mut Origin, question: &Question) -> (u64, u64) {
+fn record_query<P: Peer>(cx: &Cx<'_, P>, origin: &mut Origin, question: &Question) -> (u64, u64) {
     if question.confirmed < question.released {
         origin.expect_from(cx.now, question.confirmed + 1);
     }
@@ -85,11 +85,11 @@ fn note_question<P: Peer>(cx: &Cx<'_, P>, origin: &mut Origin, question: &Questi
     if core::mem::replace(&mut progress.received, received) != received {
         progress.stalled_since = None;
     }
-    let reach = timing::reach(cx.table);
-    if received < question.mark && cx.now >= *progress.stalled_since.get_or_insert(cx.now) + reach {
+    let propagation_time = timing::propagation_time(cx.table);
+    if received < question.mark && cx.now >= *progress.stalled_since.get_or_insert(cx.now) + propagation_time {
         // While messages are still arriving, those above the highest received number are probably just queued in
         // transit.
-        let is_arriving = cx.now < origin.heard + timing::settled_after(cx).max(reach);
+        let is_arriving = cx.now < origin.heard + timing::settled_after(cx).max(propagation_time);
         let overdue = if is_arriving { origin.top.min(question.mark) } else { question.mark };
         progress.repair_through = progress.repair_through.max(overdue);
     }

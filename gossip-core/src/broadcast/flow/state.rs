@@ -16,7 +16,7 @@ use crate::unread::Arrears;
 /// Percentage of the window that urgent and internal messages may fill, so that a flood does not block them.
 const RESERVE_PERCENT: u64 = 125;
 /// Percentage of the window that may be used while a reader is several windows behind.
-const CROWDED_PERCENT: u64 = 6;
+const OVERLOADED_PERCENT: u64 = 6;
 /// Retry delay for a publisher whose window is full.
 const RETRY_AFTER: Duration = Duration::from_millis(10);
 /// Minimum interval between passes over all followers.
@@ -29,7 +29,7 @@ pub(crate) struct Flow {
     pub(super) window: Window,
     pub(super) followers: BTreeMap<NodeId, Follower>,
     /// Whether any follower that the window waits for is several windows behind.
-    pub(super) is_crowded: bool,
+    pub(super) is_overloaded: bool,
     pub(in crate::broadcast) review_at: Option<Instant>,
     pub(super) repairs: Vec<Repair>,
     pub(in crate::broadcast) readers: Readers,
@@ -40,7 +40,7 @@ pub(crate) struct Flow {
 impl Flow {
     /// Returns when to try again, if the window is full.
     pub(in crate::broadcast) fn retry_after(&self, config: &Config, may_use_reserve: bool) -> Option<Duration> {
-        let usual = if self.is_crowded { CROWDED_PERCENT } else { 100 };
+        let usual = if self.is_overloaded { OVERLOADED_PERCENT } else { 100 };
         let percent = if may_use_reserve { RESERVE_PERCENT } else { usual };
         self.window.after(0).fills(config, percent).then_some(RETRY_AFTER)
     }
@@ -82,12 +82,12 @@ pub(crate) struct Readers {
 }
 
 impl Readers {
-    pub(super) fn note_node(&mut self, now: Instant, arrears: Arrears) {
+    pub(super) fn record_node_backlog(&mut self, now: Instant, arrears: Arrears) {
         self.unread_in_node = arrears.unread;
         self.count_dropped(now, arrears.dropped);
     }
 
-    pub(crate) fn note_driver(&mut self, now: Instant, arrears: Arrears) {
+    pub(crate) fn record_driver_backlog(&mut self, now: Instant, arrears: Arrears) {
         self.unread_in_driver = arrears.unread;
         self.count_dropped(now, arrears.dropped);
     }

@@ -11,8 +11,8 @@ use core::time::Duration;
 
 use super::gaps::CHECK_INTERVAL;
 use super::origin::Origin;
-use super::{Keeping, Log};
-use crate::broadcast::message::Held;
+use super::{Log, Retention};
+use crate::broadcast::message::StoredMessage;
 use crate::broadcast::{Broadcast, Intent, MessageId};
 use crate::config::BroadcastMode;
 use crate::identity::{Identity, NodeId};
@@ -30,9 +30,14 @@ impl Log {
     ///
     /// A newer generation becomes the latest. For an older one, returns `None` if it is closed or the record limit is
     /// reached.
-    pub(super) fn other_generation(&mut self, now: Instant, keeping: &Keeping, of: Identity) -> Option<&mut Origin> {
+    pub(super) fn other_generation(
+        &mut self,
+        now: Instant,
+        retention: &Retention,
+        of: Identity,
+    ) -> Option<&mut Origin> {
         let latest = self.origins.get_mut(&of.id)?.as_mut();
-        let has_room = latest.former.len() < MAX_FORMER_PER_ORIGIN && self.former.count < keeping.max_origins;
+        let has_room = latest.former.len() < MAX_FORMER_PER_ORIGIN && self.former.count < retention.max_origins;
 
         if of.generation < latest.generation {
             if latest.record(of.generation).is_none() && has_room && of.generation >= latest.first_open_generation {
@@ -50,7 +55,7 @@ impl Log {
         // Versions up to 0.1.2 reject messages from former generations, so fingerprints must exclude them.
         let identity = Identity::new(of.id, replaced.generation);
         let held_numbers = (replaced.first_held..=u64::MAX).take(2 * replaced.held);
-        self.history.leave_out(held_numbers.map(|number| MessageId::new(identity, number)));
+        self.history.exclude_from_fingerprint(held_numbers.map(|number| MessageId::new(identity, number)));
 
         if has_room {
             latest.former.push(replaced);
@@ -62,8 +67,8 @@ impl Log {
     }
 
     /// Whether a message has a key, and a later generation of its origin has sent one with the same topic and key.
-    pub(super) fn is_replaced_by_later_generation(&self, held: &Held) -> bool {
-        let Held::Content(message, _) = held else { return false };
+    pub(super) fn is_replaced_by_later_generation(&self, held: &StoredMessage) -> bool {
+        let StoredMessage::Content(message, _) = held else { return false };
         let Some(key) = message.key() else { return false };
         let Some(latest) = self.origins.get(&message.id.origin) else { return false };
         latest.records_after(message.id.generation).any(|later| {
@@ -71,10 +76,10 @@ impl Log {
         })
     }
 
-    /// Closes former generations that have no messages in the history and have been idle for `kept_for`. Any messages
-    /// still missing from them are declared lost.
-    fn close_old_generations(&mut self, now: Instant, kept_for: Duration) {
-        let is_old = |record: &Origin| record.held == 0 && now >= record.heard + kept_for;
+    /// Closes former generations that have no messages in the history and have been idle for `retention_time`. Any
+    /// messages still missing from them are declared lost.
+    fn close_old_generations(&mut self, now: Instant, retention_time: Duration) {
+        let is_old = |record: &Origin| record.held == 0 && now >= record.heard + retention_time;
         for (id, latest) in self.origins.iter_mut() {
             while let Some(index) = latest.former.iter().position(is_old) {
                 let record = latest.former.remove(index);
@@ -122,10 +127,10 @@ impl<P: Peer> Broadcast<P> {
         }
         self.log.former.next_check_at = cx.now + CHECK_INTERVAL;
 
-        let keeping = Keeping::new(cx);
-        self.log.forget_old(cx.now, &keeping);
-        self.log.age(cx.now, &keeping);
-        self.log.close_old_generations(cx.now, keeping.history);
+        let retention = Retention::new(cx);
+        self.log.forget_old(cx.now, &retention);
+        self.log.age(cx.now, &retention);
+        self.log.close_old_generations(cx.now, retention.history);
 
         if cx.config.broadcast.mode == BroadcastMode::Tree && self.log.has_former_to_announce() {
             for row in cx.table.sample(cx.rng, 1, |_| true) {

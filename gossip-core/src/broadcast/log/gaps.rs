@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::Keeping;
+use super::Retention;
 use crate::broadcast::pull::walk::SINGLE_PAGE;
 use crate::broadcast::{Broadcast, Intent};
 use crate::event::Event;
@@ -18,7 +18,7 @@ use crate::wire::tag;
 /// Interval between checks while any sequence numbers are missing.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to wait for other members to supply a message that its origin has evicted.
-pub(crate) const DROPPED_PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const EVICTED_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of origins that are asked for their digests in one check.
 const MAX_ASKED: usize = 4;
 /// Interval at which the records of old origins are forgotten.
@@ -37,13 +37,13 @@ impl<P: Peer> Broadcast<P> {
 
     /// Reports missing messages that can no longer be in any member's history, even if their origin publishes nothing
     /// more.
-    pub(in crate::broadcast) fn tend_gaps(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::broadcast) fn detect_gaps(&mut self, cx: &mut Cx<'_, P>) {
         if self.joined.is_none() && cx.table.live().len() > 1 {
             self.joined = Some(cx.now);
-            self.log.heads.note_join(cx.now);
+            self.log.heads.record_join(cx.now);
         }
         if self.log.holes_at.is_some_and(|at| at <= cx.now) {
-            let mut origins = self.log.check_holes(cx.now, &Keeping::new(cx));
+            let mut origins = self.log.check_holes(cx.now, &Retention::new(cx));
             if origins.len() > MAX_ASKED {
                 cx.rng.shuffle(&mut origins);
             }
@@ -61,7 +61,7 @@ impl<P: Peer> Broadcast<P> {
         }
         for (origin, (first, last, count)) in core::mem::take(&mut self.log.given_up) {
             cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(count);
-            self.log.heads.note_gap(origin, first, last);
+            self.log.heads.record_gap(origin, first, last);
             report_gap(cx, origin, first, last);
         }
     }
@@ -72,7 +72,7 @@ impl<P: Peer> Broadcast<P> {
         let log = &mut self.log;
         log.review_at = cx.now + CHECK_INTERVAL;
         let report = |origin, numbers| log.given_up.push((origin, numbers));
-        if log.heads.review(cx.now, cx.me.id, Keeping::new(cx).history, &mut log.origins, report) {
+        if log.heads.review(cx.now, cx.me.id, Retention::new(cx).history, &mut log.origins, report) {
             log.holes_at.get_or_insert(cx.now + CHECK_INTERVAL);
         }
 
@@ -94,7 +94,7 @@ impl<P: Peer> Broadcast<P> {
             return;
         }
         self.log.sweep_at = cx.now + SWEEP_INTERVAL;
-        let silence = cx.config.membership.forget_after.max(Keeping::new(cx).history.saturating_mul(3));
+        let silence = cx.config.membership.forget_after.max(Retention::new(cx).history.saturating_mul(3));
         self.log.origins.retain(|id, origin| {
             cx.now.since(origin.heard) < silence || !origin.is_unused() || cx.table.find(*id).is_some()
         });
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn busy_origins_do_not_let_a_full_table_grow() {
-        let keeping = Keeping {
+        let retention = Retention {
             history: CHECK_INTERVAL,
             history_bytes: 0,
             max_messages: 0,
@@ -169,7 +169,7 @@ mod tests {
         for number in 0..2000_u128 {
             let origin = Identity::new(NodeId::from_bytes(number.to_be_bytes()), 1);
             let now = Instant::ZERO + CHECK_INTERVAL * number as u32;
-            log.origin(now, &keeping, true, origin).unwrap().held = usize::from(number < 32);
+            log.origin(now, &retention, true, origin).unwrap().held = usize::from(number < 32);
         }
         assert!(log.origins.len() <= 101, "{}", log.origins.len());
     }

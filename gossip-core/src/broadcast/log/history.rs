@@ -10,7 +10,7 @@ use core::time::Duration;
 use gossip_collections::{HashTable, VecDeque};
 
 use super::schedule::Schedule;
-use crate::broadcast::message::{Held, Message, MessageId, MessagePlace};
+use crate::broadcast::message::{HistoryIndex, Message, MessageId, StoredMessage};
 use crate::identity::Identity;
 use crate::random::MapHasher;
 use crate::time::Instant;
@@ -23,32 +23,32 @@ const ASSUMED_SIZE: usize = 512;
 const OVERHEAD: usize = 96;
 
 #[derive(Debug)]
-struct Kept {
-    held: Held,
+struct Entry {
+    held: StoredMessage,
     /// Hash of the key or message that this one replaces, or 0. Older messages with the same hash are withdrawn.
-    displaces: u64,
+    supersedes: u64,
     /// Hash of the id, cached for rehashing and eviction.
     hash: u64,
     /// Short name of the origin.
     origin: u32,
     at: Instant,
     /// Approximate time at which the message was sent.
-    born: Instant,
+    published_at: Instant,
     /// Whether the message is part of the fingerprint.
-    summed: bool,
-    /// Number of neighbours that the message was pushed to. `strewn` counts copies sent to random members.
+    is_in_fingerprint: bool,
+    /// Number of neighbours that the message was pushed to. `random_pushes` counts copies sent to random members.
     pushed: u8,
-    strewn: u8,
+    random_pushes: u8,
     acknowledged: u8,
 }
 
-impl Kept {
+impl Entry {
     /// Converts the message for sending, omitting its content if the receiver is not subscribed.
-    fn to_wire<O>(&self, now: Instant, origin: O, leave_out: LeaveOut<'_>) -> wire::broadcast::Message<'_, O> {
+    fn to_wire<O>(&self, now: Instant, origin: O, omit: ContentFilter<'_>) -> wire::broadcast::Message<'_, O> {
         let (sequence, class) = (self.held.id().sequence, self.held.class());
-        let topic = if let Held::Content(message, _) = &self.held { leave_out(message) } else { None };
+        let topic = if let StoredMessage::Content(message, _) = &self.held { omit(message) } else { None };
         let body = topic.map_or_else(|| self.held.to_wire(now), |topic| Body::LeftOut { topic });
-        wire::broadcast::Message { origin, sequence, class, age: age(now, self.born), body }
+        wire::broadcast::Message { origin, sequence, class, age: age(now, self.published_at), body }
     }
 
     fn short(&self) -> ShortId {
@@ -57,33 +57,33 @@ impl Kept {
 }
 
 /// A filter that returns a message's topic hash if its content should be omitted for the receiver.
-pub(crate) type LeaveOut<'a> = &'a dyn Fn(&Message) -> Option<TopicHash>;
+pub(crate) type ContentFilter<'a> = &'a dyn Fn(&Message) -> Option<TopicHash>;
 
 /// Result of adding a message to the history.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Placed {
-    pub(crate) place: MessagePlace,
+pub(crate) struct Inserted {
+    pub(crate) index: HistoryIndex,
     /// Whether the message replaced or cancelled another one.
-    pub(crate) displaced: bool,
+    pub(crate) superseded: bool,
 }
 
 /// A message that has left the history.
 pub(crate) struct Evicted {
-    pub(crate) held: Held,
-    pub(crate) born: Instant,
+    pub(crate) held: StoredMessage,
+    pub(crate) published_at: Instant,
     /// Short name of the origin.
     pub(crate) origin: u32,
 }
 
 #[derive(Debug)]
 pub(crate) struct History {
-    kept: VecDeque<Kept>,
+    kept: VecDeque<Entry>,
     /// Index of the oldest message.
-    front: MessagePlace,
+    front: HistoryIndex,
     /// Index of the first message that is too recent to be announced.
-    aged: MessagePlace,
-    by_id: HashTable<MessagePlace>,
-    by_short: HashTable<MessagePlace>,
+    aged: HistoryIndex,
+    by_id: HashTable<HistoryIndex>,
+    by_short: HashTable<HistoryIndex>,
     /// XOR of the short ids of messages that are old enough to have reached every member, but too recent for any to
     /// have expired them.
     fingerprint: u32,
@@ -91,12 +91,12 @@ pub(crate) struct History {
     leaving: Schedule,
     /// Messages with a TTL, ordered by expiry time.
     expiring: Schedule,
-    /// Newest message for each hash in `displaces`.
-    displacing: HashTable<(u64, MessagePlace)>,
+    /// Newest message for each hash in `supersedes`.
+    superseding: HashTable<(u64, HistoryIndex)>,
     /// Withdrawn messages whose payloads are sent in parts.
-    bodiless: Vec<ShortId>,
+    withdrawn_payloads: Vec<ShortId>,
     /// Number of messages whose content was omitted.
-    left_out: usize,
+    omitted: usize,
     hasher: MapHasher,
     bytes: usize,
     /// Highest value of `bytes`, measured after old messages were dropped.
@@ -114,9 +114,9 @@ impl History {
             fingerprint: 0,
             leaving: Schedule::default(),
             expiring: Schedule::default(),
-            displacing: HashTable::new(),
-            bodiless: Vec::new(),
-            left_out: 0,
+            superseding: HashTable::new(),
+            withdrawn_payloads: Vec::new(),
+            omitted: 0,
             hasher,
             bytes: 0,
             peak: 0,
@@ -129,242 +129,248 @@ impl History {
     }
 
     /// Whether a stored message cancels or replaces `older`.
-    pub(super) fn displaces(&self, older: &Message) -> bool {
-        self.displacer(self.taken_back(older.id)).is_some()
+    pub(super) fn supersedes(&self, older: &Message) -> bool {
+        self.superseded_by(self.cancellation_hash(older.id)).is_some()
             || older.key().is_some_and(|key| self.has_message_with_key(older.id.origin(), older.topic(), key))
     }
 
     /// Adds a message, which must not be in the history already.
-    pub(crate) fn push(&mut self, now: Instant, born: Instant, mut held: Held, origin: u32) -> Placed {
-        let place = self.front + self.kept.len() as u64;
+    pub(crate) fn push(
+        &mut self,
+        now: Instant,
+        published_at: Instant,
+        mut held: StoredMessage,
+        origin: u32,
+    ) -> Inserted {
+        let index = self.front + self.kept.len() as u64;
         let id = held.id();
         let hash = hash_of(&self.hasher, id);
-        let (displaces, late, displaced) = self.displace(place, &held);
+        let (supersedes, late, superseded) = self.supersede(index, &held);
         if late {
-            held = Held::Withdrawn { id, class: held.class(), back: 0 };
+            held = StoredMessage::Withdrawn { id, class: held.class(), back: 0 };
         }
-        if let Held::Content(_, Some(dies)) = &held {
-            self.expiring.push(*dies, place);
+        if let StoredMessage::Content(_, Some(expires_at)) = &held {
+            self.expiring.push(*expires_at, index);
         }
         self.bytes += size(&held);
-        self.left_out += usize::from(held.is_left_out());
-        self.kept.push_back(Kept {
+        self.omitted += usize::from(held.is_omitted());
+        self.kept.push_back(Entry {
             held,
-            displaces,
+            supersedes,
             hash,
             origin,
             at: now,
-            born,
-            summed: false,
+            published_at,
+            is_in_fingerprint: false,
             pushed: 0,
-            strewn: 0,
+            random_pushes: 0,
             acknowledged: 0,
         });
         let (kept, front, hasher) = (&self.kept, self.front, &self.hasher);
-        let at = |place: &MessagePlace| &kept[(place - front) as usize];
-        self.by_id.insert_unique(hash, place, |place| at(place).hash);
-        let short = at(&place).short();
-        self.by_short.insert_unique(hasher.spread(short.0), place, |place| hasher.spread(at(place).short().0));
-        Placed { place, displaced }
+        let at = |index: &HistoryIndex| &kept[(index - front) as usize];
+        self.by_id.insert_unique(hash, index, |index| at(index).hash);
+        let short = at(&index).short();
+        self.by_short.insert_unique(hasher.spread(short.0), index, |index| hasher.spread(at(index).short().0));
+        Inserted { index, superseded }
     }
 
-    /// Applies replacement and cancellation. Returns the message's `displaces` hash, whether the message is itself
+    /// Applies replacement and cancellation. Returns the message's `supersedes` hash, whether the message is itself
     /// superseded, and whether it superseded another.
-    fn displace(&mut self, place: MessagePlace, held: &Held) -> (u64, bool, bool) {
+    fn supersede(&mut self, index: HistoryIndex, held: &StoredMessage) -> (u64, bool, bool) {
         let id = held.id();
-        let (displaces, older) = match held {
-            Held::Content(message, _) => {
+        let (supersedes, older) = match held {
+            StoredMessage::Content(message, _) => {
                 // A cancellation may arrive before the message that it cancels.
-                if !self.displacing.is_empty() && self.displacer(self.taken_back(id)).is_some() {
+                if !self.superseding.is_empty() && self.superseded_by(self.cancellation_hash(id)).is_some() {
                     return (0, true, false);
                 }
                 let Some(key) = message.key() else { return (0, false, false) };
                 let hash = self.hash_of_key(id.origin(), message.topic(), key);
-                let last = self.displacer(hash);
-                let newer = |place| self.kept(place).is_some_and(|kept| kept.held.id().sequence > id.sequence);
+                let last = self.superseded_by(hash);
+                let newer = |index| self.entry(index).is_some_and(|kept| kept.held.id().sequence > id.sequence);
                 if last.is_some_and(newer) {
                     return (0, true, false);
                 }
                 (hash, last)
             }
-            Held::LeftOut { .. } => {
-                let back = !self.displacing.is_empty() && self.displacer(self.taken_back(id)).is_some();
+            StoredMessage::LeftOut { .. } => {
+                let back = !self.superseding.is_empty() && self.superseded_by(self.cancellation_hash(id)).is_some();
                 return (0, back, false);
             }
-            Held::Withdrawn { back: 0, .. } => return (0, false, false),
-            Held::Withdrawn { back, .. } => {
+            StoredMessage::Withdrawn { back: 0, .. } => return (0, false, false),
+            StoredMessage::Withdrawn { back, .. } => {
                 let other = MessageId { sequence: id.sequence.saturating_sub(*back), ..id };
-                (self.taken_back(other), self.find(other))
+                (self.cancellation_hash(other), self.find(other))
             }
         };
-        match self.displacing.find_mut(displaces, |(hash, _)| *hash == displaces) {
-            Some(last) => last.1 = place,
-            None => _ = self.displacing.insert_unique(displaces, (displaces, place), |(hash, _)| *hash),
+        match self.superseding.find_mut(supersedes, |(hash, _)| *hash == supersedes) {
+            Some(last) => last.1 = index,
+            None => _ = self.superseding.insert_unique(supersedes, (supersedes, index), |(hash, _)| *hash),
         }
-        (displaces, false, older.is_some_and(|older| self.withdraw(older)))
+        (supersedes, false, older.is_some_and(|older| self.withdraw(older)))
     }
 
-    /// Returns the `displaces` hash for a message with a replacement key.
+    /// Returns the `supersedes` hash for a message with a replacement key.
     fn hash_of_key(&self, origin: Identity, topic: &[u8], key: &[u8]) -> u64 {
         self.hasher.hash((origin, topic, key)).max(1)
     }
 
     /// Whether the history contains a message with this origin, topic and key.
     pub(crate) fn has_message_with_key(&self, origin: Identity, topic: &[u8], key: &[u8]) -> bool {
-        self.displacer(self.hash_of_key(origin, topic, key)).is_some()
+        self.superseded_by(self.hash_of_key(origin, topic, key)).is_some()
     }
 
-    /// Returns the `displaces` hash for a cancellation of `id`.
-    fn taken_back(&self, id: MessageId) -> u64 {
+    /// Returns the `supersedes` hash for a cancellation of `id`.
+    fn cancellation_hash(&self, id: MessageId) -> u64 {
         self.hasher.hash((id, ())).max(1)
     }
 
-    fn displacer(&self, hash: u64) -> Option<MessagePlace> {
-        self.displacing.find(hash, |(of, _)| *of == hash).map(|(_, place)| *place)
+    fn superseded_by(&self, hash: u64) -> Option<HistoryIndex> {
+        self.superseding.find(hash, |(of, _)| *of == hash).map(|(_, index)| *index)
     }
 
     /// Drops the content of a message and keeps its id. Returns whether there was content.
-    pub(crate) fn withdraw(&mut self, place: MessagePlace) -> bool {
-        let at = place.checked_sub(self.front).and_then(|at| usize::try_from(at).ok());
+    pub(crate) fn withdraw(&mut self, index: HistoryIndex) -> bool {
+        let at = index.checked_sub(self.front).and_then(|at| usize::try_from(at).ok());
         let Some(kept) = at.and_then(|at| self.kept.get_mut(at)) else { return false };
         let content = match &kept.held {
-            Held::Withdrawn { .. } => return false,
-            Held::LeftOut { .. } => false,
-            Held::Content(..) => true,
+            StoredMessage::Withdrawn { .. } => return false,
+            StoredMessage::LeftOut { .. } => false,
+            StoredMessage::Content(..) => true,
         };
         self.bytes -= size(&kept.held);
-        self.left_out -= usize::from(kept.held.is_left_out());
-        if matches!(&kept.held, Held::Content(message, _) if message.is_in_parts()) {
-            self.bodiless.push(kept.short());
+        self.omitted -= usize::from(kept.held.is_omitted());
+        if matches!(&kept.held, StoredMessage::Content(message, _) if message.is_in_parts()) {
+            self.withdrawn_payloads.push(kept.short());
         }
-        kept.held = Held::Withdrawn { id: kept.held.id(), class: kept.held.class(), back: 0 };
+        kept.held = StoredMessage::Withdrawn { id: kept.held.id(), class: kept.held.class(), back: 0 };
         self.bytes += size(&kept.held);
         content
     }
 
     /// Fills in a message's omitted content. Returns whether the message replaced another one.
-    pub(crate) fn fill(&mut self, place: MessagePlace, mut held: Held) -> bool {
-        let (displaces, late, displaced) = self.displace(place, &held);
+    pub(crate) fn fill(&mut self, index: HistoryIndex, mut held: StoredMessage) -> bool {
+        let (supersedes, late, superseded) = self.supersede(index, &held);
         if late {
-            held = Held::Withdrawn { id: held.id(), class: held.class(), back: 0 };
+            held = StoredMessage::Withdrawn { id: held.id(), class: held.class(), back: 0 };
         }
-        if let Held::Content(_, Some(dies)) = &held {
-            self.expiring.push(*dies, place);
+        if let StoredMessage::Content(_, Some(expires_at)) = &held {
+            self.expiring.push(*expires_at, index);
         }
         let bytes = size(&held);
-        let Some(kept) = self.kept_mut(place) else { return displaced };
+        let Some(kept) = self.entry_mut(index) else { return superseded };
         let before = core::mem::replace(&mut kept.held, held);
-        kept.displaces = displaces;
+        kept.supersedes = supersedes;
         self.bytes = self.bytes + bytes - size(&before);
-        self.left_out -= usize::from(before.is_left_out());
-        displaced
+        self.omitted -= usize::from(before.is_omitted());
+        superseded
     }
 
     /// Returns a message's topic hash if its content was omitted.
-    pub(crate) fn left_out(&self, place: MessagePlace) -> Option<TopicHash> {
-        if self.left_out == 0 {
+    pub(crate) fn omitted(&self, index: HistoryIndex) -> Option<TopicHash> {
+        if self.omitted == 0 {
             return None;
         }
-        match self.kept(place)?.held {
-            Held::LeftOut { topic, .. } => Some(topic),
+        match self.entry(index)?.held {
+            StoredMessage::LeftOut { topic, .. } => Some(topic),
             _ => None,
         }
     }
 
     /// Whether the content of any stored message was omitted.
-    pub(crate) fn has_left_out(&self) -> bool {
-        self.left_out > 0
+    pub(crate) fn has_omitted(&self) -> bool {
+        self.omitted > 0
     }
 
     /// Drains the ids of the large payloads whose messages were withdrawn since the last call.
-    pub(crate) fn take_bodiless(&mut self) -> Vec<ShortId> {
-        core::mem::take(&mut self.bodiless)
+    pub(crate) fn take_withdrawn_payloads(&mut self) -> Vec<ShortId> {
+        core::mem::take(&mut self.withdrawn_payloads)
     }
 
     #[inline]
-    pub(crate) fn has_bodiless(&self) -> bool {
-        !self.bodiless.is_empty()
+    pub(crate) fn has_withdrawn_payloads(&self) -> bool {
+        !self.withdrawn_payloads.is_empty()
     }
 
     /// Withdraws the messages that have expired, and returns their number.
     pub(crate) fn expire(&mut self, now: Instant) -> u64 {
         let mut expired = 0;
-        while let Some(place) = self.expiring.pop(now) {
-            expired += u64::from(self.withdraw(place));
+        while let Some(index) = self.expiring.pop(now) {
+            expired += u64::from(self.withdraw(index));
         }
         expired
     }
 
     /// Returns the index range of all stored messages.
-    pub(crate) fn places(&self) -> core::ops::Range<MessagePlace> {
+    pub(crate) fn indices(&self) -> core::ops::Range<HistoryIndex> {
         self.front..self.front + self.kept.len() as u64
     }
 
     /// Whether another member is known to have a message.
-    pub(crate) fn is_acknowledged(&self, place: MessagePlace) -> bool {
-        self.pushed(place).is_some_and(|(_, acknowledgements, _)| acknowledgements > 0)
+    pub(crate) fn is_acknowledged(&self, index: HistoryIndex) -> bool {
+        self.pushed(index).is_some_and(|(_, acknowledgements, _)| acknowledgements > 0)
     }
 
-    fn kept(&self, place: MessagePlace) -> Option<&Kept> {
-        self.kept.get(usize::try_from(place.checked_sub(self.front)?).ok()?)
+    fn entry(&self, index: HistoryIndex) -> Option<&Entry> {
+        self.kept.get(usize::try_from(index.checked_sub(self.front)?).ok()?)
     }
 
     /// Returns a message if its content is stored.
-    pub(crate) fn get(&self, place: MessagePlace) -> Option<&Message> {
-        match &self.kept(place)?.held {
-            Held::Content(message, _) => Some(message),
-            Held::Withdrawn { .. } | Held::LeftOut { .. } => None,
+    pub(crate) fn get(&self, index: HistoryIndex) -> Option<&Message> {
+        match &self.entry(index)?.held {
+            StoredMessage::Content(message, _) => Some(message),
+            StoredMessage::Withdrawn { .. } | StoredMessage::LeftOut { .. } => None,
         }
     }
 
-    pub(crate) fn class(&self, place: MessagePlace) -> Option<Class> {
-        self.kept(place).map(|kept| kept.held.class())
+    pub(crate) fn class(&self, index: HistoryIndex) -> Option<Class> {
+        self.entry(index).map(|kept| kept.held.class())
     }
 
     /// Converts a message for a pull response, which identifies the origin by its full identity.
     pub(crate) fn to_wire(
         &self,
         now: Instant,
-        place: MessagePlace,
-        leave_out: LeaveOut<'_>,
+        index: HistoryIndex,
+        omit: ContentFilter<'_>,
     ) -> Option<wire::broadcast::Message<'_>> {
-        let kept = self.kept(place)?;
-        Some(kept.to_wire(now, kept.held.id().origin(), leave_out))
+        let kept = self.entry(index)?;
+        Some(kept.to_wire(now, kept.held.id().origin(), omit))
     }
 
     /// Converts a message for a push, which identifies the origin by its short name.
     pub(crate) fn to_pushed(
         &self,
         now: Instant,
-        place: MessagePlace,
-        leave_out: LeaveOut<'_>,
+        index: HistoryIndex,
+        omit: ContentFilter<'_>,
     ) -> Option<wire::broadcast::Pushed<'_>> {
-        let kept = self.kept(place)?;
-        Some(kept.to_wire(now, kept.origin, leave_out))
+        let kept = self.entry(index)?;
+        Some(kept.to_wire(now, kept.origin, omit))
     }
 
     /// Returns the fingerprint without the messages that were sent more than `kept` ago.
     pub(crate) fn fingerprint(&mut self, now: Instant, kept: Duration) -> u32 {
-        while let Some(place) = self.leaving.pop(now.saturating_sub(kept)) {
-            self.unsum(place);
+        while let Some(index) = self.leaving.pop(now.saturating_sub(kept)) {
+            self.remove_from_fingerprint(index);
         }
         self.fingerprint
     }
 
     /// Excludes messages from the fingerprint.
-    pub(crate) fn leave_out(&mut self, ids: impl Iterator<Item = MessageId>) {
+    pub(crate) fn exclude_from_fingerprint(&mut self, ids: impl Iterator<Item = MessageId>) {
         for id in ids {
-            if let Some(place) = self.find(id) {
-                self.unsum(place);
+            if let Some(index) = self.find(id) {
+                self.remove_from_fingerprint(index);
             }
         }
     }
 
-    fn unsum(&mut self, place: MessagePlace) {
-        let at = place.checked_sub(self.front).and_then(|at| usize::try_from(at).ok());
-        let kept = at.and_then(|at| self.kept.get_mut(at)).filter(|kept| kept.summed);
+    fn remove_from_fingerprint(&mut self, index: HistoryIndex) {
+        let at = index.checked_sub(self.front).and_then(|at| usize::try_from(at).ok());
+        let kept = at.and_then(|at| self.kept.get_mut(at)).filter(|kept| kept.is_in_fingerprint);
         if let Some(kept) = kept {
-            kept.summed = false;
+            kept.is_in_fingerprint = false;
             self.fingerprint ^= kept.short().0;
         }
     }
@@ -372,30 +378,30 @@ impl History {
     /// Returns the short ids of the messages that arrived between `from` and `to`.
     pub(crate) fn arrived(&self, from: Instant, to: Instant) -> impl Iterator<Item = ShortId> + '_ {
         let first = self.kept.partition_point(|kept| kept.at < from);
-        self.kept.range(first..).take_while(move |kept| kept.at <= to).map(Kept::short)
+        self.kept.range(first..).take_while(move |kept| kept.at <= to).map(Entry::short)
     }
 
     /// Returns the short id of a message.
-    pub(crate) fn short(&self, place: MessagePlace) -> Option<ShortId> {
-        self.kept(place).map(Kept::short)
+    pub(crate) fn short(&self, index: HistoryIndex) -> Option<ShortId> {
+        self.entry(index).map(Entry::short)
     }
 
     /// Finds a message by its short id. If several messages share it, the newest is returned.
-    pub(crate) fn find_short(&self, short: ShortId) -> Option<MessagePlace> {
+    pub(crate) fn find_short(&self, short: ShortId) -> Option<HistoryIndex> {
         let named = self.by_short.iter_hash(self.hasher.spread(short.0)).copied();
-        named.filter(|place| self.short(*place) == Some(short)).max()
+        named.filter(|index| self.short(*index) == Some(short)).max()
     }
 
-    pub(crate) fn find(&self, id: MessageId) -> Option<MessagePlace> {
+    pub(crate) fn find(&self, id: MessageId) -> Option<HistoryIndex> {
         // Fast path: in a burst from one origin, sequence numbers and indices advance together, so no hashing is
         // needed.
         let behind_newest = self.kept.back()?.held.id().sequence.wrapping_sub(id.sequence);
-        let guess = (self.places().end - 1).wrapping_sub(behind_newest);
+        let guess = (self.indices().end - 1).wrapping_sub(behind_newest);
         if self.id(guess) == Some(id) {
             return Some(guess);
         }
         let found =
-            self.by_id.find(hash_of(&self.hasher, id), |place| self.kept(*place).is_some_and(|m| m.held.id() == id));
+            self.by_id.find(hash_of(&self.hasher, id), |index| self.entry(*index).is_some_and(|m| m.held.id() == id));
         found.copied()
     }
 
@@ -406,89 +412,89 @@ impl History {
             self.peak = self.peak.max(self.bytes);
             return None;
         }
-        let displaces = oldest.displaces;
+        let supersedes = oldest.supersedes;
         let short = oldest.short();
-        if let Ok(entry) = self.by_id.find_entry(oldest.hash, |place| *place == self.front) {
+        if let Ok(entry) = self.by_id.find_entry(oldest.hash, |index| *index == self.front) {
             entry.remove();
         }
-        if let Ok(entry) = self.by_short.find_entry(self.hasher.spread(short.0), |place| *place == self.front) {
+        if let Ok(entry) = self.by_short.find_entry(self.hasher.spread(short.0), |index| *index == self.front) {
             entry.remove();
         }
-        if displaces != 0 {
-            let entry = self.displacing.find_entry(displaces, |last| *last == (displaces, self.front));
+        if supersedes != 0 {
+            let entry = self.superseding.find_entry(supersedes, |last| *last == (supersedes, self.front));
             entry.map(|entry| entry.remove()).ok();
         }
-        self.unsum(self.front);
+        self.remove_from_fingerprint(self.front);
         let oldest = self.kept.pop_front()?;
         self.front += 1;
         self.aged = self.aged.max(self.front);
         self.bytes -= size(&oldest.held);
-        self.left_out -= usize::from(oldest.held.is_left_out());
+        self.omitted -= usize::from(oldest.held.is_omitted());
         // Prevent the timers of messages that were evicted early from accumulating.
-        self.leaving.shed(self.front, self.kept.len());
-        self.expiring.shed(self.front, self.kept.len());
-        Some(Evicted { held: oldest.held, born: oldest.born, origin: oldest.origin })
+        self.leaving.prune(self.front, self.kept.len());
+        self.expiring.prune(self.front, self.kept.len());
+        Some(Evicted { held: oldest.held, published_at: oldest.published_at, origin: oldest.origin })
     }
 
     /// Returns the next message that arrived before `before` and can be announced, and adds it to the fingerprint.
     pub(crate) fn next_aged(&mut self, before: Instant) -> Option<MessageId> {
         let at = usize::try_from(self.aged - self.front).ok()?;
         let kept = self.kept.get_mut(at).filter(|kept| kept.at < before)?;
-        kept.summed = true;
+        kept.is_in_fingerprint = true;
         self.fingerprint ^= kept.short().0;
-        self.leaving.push(kept.born, self.aged);
+        self.leaving.push(kept.published_at, self.aged);
         self.aged += 1;
         Some(kept.held.id())
     }
 
-    fn kept_mut(&mut self, place: MessagePlace) -> Option<&mut Kept> {
-        self.kept.get_mut(usize::try_from(place.checked_sub(self.front)?).ok()?)
+    fn entry_mut(&mut self, index: HistoryIndex) -> Option<&mut Entry> {
+        self.kept.get_mut(usize::try_from(index.checked_sub(self.front)?).ok()?)
     }
 
     /// Counts a copy that is sent to a neighbour (`linked`) or to a random member.
-    pub(crate) fn count_sent_copy(&mut self, place: MessagePlace, linked: bool) {
-        if let Some(kept) = self.kept_mut(place) {
-            let count = if linked { &mut kept.pushed } else { &mut kept.strewn };
+    pub(crate) fn count_sent_copy(&mut self, index: HistoryIndex, linked: bool) {
+        if let Some(kept) = self.entry_mut(index) {
+            let count = if linked { &mut kept.pushed } else { &mut kept.random_pushes };
             *count = count.saturating_add(1);
         }
     }
 
     /// Records that another member has the message.
-    pub(crate) fn acknowledge(&mut self, place: MessagePlace) {
-        if let Some(kept) = self.kept_mut(place) {
+    pub(crate) fn acknowledge(&mut self, index: HistoryIndex) {
+        if let Some(kept) = self.entry_mut(index) {
             kept.acknowledged = kept.acknowledged.saturating_add(1);
         }
     }
 
-    pub(crate) fn id(&self, place: MessagePlace) -> Option<MessageId> {
-        self.kept(place).map(|kept| kept.held.id())
+    pub(crate) fn id(&self, index: HistoryIndex) -> Option<MessageId> {
+        self.entry(index).map(|kept| kept.held.id())
     }
 
     /// Returns the id of a message, how many members acknowledged it, and whether it was sent to a neighbour.
-    pub(crate) fn pushed(&self, place: MessagePlace) -> Option<(MessageId, u8, bool)> {
-        self.kept(place).map(|kept| (kept.held.id(), kept.acknowledged, kept.pushed > 0))
+    pub(crate) fn pushed(&self, index: HistoryIndex) -> Option<(MessageId, u8, bool)> {
+        self.entry(index).map(|kept| (kept.held.id(), kept.acknowledged, kept.pushed > 0))
     }
 
     /// Returns how many members a message was sent to, and how many are known to have it.
-    pub(crate) fn delivery(&self, place: MessagePlace) -> Option<(usize, usize)> {
-        let kept = self.kept(place)?;
-        Some((usize::from(kept.pushed) + usize::from(kept.strewn), kept.acknowledged.into()))
+    pub(crate) fn delivery(&self, index: HistoryIndex) -> Option<(usize, usize)> {
+        let kept = self.entry(index)?;
+        Some((usize::from(kept.pushed) + usize::from(kept.random_pushes), kept.acknowledged.into()))
     }
 
     /// Approximate size of a message in bytes.
-    pub(crate) fn bytes_of(&self, place: MessagePlace) -> usize {
-        self.get(place).map_or(0, Message::len) + OVERHEAD
+    pub(crate) fn bytes_of(&self, index: HistoryIndex) -> usize {
+        self.get(index).map_or(0, Message::len) + OVERHEAD
     }
 
     /// Approximate publication time of a message. Ages are transmitted in tenths of a second and exclude network
     /// transit time.
-    pub(crate) fn born(&self, place: MessagePlace) -> Option<Instant> {
-        self.kept(place).map(|kept| kept.born)
+    pub(crate) fn published_at(&self, index: HistoryIndex) -> Option<Instant> {
+        self.entry(index).map(|kept| kept.published_at)
     }
 
     /// Time at which a message arrived.
-    pub(crate) fn since(&self, place: MessagePlace) -> Option<Instant> {
-        self.kept(place).map(|kept| kept.at)
+    pub(crate) fn since(&self, index: HistoryIndex) -> Option<Instant> {
+        self.entry(index).map(|kept| kept.at)
     }
 
     /// Peak size of the history in bytes.
@@ -497,7 +503,7 @@ impl History {
     }
 
     /// Average size of a stored message in bytes.
-    pub(crate) fn usual_bytes(&self) -> usize {
+    pub(crate) fn average_bytes(&self) -> usize {
         self.bytes.checked_div(self.len()).unwrap_or(ASSUMED_SIZE)
     }
 
@@ -520,17 +526,17 @@ fn hash_of(hasher: &MapHasher, id: MessageId) -> u64 {
 }
 
 /// Returns the age in tenths of a second, or 0 for a message in transit.
-fn age(now: Instant, born: Instant) -> u16 {
-    let age = now.since(born);
-    if age < ON_ITS_WAY { 0 } else { u16::try_from(age.as_millis() / 100).unwrap_or(u16::MAX) }
+fn age(now: Instant, published_at: Instant) -> u16 {
+    let age = now.since(published_at);
+    if age < MIN_REPORTED_AGE { 0 } else { u16::try_from(age.as_millis() / 100).unwrap_or(u16::MAX) }
 }
 
 /// A message younger than this is in transit and is sent without an age.
-const ON_ITS_WAY: Duration = Duration::from_millis(300);
+const MIN_REPORTED_AGE: Duration = Duration::from_millis(300);
 
 /// Approximate size of a stored message in bytes.
-pub(crate) fn size(held: &Held) -> usize {
-    OVERHEAD + if let Held::Content(message, _) = held { message.len() } else { 0 }
+pub(crate) fn size(held: &StoredMessage) -> usize {
+    OVERHEAD + if let StoredMessage::Content(message, _) = held { message.len() } else { 0 }
 }
 
 #[cfg(test)]
@@ -547,8 +553,8 @@ mod tests {
             let id = MessageId { origin: NodeId::from_name("a"), generation: 1, sequence };
             let now = Instant::from_micros(1000 * sequence);
             let content = Content { topic: b"t", payload: b"x", ..Content::default() };
-            let dies = Some(now + Duration::from_secs(3600));
-            history.push(now, now, Held::Content(Message::new(id, Class::Normal, &content), dies), 7);
+            let expires_at = Some(now + Duration::from_secs(3600));
+            history.push(now, now, StoredMessage::Content(Message::new(id, Class::Normal, &content), expires_at), 7);
             while history.next_aged(now).is_some() {}
             while history.pop_old(Instant::ZERO, 64 << 10).is_some() {}
         }
@@ -556,18 +562,19 @@ mod tests {
         for schedule in [&history.leaving, &history.expiring] {
             assert!(held < 1000 && schedule.len() <= 2 * held + 65, "{held}, {}", schedule.len());
         }
-        let summed = history.kept.iter().filter(|kept| kept.summed).fold(0, |sum, kept| sum ^ kept.short().0);
-        assert_eq!(history.fingerprint(Instant::from_micros(20_000_000), Duration::from_secs(120)), summed);
+        let is_in_fingerprint =
+            history.kept.iter().filter(|kept| kept.is_in_fingerprint).fold(0, |sum, kept| sum ^ kept.short().0);
+        assert_eq!(history.fingerprint(Instant::from_micros(20_000_000), Duration::from_secs(120)), is_in_fingerprint);
     }
 
     fn id(sequence: u64) -> MessageId {
         MessageId { origin: NodeId::from_name("a"), generation: 1, sequence }
     }
 
-    fn keyed(history: &mut History, sequence: u64, key: &[u8]) -> Placed {
+    fn keyed(history: &mut History, sequence: u64, key: &[u8]) -> Inserted {
         let content = Content { topic: b"t", payload: b"x", key, ..Content::default() };
         let message = Message::new(id(sequence), Class::Normal, &content);
-        history.push(Instant::ZERO, Instant::ZERO, Held::Content(message, None), 7)
+        history.push(Instant::ZERO, Instant::ZERO, StoredMessage::Content(message, None), 7)
     }
 
     #[test]
@@ -576,18 +583,18 @@ mod tests {
         let newer = keyed(&mut history, 5, b"k");
         let older = keyed(&mut history, 4, b"k");
         let other = keyed(&mut history, 3, b"l");
-        assert!(history.get(newer.place).is_some() && !older.displaced && history.get(older.place).is_none());
-        assert!(history.get(other.place).is_some());
+        assert!(history.get(newer.index).is_some() && !older.superseded && history.get(older.index).is_none());
+        assert!(history.get(other.index).is_some());
         let newest = keyed(&mut history, 6, b"k");
-        assert!(newest.displaced && history.get(newer.place).is_none());
+        assert!(newest.superseded && history.get(newer.index).is_none());
     }
 
     #[test]
     fn what_comes_after_it_was_taken_back_is_withdrawn() {
         let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
-        let back = Held::Withdrawn { id: id(9), class: Class::Normal, back: 4 };
-        assert!(!history.push(Instant::ZERO, Instant::ZERO, back, 7).displaced);
-        let [four, five] = [4, 5].map(|sequence| keyed(&mut history, sequence, b"").place);
+        let back = StoredMessage::Withdrawn { id: id(9), class: Class::Normal, back: 4 };
+        assert!(!history.push(Instant::ZERO, Instant::ZERO, back, 7).superseded);
+        let [four, five] = [4, 5].map(|sequence| keyed(&mut history, sequence, b"").index);
         assert!(history.get(four).is_some() && history.get(five).is_none());
     }
 
@@ -596,10 +603,10 @@ mod tests {
         let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
         for sequence in 1..=20_000 {
             keyed(&mut history, 2 * sequence, &sequence.to_be_bytes());
-            let back = Held::Withdrawn { id: id(2 * sequence + 1), class: Class::Normal, back: 1 };
+            let back = StoredMessage::Withdrawn { id: id(2 * sequence + 1), class: Class::Normal, back: 1 };
             history.push(Instant::ZERO, Instant::ZERO, back, 7);
             while history.pop_old(Instant::ZERO, 64 << 10).is_some() {}
         }
-        assert!(history.displacing.len() <= history.len(), "{} of {}", history.displacing.len(), history.len());
+        assert!(history.superseding.len() <= history.len(), "{} of {}", history.superseding.len(), history.len());
     }
 }

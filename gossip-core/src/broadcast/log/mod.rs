@@ -17,13 +17,13 @@ use core::time::Duration;
 
 use gossip_collections::{BTreeMap, SmallVec};
 
-use self::gaps::{CHECK_INTERVAL, DROPPED_PATIENCE};
+use self::gaps::{CHECK_INTERVAL, EVICTED_TIMEOUT};
 use self::heads::exchange::Exchange;
-use self::heads::table::{Heads, Sighting};
-use self::history::{History, Placed};
+use self::heads::table::{Heads, SeenMessage};
+use self::history::{History, Inserted};
 use self::origin::Origin;
 use self::retained::Retained;
-use super::message::{Held, MessageId};
+use super::message::{MessageId, StoredMessage};
 use super::timing;
 use crate::identity::{Identity, NodeId};
 use crate::peer::Peer;
@@ -69,7 +69,7 @@ struct FormerGenerations {
 
 /// Size and age limits of the log.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Keeping {
+pub(crate) struct Retention {
     pub(super) history: Duration,
     history_bytes: usize,
     max_messages: usize,
@@ -83,7 +83,7 @@ pub(crate) struct Keeping {
     origins_kept_for: Duration,
 }
 
-impl Keeping {
+impl Retention {
     pub(crate) fn new<P: Peer>(cx: &Cx<'_, P>) -> Self {
         Self::given(cx, timing::settled_after(cx))
     }
@@ -91,7 +91,7 @@ impl Keeping {
     /// Like [`Self::new`], with a precomputed [`timing::settled_after`].
     pub(crate) fn given<P: Peer>(cx: &Cx<'_, P>, settled_after: Duration) -> Self {
         let config = &cx.config.broadcast;
-        let history = timing::kept_for_given(cx, settled_after);
+        let history = timing::retention_time_given(cx, settled_after);
         // In modes that rely on anti-entropy alone, it must cover even the newest messages.
         let settled_after = if config.mode.compares() { Duration::ZERO } else { settled_after };
         let (history_bytes, max_origins) = (config.history_bytes, config.max_origins);
@@ -129,7 +129,7 @@ pub(crate) struct Incoming {
 
 /// The result of accepting a message.
 pub(crate) struct Accepted {
-    pub(crate) placed: Placed,
+    pub(crate) inserted: Inserted,
     /// Number of earlier messages from the origin that have now timed out.
     pub(crate) given_up: u64,
     /// The sequence range of the timed-out messages, if any. Always `None` for a new origin.
@@ -183,17 +183,17 @@ impl Log {
     pub(crate) fn accept(
         &mut self,
         now: Instant,
-        keeping: &Keeping,
-        coming: &Incoming,
-        mut held: Held,
+        retention: &Retention,
+        incoming: &Incoming,
+        mut held: StoredMessage,
     ) -> Option<Accepted> {
-        let Incoming { is_from_member: known, origin: origin_short, age, late, give_up_after } = *coming;
+        let Incoming { is_from_member: known, origin: origin_short, age, late, give_up_after } = *incoming;
         let MessageId { origin: id, generation, sequence } = held.id();
         if self.is_replaced_by_later_generation(&held) {
-            held = Held::Withdrawn { id: held.id(), class: held.class(), back: 0 };
+            held = StoredMessage::Withdrawn { id: held.id(), class: held.class(), back: 0 };
         }
 
-        let origin = self.origin(now, keeping, known, Identity::new(id, generation))?;
+        let origin = self.origin(now, retention, known, Identity::new(id, generation))?;
         if origin.contains(sequence) {
             return None;
         }
@@ -201,12 +201,12 @@ impl Log {
         let first = origin.from.max(origin.floor().saturating_add(1));
         let heard = origin.from > 0;
         origin.begin(sequence);
-        let starts_late = origin.note_arrival(now, sequence, late);
+        let starts_late = origin.record_arrival(now, sequence, late);
         let skips = sequence > origin.top.saturating_add(1).max(origin.from);
         // Messages that precede the first one seen from this origin do not count as missed.
-        origin.set_span(keeping.span);
+        origin.set_span(retention.span);
         let overrun = origin.insert(sequence);
-        let last_overrun = sequence.saturating_sub(keeping.span);
+        let last_overrun = sequence.saturating_sub(retention.span);
         if heard && overrun > 0 && first <= last_overrun {
             origin.add_loss(now, (first, last_overrun, overrun.min(last_overrun - first + 1)));
         }
@@ -222,39 +222,40 @@ impl Log {
 
         let age = Duration::from_millis(100) * u32::from(age);
         self.update_head(now, &held, origin_short, age);
-        let born = now.saturating_sub(age);
-        let placed = self.history.push(now, born, held, origin_short);
-        self.forget_old(now, keeping);
-        Some(Accepted { placed, given_up, gap })
+        let published_at = now.saturating_sub(age);
+        let inserted = self.history.push(now, published_at, held, origin_short);
+        self.forget_old(now, retention);
+        Some(Accepted { inserted, given_up, gap })
     }
 
-    fn update_head(&mut self, now: Instant, message: &Held, short_name: u32, age: Duration) {
+    fn update_head(&mut self, now: Instant, message: &StoredMessage, short_name: u32, age: Duration) {
         let is_for_subscribers = message.is_for_subscribers();
         if !is_for_subscribers && self.heads.is_empty() {
             return;
         }
         let id = message.id();
         if let Some(record) = self.origins.get(&id.origin).and_then(|latest| latest.record(id.generation)) {
-            let seen = Sighting { origin: id.origin(), short_name, number: id.sequence, age, is_for_subscribers };
-            self.heads.note_message(now, &seen, record);
+            let seen = SeenMessage { origin: id.origin(), short_name, number: id.sequence, age, is_for_subscribers };
+            self.heads.record_message(now, &seen, record);
         }
     }
 
     /// Declares messages lost if their origin has evicted them or they have been missing for the whole retention
     /// period. Returns the origins whose digests are needed to find out whether missing messages are still available.
-    pub(crate) fn check_holes(&mut self, now: Instant, keeping: &Keeping) -> Vec<Identity> {
+    pub(crate) fn check_holes(&mut self, now: Instant, retention: &Retention) -> Vec<Identity> {
         let mut to_ask = Vec::new();
         let overflows =
-            self.history.bytes() >= keeping.history_bytes / 4 * 3 || self.history.len() >= keeping.max_messages;
+            self.history.bytes() >= retention.history_bytes / 4 * 3 || self.history.len() >= retention.max_messages;
         self.holes_at = None;
         for (id, origin) in self.origins.iter_mut().filter(|(_, origin)| origin.has_holes()) {
-            let life = Identity::new(*id, origin.generation);
-            let dropped = origin.give_up_dropped(now, DROPPED_PATIENCE.max(keeping.settled_after * 25), overflows);
-            let old = origin.look_for_holes(now, origin.top, keeping.history);
+            let identity = Identity::new(*id, origin.generation);
+            let dropped =
+                origin.declare_evicted_lost(now, EVICTED_TIMEOUT.max(retention.settled_after * 25), overflows);
+            let old = origin.look_for_holes(now, origin.top, retention.history);
             dropped.into_iter().chain(old).for_each(|numbers| origin.add_loss(now, numbers));
-            self.given_up.extend(origin.take_loss(now).map(|numbers| (life, numbers)));
+            self.given_up.extend(origin.take_loss(now).map(|numbers| (identity, numbers)));
             self.holes_at = Some(now + CHECK_INTERVAL);
-            to_ask.extend(origin.needs_digest(now.saturating_sub(CHECK_INTERVAL)).then_some(life));
+            to_ask.extend(origin.needs_digest(now.saturating_sub(CHECK_INTERVAL)).then_some(identity));
         }
         to_ask
     }
@@ -281,7 +282,7 @@ impl Log {
     }
 
     /// Records the delivery of an ordered message.
-    pub(crate) fn note_ordered(&mut self, id: MessageId) {
+    pub(crate) fn record_ordered(&mut self, id: MessageId) {
         if let Some(origin) = self.record_mut(id) {
             origin.last_ordered = origin.last_ordered.max(id.sequence);
         }
@@ -302,25 +303,32 @@ impl Log {
 
     /// Returns or creates the record for one generation of an origin, unless that generation is closed or the table is
     /// full.
-    pub(crate) fn origin(&mut self, now: Instant, keeping: &Keeping, known: bool, of: Identity) -> Option<&mut Origin> {
-        if self.origins.len() >= keeping.max_origins && !self.origins.contains_key(&of.id) {
+    pub(crate) fn origin(
+        &mut self,
+        now: Instant,
+        retention: &Retention,
+        known: bool,
+        of: Identity,
+    ) -> Option<&mut Origin> {
+        if self.origins.len() >= retention.max_origins && !self.origins.contains_key(&of.id) {
             // Always admit members, or their messages would not be forwarded. The member table bounds their number.
-            let is_crowded = known && self.origins.len() >= 2 * keeping.max_origins;
+            let is_crowded = known && self.origins.len() >= 2 * retention.max_origins;
             if !known {
                 // Non-members always search from the same position, so that a flood of them cannot evict every other
                 // origin.
                 self.checked = self.announced;
             }
-            let made_room = self.forget_origin(now, if is_crowded { Duration::ZERO } else { keeping.origins_kept_for });
-            if known && self.origins.len() >= keeping.max_origins {
+            let made_room =
+                self.forget_origin(now, if is_crowded { Duration::ZERO } else { retention.origins_kept_for });
+            if known && self.origins.len() >= retention.max_origins {
                 // A table that has grown beyond its limit shrinks again.
-                self.forget_origin(now, keeping.history);
+                self.forget_origin(now, retention.history);
             }
             made_room.or(known.then_some(()))?;
         }
         let latest = self.origins.entry(of.id).or_insert_with(|| Box::new(self.heads.new_record(now, of)));
         if latest.generation != of.generation {
-            return self.other_generation(now, keeping, of);
+            return self.other_generation(now, retention, of);
         }
         self.origins.get_mut(&of.id).map(Box::as_mut)
     }
@@ -336,11 +344,11 @@ impl Log {
         self.origins.remove(&id).map(|_| ())
     }
 
-    pub(crate) fn forget_old(&mut self, now: Instant, keeping: &Keeping) {
-        let oldest = now.saturating_sub(keeping.history);
-        while let Some(evicted) = self.history.pop_old(oldest, keeping.max_bytes(&self.history)) {
+    pub(crate) fn forget_old(&mut self, now: Instant, retention: &Retention) {
+        let oldest = now.saturating_sub(retention.history);
+        while let Some(evicted) = self.history.pop_old(oldest, retention.max_bytes(&self.history)) {
             let id = evicted.held.id();
-            if evicted.born >= oldest {
+            if evicted.published_at >= oldest {
                 self.retained.offer(now, &self.history, evicted);
             }
             if let Some(origin) = self.record_mut(id) {
@@ -353,42 +361,42 @@ impl Log {
     }
 
     /// Marks the messages that have become old enough to appear in digests and the fingerprint.
-    pub(crate) fn age(&mut self, now: Instant, keeping: &Keeping) {
-        let after = keeping.settled_after;
+    pub(crate) fn age(&mut self, now: Instant, retention: &Retention) {
+        let after = retention.settled_after;
         let young = now.saturating_sub(after) + Duration::from_micros(u64::from(after.is_zero()));
         while let Some(id) = self.history.next_aged(young) {
             if let Some(origin) = self.record_mut(id) {
                 origin.last_aged = origin.last_aged.max(id.sequence);
             }
             if self.origins.get(&id.origin).is_none_or(|latest| latest.generation != id.generation) {
-                self.history.leave_out([id].into_iter());
+                self.history.exclude_from_fingerprint([id].into_iter());
             }
         }
     }
 
     /// Returns the fingerprint of the history. Members whose fingerprints stay equal hold the same messages.
-    pub(crate) fn fingerprint(&mut self, now: Instant, keeping: &Keeping) -> u32 {
-        self.forget_old(now, keeping);
-        self.age(now, keeping);
-        self.history.fingerprint(now, keeping.compared_until())
+    pub(crate) fn fingerprint(&mut self, now: Instant, retention: &Retention) -> u32 {
+        self.forget_old(now, retention);
+        self.age(now, retention);
+        self.history.fingerprint(now, retention.compared_until())
     }
 
     /// Whether a member with this fingerprint appears to hold the same messages. Messages enter and leave the
     /// fingerprint by age, which varies between members, so differences explained by messages near either age limit are
     /// ignored.
-    pub(crate) fn agrees(&mut self, now: Instant, keeping: &Keeping, fingerprint: u32) -> bool {
-        let difference = self.fingerprint(now, keeping) ^ fingerprint;
-        let skew = timing::skew(keeping.settled_after);
-        let changes = [keeping.settled_after, keeping.compared_until()].into_iter().flat_map(|age| {
+    pub(crate) fn agrees(&mut self, now: Instant, retention: &Retention, fingerprint: u32) -> bool {
+        let difference = self.fingerprint(now, retention) ^ fingerprint;
+        let skew = timing::skew(retention.settled_after);
+        let changes = [retention.settled_after, retention.compared_until()].into_iter().flat_map(|age| {
             self.history.arrived(now.saturating_sub(age + skew), now.saturating_sub(age.saturating_sub(skew)))
         });
-        difference == 0 || is_sum(difference, changes)
+        difference == 0 || is_xor_of_subset(difference, changes)
     }
 
     /// Whether the fingerprint is stable: no message is recent or close to ageing out of it.
-    pub(crate) fn is_steady(&self, now: Instant, keeping: &Keeping) -> bool {
-        let recent = (Duration::ZERO, timing::recent_given(keeping.settled_after));
-        let leaving = (keeping.compared_until(), keeping.settled_after * 2);
+    pub(crate) fn is_steady(&self, now: Instant, retention: &Retention) -> bool {
+        let recent = (Duration::ZERO, timing::recent_given(retention.settled_after));
+        let leaving = (retention.compared_until(), retention.settled_after * 2);
         [recent, leaving].into_iter().all(|(age, margin)| {
             let arrived_at = now.saturating_sub(age);
             self.history.arrived(arrived_at.saturating_sub(margin), arrived_at + margin).next().is_none()
@@ -429,7 +437,7 @@ impl Log {
 const MAX_CHANGES: usize = 12;
 
 /// Whether `difference` is the XOR of a subset of `ids`, determined by Gaussian elimination.
-fn is_sum(difference: u32, ids: impl Iterator<Item = ShortId>) -> bool {
+fn is_xor_of_subset(difference: u32, ids: impl Iterator<Item = ShortId>) -> bool {
     let reduce = |id: u32, basis: &[u32]| basis.iter().fold(id, |id, one| id.min(id ^ one));
     let mut basis: SmallVec<[u32; MAX_CHANGES]> = SmallVec::new();
     for (count, id) in ids.enumerate() {

@@ -139,10 +139,10 @@ impl Origin {
         self.former.iter().chain([self]).filter(move |record| record.generation > generation)
     }
 
-    /// Permanently drops the record of a former generation. Returns its missing range, like [`Self::give_up`].
+    /// Permanently drops the record of a former generation. Returns its missing range, like [`Self::declare_lost`].
     pub(super) fn close(&mut self, mut former: Self) -> Option<(u64, u64, u64)> {
         self.first_open_generation = self.first_open_generation.max(former.generation.saturating_add(1));
-        if let Some(numbers) = former.give_up(former.top) {
+        if let Some(numbers) = former.declare_lost(former.top) {
             former.add_loss(former.heard, numbers);
         }
         former.loss.map(|loss| (loss.first, loss.last, loss.count))
@@ -249,28 +249,23 @@ impl Origin {
         self.window.floor()
     }
 
-    /// Checks for missing messages before `sequence`. Those missing for longer than `patience` are declared lost and
+    /// Checks for missing messages before `sequence`. Those missing for longer than `timeout` are declared lost and
     /// returned as `(first, last, count)`.
-    pub(crate) fn look_for_holes(
-        &mut self,
-        now: Instant,
-        sequence: u64,
-        patience: Duration,
-    ) -> Option<(u64, u64, u64)> {
+    pub(crate) fn look_for_holes(&mut self, now: Instant, sequence: u64, timeout: Duration) -> Option<(u64, u64, u64)> {
         let first = self.from.max(self.floor().saturating_add(1));
         let hole = self.hole.filter(|(_, last)| *last >= first);
         self.hole = hole.or_else(|| (sequence > first).then_some((now, sequence - 1)));
         let (since, last) = self.hole?;
-        if now <= since + patience {
+        if now <= since + timeout {
             return None;
         }
         self.hole = None;
-        self.give_up(last)
+        self.declare_lost(last)
     }
 
     /// Records an arrival. Returns whether the lowest message so far was `late`, in which case this node may have
     /// missed earlier ones while it was a member.
-    pub(crate) fn note_arrival(&mut self, now: Instant, sequence: u64, late: bool) -> bool {
+    pub(crate) fn record_arrival(&mut self, now: Instant, sequence: u64, late: bool) -> bool {
         if sequence < self.lowest {
             (self.lowest, self.late_start) = (sequence, (late && sequence > 1).then_some(now));
         }
@@ -278,32 +273,32 @@ impl Origin {
     }
 
     /// Records the first sequence number that the origin still holds.
-    pub(crate) fn note_first_kept(&mut self, now: Instant, first: u64) {
+    pub(crate) fn record_first_retained(&mut self, now: Instant, first: u64) {
         let last = first.saturating_sub(1).min(self.top);
         if self.missing(self.from, last).next().is_some() {
             self.dropped.get_or_insert((last, now));
         }
     }
 
-    /// Declares messages lost if the origin has evicted them and no member has offered any for `patience`.
+    /// Declares messages lost if the origin has evicted them and no member has offered any for `timeout`.
     ///
     /// `overflows` indicates that the history is full. If the lowest message also arrived late, its predecessors were
     /// probably evicted before this node could see them.
-    pub(crate) fn give_up_dropped(
+    pub(crate) fn declare_evicted_lost(
         &mut self,
         now: Instant,
-        patience: Duration,
+        timeout: Duration,
         overflows: bool,
     ) -> Option<(u64, u64, u64)> {
         let asked = self.asked.unwrap_or(Instant::ZERO);
-        let is_over = |since: Instant| now >= asked.max(since) + patience;
+        let is_over = |since: Instant| now >= asked.max(since) + timeout;
         if self.late_start.take_if(|since| is_over(*since)).is_some() && overflows {
             self.from = self.from.max(self.lowest);
             let last = core::mem::take(&mut self.lowest) - 1;
             return Some((1, last, last));
         }
         let (last, _) = self.dropped.take_if(|(_, since)| is_over(*since))?;
-        self.give_up(last)
+        self.declare_lost(last)
     }
 
     /// Whether any message below the highest sequence number may be missing.
@@ -317,7 +312,7 @@ impl Origin {
     }
 
     /// Declares the missing messages up to `last` lost, and returns them as `(first, last, count)`.
-    pub(crate) fn give_up(&mut self, last: u64) -> Option<(u64, u64, u64)> {
+    pub(crate) fn declare_lost(&mut self, last: u64) -> Option<(u64, u64, u64)> {
         let mut missing = self.window.missing(self.from, last);
         let first = missing.next()?;
         let (last, count) = missing.fold((first, 1), |(_, count), at| (at, count + 1));

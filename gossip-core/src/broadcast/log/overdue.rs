@@ -14,8 +14,8 @@ use crate::protocol::{Cx, Source, Target};
 use crate::window::MAX_SEQUENCE_GAP;
 use crate::wire::broadcast::Wanted;
 
-/// A missing message is overdue once newer messages fill `1 / OVERDUE_PART` of the history.
-const OVERDUE_PART: u64 = 8;
+/// A missing message is overdue once newer messages fill `1 / OVERDUE_DIVISOR` of the history.
+const OVERDUE_DIVISOR: u64 = 8;
 /// Number of messages between requests. This is also the maximum request size, so repair at most doubles the traffic.
 const REQUEST_INTERVAL: u64 = MAX_PULLED as u64;
 
@@ -25,12 +25,12 @@ impl<P: Peer> Broadcast<P> {
         if pushed.sequence % REQUEST_INTERVAL != 0 || !cx.config.broadcast.repair || !from.is_known() {
             return;
         }
-        let usual_bytes = self.log.history.usual_bytes();
-        let capacity = MAX_SEQUENCE_GAP.min((cx.config.broadcast.history_bytes / usual_bytes) as u64);
+        let average_bytes = self.log.history.average_bytes();
+        let capacity = MAX_SEQUENCE_GAP.min((cx.config.broadcast.history_bytes / average_bytes) as u64);
         let Some(origin) = self.log.origins.get_mut(&pushed.origin) else { return };
         // Skip catch-up messages, which are not urgent, and those too old to fit into any history.
         let oldest = origin.from.max(origin.history.saturating_add(1)).max(pushed.sequence.saturating_sub(capacity));
-        let newest = pushed.sequence.saturating_sub(capacity / OVERDUE_PART);
+        let newest = pushed.sequence.saturating_sub(capacity / OVERDUE_DIVISOR);
         if origin.generation != pushed.generation || origin.floor() >= newest || !self.pull_rate_limit.allows(cx.now) {
             return;
         }
@@ -44,12 +44,12 @@ impl<P: Peer> Broadcast<P> {
         let more = following.fold(0, |bits, number| bits | 1 << (number - first - 1));
         let wanted = Wanted { origin: pushed.origin(), first, more };
 
-        let patience =
+        let timeout =
             from.row.map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row));
-        origin.pass = Pass { through: last, answered_by: cx.now + patience };
+        origin.pass = Pass { through: last, answered_by: cx.now + timeout };
         let count = wanted.sequences().count();
         cx.stats.broadcast_pulls += count as u64;
-        self.pull_rate_limit.spend(count * usual_bytes);
+        self.pull_rate_limit.spend(count * average_bytes);
         self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Pull(SmallVec::from_slice(&[wanted])));
     }
 }

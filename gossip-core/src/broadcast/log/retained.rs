@@ -24,8 +24,8 @@ impl Retained {
         self.evicted = id.sequence;
         if id.sequence > released.sequence {
             let messages = self.messages.get_or_insert_with(|| Box::new(history.empty_like()));
-            messages.push(now, message.born, message.held, message.origin);
-            messages.take_bodiless();
+            messages.push(now, message.published_at, message.held, message.origin);
+            messages.take_withdrawn_payloads();
         }
     }
 
@@ -36,20 +36,20 @@ impl Retained {
             self.messages = None;
         }
         let Some(messages) = &mut self.messages else { return };
-        while messages.id(messages.places().start).is_some_and(|oldest| oldest <= through) {
+        while messages.id(messages.indices().start).is_some_and(|oldest| oldest <= through) {
             messages.pop_old(Instant::ZERO, 0);
         }
     }
 
     /// Converts one of this node's messages for sending, whether it is in the history or retained here.
     pub(crate) fn to_wire<'a>(&'a self, now: Instant, history: &'a History, id: MessageId) -> Option<Message<'a>> {
-        if let Some(place) = history.find(id) {
-            return history.to_wire(now, place, &|_| None);
+        if let Some(index) = history.find(id) {
+            return history.to_wire(now, index, &|_| None);
         }
         let retained = self.messages.as_ref()?;
-        let place = retained.find(id)?;
-        let mut wire = retained.to_wire(now, place, &|_| None)?;
-        if retained.get(place).is_some_and(|message| history.displaces(message)) {
+        let index = retained.find(id)?;
+        let mut wire = retained.to_wire(now, index, &|_| None)?;
+        if retained.get(index).is_some_and(|message| history.supersedes(message)) {
             wire.body = Body::Withdrawn { back: 0 };
         }
         Some(wire)

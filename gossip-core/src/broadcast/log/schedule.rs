@@ -3,7 +3,7 @@
 use alloc::collections::BinaryHeap;
 use core::cmp::Reverse;
 
-use crate::broadcast::message::MessagePlace;
+use crate::broadcast::message::HistoryIndex;
 use crate::time::Instant;
 
 /// Number of entries allowed beyond twice the length of the history.
@@ -11,23 +11,23 @@ const SLACK: usize = 8;
 
 /// Messages ordered by the time at which they are due.
 #[derive(Debug, Default)]
-pub(crate) struct Schedule(BinaryHeap<Reverse<(Instant, MessagePlace)>>);
+pub(crate) struct Schedule(BinaryHeap<Reverse<(Instant, HistoryIndex)>>);
 
 impl Schedule {
-    pub(crate) fn push(&mut self, at: Instant, place: MessagePlace) {
-        self.0.push(Reverse((at, place)));
+    pub(crate) fn push(&mut self, at: Instant, index: HistoryIndex) {
+        self.0.push(Reverse((at, index)));
     }
 
     /// Takes the next message that was due before `now`.
-    pub(crate) fn pop(&mut self, now: Instant) -> Option<MessagePlace> {
+    pub(crate) fn pop(&mut self, now: Instant) -> Option<HistoryIndex> {
         let Reverse((at, _)) = self.0.peek()?;
-        if *at < now { self.0.pop().map(|Reverse((_, place))| place) } else { None }
+        if *at < now { self.0.pop().map(|Reverse((_, index))| index) } else { None }
     }
 
     /// Removes the entries of evicted messages once enough of them have accumulated.
-    pub(crate) fn shed(&mut self, front: MessagePlace, kept: usize) {
+    pub(crate) fn prune(&mut self, front: HistoryIndex, kept: usize) {
         if self.0.len() > 2 * kept + SLACK {
-            self.0.retain(|Reverse((_, place))| *place >= front);
+            self.0.retain(|Reverse((_, index))| *index >= front);
         }
     }
 

@@ -3,8 +3,8 @@
 
 use gossip_collections::SmallVec;
 
-use crate::broadcast::log::Keeping;
-use crate::broadcast::message::MessagePlace;
+use crate::broadcast::log::Retention;
+use crate::broadcast::message::HistoryIndex;
 use crate::broadcast::pull::MAX_PULLED;
 use crate::broadcast::topics::interests::Interests;
 use crate::broadcast::{Broadcast, Intent, timing};
@@ -18,7 +18,7 @@ impl<P: Peer> Broadcast<P> {
     /// Responds to a mismatched fingerprint with a digest, so that the member can pull what it is missing. In
     /// `push_pull` mode, also requests the member's digest.
     pub(super) fn answer_call(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u32) {
-        if fingerprint != self.log.fingerprint(cx.now, &Keeping::new(cx)) {
+        if fingerprint != self.log.fingerprint(cx.now, &Retention::new(cx)) {
             let wants_answer = cx.config.broadcast.mode == BroadcastMode::PushPull;
             self.intents.push(cx.stats, Target::answer(from), Intent::Digest { wants_answer });
         }
@@ -26,7 +26,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Sends a member the recent messages that it did not list. If it listed any that this node is missing, also sends
     /// this node's list, unless this node initiated the exchange.
-    pub(super) fn give_at_once(
+    pub(super) fn push_unlisted(
         &mut self,
         cx: &mut Cx<'_, P>,
         from: &Source<'_, P>,
@@ -36,9 +36,9 @@ impl<P: Peer> Broadcast<P> {
         let known: SmallVec<[ShortId; 16]> = ids.iter().take(MAX_PULLED).collect();
         // A member may have older messages without listing them.
         let recent = self.flights.recent(cx.now, timing::recent(cx) / 2).take(MAX_PULLED);
-        let lacking = recent.filter(|(_, flight)| !known.contains(&flight.short)).map(|(place, _)| place);
-        let places: SmallVec<[MessagePlace; 4]> = lacking.collect();
-        self.send_places(cx, Target::answer(from), places, interests);
+        let lacking = recent.filter(|(_, flight)| !known.contains(&flight.short)).map(|(index, _)| index);
+        let indices: SmallVec<[HistoryIndex; 4]> = lacking.collect();
+        self.send_filtered(cx, Target::answer(from), indices, interests);
         let called = from.row.is_some() && self.gossip.called == from.row;
         if !called && known.iter().any(|id| self.log.history.find_short(*id).is_none()) {
             self.intents.push(cx.stats, Target::answer(from), Intent::Recent);

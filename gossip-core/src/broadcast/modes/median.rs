@@ -10,8 +10,8 @@
 
 use gossip_collections::SmallVec;
 
-use super::Heat;
-use crate::broadcast::message::MessagePlace;
+use super::StopCondition;
+use crate::broadcast::message::HistoryIndex;
 use crate::broadcast::receipts::to_row;
 use crate::broadcast::{Broadcast, Intent};
 use crate::peer::Peer;
@@ -20,10 +20,10 @@ use crate::wire::broadcast::Rumour;
 use crate::wire::{Item as _, List, Writer, tag};
 
 /// Size of a section's tag and length prefix, in bytes.
-const HEAD: usize = 3;
-const EACH: usize = 6;
+const SECTION_HEADER_LEN: usize = 3;
+const RUMOUR_LEN: usize = 6;
 /// Maximum number of rumours in a packet, which limits the space reserved for their counters.
-const MAX_TOGETHER: usize = 16;
+const MAX_BATCH: usize = 16;
 
 /// A rumour in state B or C of the paper. In state A a member does not know it, in D it no longer spreads it.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl Median {
     }
 
     /// Records a partner's counter for this rumour.
-    fn meet(&mut self, rumour: &Rumour) {
+    fn record_counter(&mut self, rumour: &Rumour) {
         self.ending |= rumour.counter == 0;
         if self.fresh {
             self.age = self.age.max(rumour.age);
@@ -91,9 +91,9 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn count_rumours(&mut self, cx: &mut Cx<'_, P>) {
         let oldest = oldest(cx.table.live().len());
         let end = cx.config.broadcast.rumour_counter;
-        self.gossip.hot.retain_mut(|hot| match &mut hot.heat {
-            Heat::Median(median) => median.advance(end, oldest),
-            Heat::Sends(_) | Heat::Doubts(_) => false,
+        self.gossip.hot.retain_mut(|hot| match &mut hot.stop {
+            StopCondition::Median(median) => median.advance(end, oldest),
+            StopCondition::Sends(_) | StopCondition::Duplicates(_) => false,
         });
         self.call(cx, Intent::Call);
         if let Some(row) = self.gossip.called.filter(|_| !self.gossip.hot.is_empty()) {
@@ -106,9 +106,9 @@ impl<P: Peer> Broadcast<P> {
         let mut call = true;
         for rumour in rumours.iter() {
             call = false;
-            let place = self.log.history.find_short(rumour.message);
-            if let Some(Heat::Median(median)) = place.and_then(|place| self.gossip.find(place)) {
-                median.meet(&rumour);
+            let index = self.log.history.find_short(rumour.message);
+            if let Some(StopCondition::Median(median)) = index.and_then(|index| self.gossip.find(index)) {
+                median.record_counter(&rumour);
             }
         }
         if call && !self.gossip.hot.is_empty() {
@@ -121,23 +121,23 @@ impl<P: Peer> Broadcast<P> {
         &mut self,
         cx: &mut Cx<'_, P>,
         to: &Target<P>,
-        from: MessagePlace,
+        from: HistoryIndex,
         packet: &mut Writer<'_>,
     ) {
-        let hot = self.gossip.hot.range(self.gossip.hot.partition_point(|hot| hot.place < from)..);
-        let together: SmallVec<[MessagePlace; MAX_TOGETHER]> = hot.map(|hot| hot.place).take(MAX_TOGETHER).collect();
-        let share = packet.room().saturating_sub(HEAD + EACH * together.len());
+        let hot = self.gossip.hot.range(self.gossip.hot.partition_point(|hot| hot.index < from)..);
+        let batch: SmallVec<[HistoryIndex; MAX_BATCH]> = hot.map(|hot| hot.index).take(MAX_BATCH).collect();
+        let share = packet.room().saturating_sub(SECTION_HEADER_LEN + RUMOUR_LEN * batch.len());
         let mut done = 0;
-        packet.with_share(share, |packet| done = self.write_from_history(cx, &together, packet, &|_| None));
-        let mut rumours = together[..done].iter().filter_map(|place| {
-            let message = self.log.history.short(*place)?;
-            let Some(Heat::Median(Median { phase, age, .. })) = self.gossip.find(*place) else { return None };
+        packet.with_share(share, |packet| done = self.write_from_history(cx, &batch, packet, &|_| None));
+        let mut rumours = batch[..done].iter().filter_map(|index| {
+            let message = self.log.history.short(*index)?;
+            let Some(StopCondition::Median(Median { phase, age, .. })) = self.gossip.find(*index) else { return None };
             let counter = if let Phase::Counting(counter) = phase { *counter } else { 0 };
             Some(Rumour { message, counter, age: *age })
         });
         packet.list(tag::RUMOURS, |w| rumours.next().map_or(Ok(false), |rumour| rumour.write(w).map(|()| true)));
-        let Some(last) = together[..done].last() else { return };
-        if self.gossip.hot.back().is_some_and(|hot| hot.place > *last) {
+        let Some(last) = batch[..done].last() else { return };
+        if self.gossip.hot.back().is_some_and(|hot| hot.index > *last) {
             self.intents.push(cx.stats, to.clone(), Intent::Rumours { from: last + 1 });
         }
     }
@@ -165,7 +165,7 @@ mod tests {
     }
 
     fn after(mut median: Median, met: &[u8]) -> Phase {
-        met.iter().for_each(|of| median.meet(&counter(*of)));
+        met.iter().for_each(|of| median.record_counter(&counter(*of)));
         median.advance(3, OLDEST);
         median.phase
     }

@@ -13,7 +13,7 @@ use core::time::Duration;
 use gossip_collections::VecDeque;
 
 use self::median::Median;
-use super::message::MessagePlace;
+use super::message::HistoryIndex;
 use super::receipts::to_row;
 use super::{Broadcast, Intent};
 use crate::config::{BroadcastConfig, BroadcastMode};
@@ -27,7 +27,7 @@ use crate::wire::broadcast::Section;
 /// Maximum number of messages being gossiped. At the limit, the oldest is left to anti-entropy.
 const MAX_HOT: usize = 1024;
 /// Messages at least this old, in tenths of a second, are not gossiped. Members must pull them instead.
-const OLD: u16 = 100;
+const MAX_AGE: u16 = 100;
 
 /// State of a member that spreads messages in rounds.
 #[derive(Debug)]
@@ -35,25 +35,25 @@ pub(super) struct Gossip {
     /// Start of the next round. `None` in the tree mode.
     next: Option<Instant>,
     /// Messages that are still being gossiped, ordered by history index.
-    hot: VecDeque<Hot>,
+    hot: VecDeque<HotRumour>,
     /// The member contacted in this round.
     called: Option<MemberIndex>,
 }
 
 /// A message that is still being gossiped.
 #[derive(Debug)]
-struct Hot {
-    place: MessagePlace,
-    heat: Heat,
+struct HotRumour {
+    index: HistoryIndex,
+    stop: StopCondition,
 }
 
 /// When to stop gossiping a message.
 #[derive(Debug)]
-enum Heat {
+enum StopCondition {
     /// After sending this many more copies.
     Sends(u16),
     /// After this many more receivers report it as a duplicate.
-    Doubts(u8),
+    Duplicates(u8),
     Median(Median),
 }
 
@@ -69,13 +69,13 @@ impl Gossip {
         self.next
     }
 
-    fn find(&mut self, place: MessagePlace) -> Option<&mut Heat> {
-        let at = self.hot.binary_search_by_key(&place, |hot| hot.place).ok()?;
-        self.hot.get_mut(at).map(|hot| &mut hot.heat)
+    fn find(&mut self, index: HistoryIndex) -> Option<&mut StopCondition> {
+        let at = self.hot.binary_search_by_key(&index, |hot| hot.index).ok()?;
+        self.hot.get_mut(at).map(|hot| &mut hot.stop)
     }
 
-    fn forget(&mut self, place: MessagePlace) {
-        if let Ok(at) = self.hot.binary_search_by_key(&place, |hot| hot.place) {
+    fn forget(&mut self, index: HistoryIndex) {
+        if let Ok(at) = self.hot.binary_search_by_key(&index, |hot| hot.index) {
             self.hot.remove(at);
         }
     }
@@ -83,22 +83,22 @@ impl Gossip {
 
 impl<P: Peer> Broadcast<P> {
     /// Starts gossiping a newly accepted message. `age` is in tenths of a second.
-    pub(super) fn keep_spreading(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, age: u16) {
+    pub(super) fn start_gossiping(&mut self, cx: &mut Cx<'_, P>, index: HistoryIndex, age: u16) {
         let config = &cx.config.broadcast;
-        let heat = match config.mode {
-            BroadcastMode::Push => Heat::Sends(push::transmits(config, cx.table.live().len())),
-            BroadcastMode::Rumour => Heat::Doubts(config.rumour_counter),
-            BroadcastMode::MedianCounter => Heat::Median(Median::new()),
+        let stop = match config.mode {
+            BroadcastMode::Push => StopCondition::Sends(push::transmits(config, cx.table.live().len())),
+            BroadcastMode::Rumour => StopCondition::Duplicates(config.rumour_counter),
+            BroadcastMode::MedianCounter => StopCondition::Median(Median::new()),
             _ => return,
         };
-        if age >= OLD {
+        if age >= MAX_AGE {
             return;
         }
         if self.gossip.hot.len() >= cx.budget.cap_small(MAX_HOT) {
             self.gossip.hot.pop_front();
             cx.stats.dropped_intents += 1;
         }
-        self.gossip.hot.push_back(Hot { place, heat });
+        self.gossip.hot.push_back(HotRumour { index, stop });
     }
 
     /// Begins the next round if it is due.
@@ -134,17 +134,17 @@ impl<P: Peer> Broadcast<P> {
             Section::Receipt(receipt) => self.handle_receipt(cx, from, receipt),
             // Only live members get an answer.
             _ if !known => (),
-            Section::Interests(told) => self.note_asker(cx, from, &told),
+            Section::Interests(advertised) => self.set_response_filter(cx, from, &advertised),
             Section::Digest(digest) => self.handle_digest(cx, from, digest),
             Section::Compare(digest) => self.handle_compare(cx, from, digest),
             Section::Pull(wanted) => self.handle_pull(cx, from, &asked, wanted),
-            Section::Recent(ids) if mode == BroadcastMode::EagerPushPull => self.give_at_once(cx, from, &asked, ids),
+            Section::Recent(ids) if mode == BroadcastMode::EagerPushPull => self.push_unlisted(cx, from, &asked, ids),
             Section::Recent(ids) => self.handle_recent(cx, from.addr, &asked, ids),
             Section::Fingerprint(fingerprint) if mode.compares() => self.answer_call(cx, from, fingerprint),
             Section::Fingerprint(fingerprint) if cx.config.broadcast.repair => {
                 self.handle_fingerprint(cx, from.addr, fingerprint);
             }
-            Section::Prune(had) if mode == BroadcastMode::Rumour => self.hear_doubts(had),
+            Section::Prune(had) if mode == BroadcastMode::Rumour => self.handle_feedback(had),
             Section::Rumours(rumours) if mode == BroadcastMode::MedianCounter => {
                 self.compare_counters(cx, from, rumours);
             }

@@ -1,7 +1,7 @@
 //! Push gossip and rumour mongering: sends each message to random members a fixed number of times, or until enough of
 //! them report it as a duplicate.
 
-use super::Heat;
+use super::StopCondition;
 use crate::broadcast::receipts::to_row;
 use crate::broadcast::{Broadcast, Intent};
 use crate::config::BroadcastConfig;
@@ -27,13 +27,14 @@ impl<P: Peer> Broadcast<P> {
             return;
         }
         for (already, row) in receivers.into_iter().enumerate() {
-            let sent = |heat: &Heat| matches!(heat, Heat::Sends(left) if usize::from(*left) > already);
-            let places = self.gossip.hot.iter().filter(|hot| sent(&hot.heat)).map(|hot| hot.place).collect();
-            self.intents.push(cx.stats, to_row(cx, row), Intent::Messages(places));
+            let sent =
+                |stop: &StopCondition| matches!(stop, StopCondition::Sends(left) if usize::from(*left) > already);
+            let indices = self.gossip.hot.iter().filter(|hot| sent(&hot.stop)).map(|hot| hot.index).collect();
+            self.intents.push(cx.stats, to_row(cx, row), Intent::Messages(indices));
         }
         let fanout = cx.config.broadcast.fanout as u16;
         self.gossip.hot.retain_mut(|hot| {
-            let Heat::Sends(left) = &mut hot.heat else { return false };
+            let StopCondition::Sends(left) = &mut hot.stop else { return false };
             *left = left.saturating_sub(fanout);
             *left > 0
         });
@@ -42,19 +43,19 @@ impl<P: Peer> Broadcast<P> {
     /// Runs one round of `rumour`: sends all active rumours to `fanout` members.
     pub(super) fn spread_rumours(&mut self, cx: &mut Cx<'_, P>) {
         for row in self.receivers(cx) {
-            let places = self.gossip.hot.iter().map(|hot| hot.place).collect();
-            self.intents.push(cx.stats, to_row(cx, row), Intent::Messages(places));
+            let indices = self.gossip.hot.iter().map(|hot| hot.index).collect();
+            self.intents.push(cx.stats, to_row(cx, row), Intent::Messages(indices));
         }
     }
 
     /// Handles a receiver's report of duplicates, which suggests that few members still need those messages.
-    pub(super) fn hear_doubts(&mut self, had: List<'_, ShortId>) {
+    pub(super) fn handle_feedback(&mut self, had: List<'_, ShortId>) {
         for id in had.iter() {
-            let Some(place) = self.log.history.find_short(id) else { continue };
-            let Some(Heat::Doubts(left)) = self.gossip.find(place) else { continue };
+            let Some(index) = self.log.history.find_short(id) else { continue };
+            let Some(StopCondition::Duplicates(left)) = self.gossip.find(index) else { continue };
             *left = left.saturating_sub(1);
             if *left == 0 {
-                self.gossip.forget(place);
+                self.gossip.forget(index);
             }
         }
     }

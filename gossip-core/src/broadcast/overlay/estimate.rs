@@ -82,12 +82,12 @@ pub(crate) struct Path {
     /// Shortest recent round trip.
     pub(crate) round_trip: Duration,
     /// The response timeout.
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
 }
 
 impl Path {
     pub(crate) fn of(path: &PathEstimate) -> Self {
-        Self { round_trip: path.shortest, patience: path.timeout() }
+        Self { round_trip: path.shortest, timeout: path.timeout() }
     }
 }
 

@@ -4,13 +4,13 @@ use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
+use super::attempts::Attempts;
 use super::estimate::PathEstimate;
+use super::rate_limit::RateLimit;
 use super::slots::{LinkSlot, MAX_LINKS, Slots};
-use super::spacing::Spacing;
-use super::tries::Tries;
 use crate::broadcast::push::outbox::Outbox;
 use crate::broadcast::topics::interests::Interests;
-use crate::broadcast::tree::load::Burden;
+use crate::broadcast::tree::load::Penalty;
 use crate::identity::Identity;
 use crate::membership::MemberIndex;
 use crate::time::Instant;
@@ -19,11 +19,11 @@ use crate::wire::overlay::Advert;
 /// Minimum interval between RTT probes on a link that appears to have become slower.
 const MEASURED_FOR: Duration = Duration::from_secs(10);
 /// Number of initial adverts on a link that also state whether this node confirms and streams payloads.
-pub(crate) const GREETINGS: u8 = 6;
+pub(crate) const CAPABILITY_ADVERTS: u8 = 6;
 
 /// Reason why this node wants a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Choice {
+pub(crate) enum LinkReason {
     /// The neighbour has a low RTT.
     Near,
     /// The neighbour was chosen at random. With only nearby links, the overlay could become disconnected.
@@ -37,32 +37,32 @@ pub(crate) struct Link<P> {
     pub(crate) member: Identity,
     pub(crate) addr: P,
     /// Reason why this node wants the link, if it does.
-    pub(crate) mine: Option<Choice>,
+    pub(crate) local_reason: Option<LinkReason>,
     /// Whether the neighbour wants the link.
-    pub(crate) theirs: bool,
+    pub(crate) is_wanted_by_peer: bool,
     pub(crate) path: PathEstimate,
     pub(crate) heard: Instant,
     /// When the RTT was last measured with a small packet.
     pub(crate) measured: Instant,
     /// The liveness check in progress, if any.
-    pub(crate) check: Option<Tries>,
+    pub(crate) check: Option<Attempts>,
     /// The neighbour's last tree advert, received at `advert_at`.
     pub(crate) advert: Option<Advert>,
     pub(crate) advert_at: Instant,
     /// The last advert sent to the neighbour. `None` forces a new one.
-    pub(crate) told: Option<Advert>,
+    pub(crate) last_sent: Option<Advert>,
     /// Minimum time between adverts to the neighbour.
-    pub(crate) adverts: Spacing,
+    pub(crate) adverts: RateLimit,
     /// Number of remaining adverts that also carry this node's capabilities.
-    pub(crate) greetings: u8,
+    pub(crate) capability_adverts: u8,
     /// Whether this node is the neighbour's parent in the tree.
     pub(crate) child: bool,
-    pub(crate) burden: Burden,
+    pub(crate) penalty: Penalty,
     pub(crate) outbox: Outbox,
-    /// Topics subscribed to on the far side of the link. `told_wanted` holds the topics advertised for this side, where
-    /// `None` means that nothing was advertised and implies all topics.
+    /// Topics subscribed to on the far side of the link. `advertised_topics` holds the topics advertised for this side,
+    /// where `None` means that nothing was advertised and implies all topics.
     pub(crate) wanted: Interests,
-    pub(crate) told_wanted: Option<Interests>,
+    pub(crate) advertised_topics: Option<Interests>,
 }
 
 impl<P> Link<P> {
@@ -72,27 +72,27 @@ impl<P> Link<P> {
             row,
             member,
             addr,
-            mine: None,
-            theirs: false,
+            local_reason: None,
+            is_wanted_by_peer: false,
             path,
             heard: now,
             measured: now,
             check: None,
             advert: None,
             advert_at: now,
-            told: None,
-            adverts: Spacing::default(),
-            greetings: GREETINGS,
+            last_sent: None,
+            adverts: RateLimit::default(),
+            capability_adverts: CAPABILITY_ADVERTS,
             child: false,
-            burden: Burden::default(),
+            penalty: Penalty::default(),
             outbox: Outbox::default(),
             wanted: Interests::All,
-            told_wanted: None,
+            advertised_topics: None,
         }
     }
 
     /// Whether recent acks suggest that the RTT has increased and should be measured again.
-    pub(crate) fn is_in_doubt(&self, now: Instant, last_message: Instant) -> bool {
+    pub(crate) fn needs_rtt_probe(&self, now: Instant, last_message: Instant) -> bool {
         self.path.seems_longer() && last_message > self.measured && now >= self.measured + MEASURED_FOR
     }
 }
@@ -129,7 +129,7 @@ impl<P: Eq> Links<P> {
     }
 
     /// Returns the timeout of the slowest link. Timers that depend on updates from neighbours are multiples of it.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn slowest_timeout(&self) -> Duration {
         self.iter().map(|(_, link)| link.path.timeout()).max().unwrap_or_default()
     }
 

@@ -1,22 +1,22 @@
 //! Maintains the broadcast overlay, in which each node links to a few nearby members and a random one. The structure
 //! follows HyParView (Leitão et al., DSN 2007), with X-BOT's preference for low latency (SRDS 2009).
 
+pub(super) mod attempts;
 pub(super) mod estimate;
+pub(super) mod idle;
 pub(super) mod links;
-pub(super) mod rest;
+pub(super) mod maintenance;
+pub(super) mod rate_limit;
 pub(crate) mod slots;
-pub(super) mod spacing;
-pub(super) mod tries;
-pub(super) mod upkeep;
 
 use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
+use self::attempts::Attempts;
 use self::estimate::PathEstimate;
-use self::links::{Choice, GREETINGS, Link};
+use self::links::{CAPABILITY_ADVERTS, Link, LinkReason};
 use self::slots::{LinkSlot, MAX_LINKS};
-use self::tries::Tries;
 use super::{Broadcast, Intent};
 use crate::identity::Identity;
 use crate::lane::Lane;
@@ -29,11 +29,11 @@ use crate::wire::overlay::{LinkKind, LinkSection};
 /// Maximum number of candidate neighbours. Those with the lowest RTT are kept.
 const MAX_CANDIDATES: usize = 16;
 /// Maximum number of outstanding RTT probes and link requests.
-pub(crate) const MAX_QUESTIONS: usize = 16;
-/// How long the network is considered lossy after a link check needed a retry. Checks get `MORE_TRIES` more attempts
-/// during this time.
-const LOSSY: Duration = Duration::from_secs(5);
-const MORE_TRIES: u32 = 3;
+pub(crate) const MAX_REQUESTS: usize = 16;
+/// How long the network is considered lossy after a link check needed a retry. Checks get `EXTRA_ATTEMPTS` more
+/// attempts during this time.
+const LOSSY_PERIOD: Duration = Duration::from_secs(5);
+const EXTRA_ATTEMPTS: u32 = 3;
 /// Number of `Drop` messages sent to an unresponsive neighbour. If it is alive, the path must be lossy, and a child
 /// that missed the message would keep waiting for pushes from this node.
 const DROP_COPIES: usize = 3;
@@ -52,17 +52,17 @@ pub(crate) struct Candidate {
 
 /// An outstanding RTT probe or link request to a member that is not a neighbour.
 #[derive(Clone, Debug)]
-pub(crate) struct Question {
+pub(crate) struct LinkRequest {
     pub(crate) row: MemberIndex,
     pub(crate) member: Identity,
     /// The kind of link requested, or `None` for an RTT probe.
-    pub(crate) wanted: Option<Choice>,
-    tries: Tries,
+    pub(crate) wanted: Option<LinkReason>,
+    attempts: Attempts,
 }
 
 /// Returns the response timeout for a member that is not a neighbour. It is at least the typical timeout, because the
 /// member's RTT may be unmeasured, and an underestimate would make every request time out.
-fn patience<P: Peer>(table: &Table<P>, row: MemberIndex) -> Duration {
+fn request_timeout<P: Peer>(table: &Table<P>, row: MemberIndex) -> Duration {
     table.response_timeout(row).max(table.typical_response_timeout())
 }
 
@@ -71,14 +71,14 @@ fn patience<P: Peer>(table: &Table<P>, row: MemberIndex) -> Duration {
 pub(crate) struct Overlay {
     /// Nearest first.
     pub(crate) candidates: SmallVec<[Candidate; 0]>,
-    pub(crate) questions: SmallVec<[Question; 0]>,
+    pub(crate) requests: SmallVec<[LinkRequest; 0]>,
     /// Number of members measured so far.
     pub(crate) measured: usize,
-    pub(crate) next_upkeep: Instant,
+    pub(crate) next_maintenance: Instant,
     /// From this time, maintenance may run early when another timer fires, which saves a wake-up.
-    early_upkeep: Instant,
+    early_maintenance: Instant,
     measured_at: Instant,
-    pub(crate) rest: rest::Rest,
+    pub(crate) idle: idle::IdleTimer,
     /// Number of unanswered membership pings when last checked.
     pub(crate) misses: u64,
     /// When a link was last lost.
@@ -99,12 +99,12 @@ impl Overlay {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             candidates: SmallVec::new(),
-            questions: SmallVec::new(),
+            requests: SmallVec::new(),
             measured: 0,
-            next_upkeep: now,
-            early_upkeep: now,
+            next_maintenance: now,
+            early_maintenance: now,
             measured_at: now,
-            rest: rest::Rest::default(),
+            idle: idle::IdleTimer::default(),
             misses: 0,
             lost_link: None,
             late_answer: None,
@@ -124,33 +124,33 @@ impl Overlay {
     }
 
     /// Removes the request that matches a response, and returns it with its RTT.
-    fn answered(&mut self, now: Instant, token: u16, row: MemberIndex) -> Option<(Question, Duration)> {
-        let mut asked = self.questions.iter().enumerate().filter(|(_, question)| question.row == row);
-        let (at, rtt) = asked.find_map(|(at, question)| Some((at, question.tries.round_trip(now, token)?)))?;
-        Some((self.questions.swap_remove(at), rtt))
+    fn answered(&mut self, now: Instant, token: u16, row: MemberIndex) -> Option<(LinkRequest, Duration)> {
+        let mut asked = self.requests.iter().enumerate().filter(|(_, request)| request.row == row);
+        let (at, rtt) = asked.find_map(|(at, request)| Some((at, request.attempts.round_trip(now, token)?)))?;
+        Some((self.requests.swap_remove(at), rtt))
     }
 
     /// Returns the backoff factor for all requests. It doubles after every 8 timeouts, up to 32.
-    pub(crate) fn restraint(&self) -> u32 {
+    pub(crate) fn timeout_backoff(&self) -> u32 {
         1 << (self.unanswered / 8).min(5)
     }
 
     /// Returns the additional backoff factor for link requests. It doubles after every 8 rejections, up to 256.
-    pub(crate) fn reluctance(&self) -> u32 {
+    pub(crate) fn rejection_backoff(&self) -> u32 {
         1 << (self.refused / 8).min(8)
     }
 
     pub(crate) fn poll_timeout(&self) -> Instant {
-        self.questions
+        self.requests
             .iter()
-            .map(|question| question.tries.due)
+            .map(|request| request.attempts.due)
             .min()
-            .map_or(self.next_upkeep, |due| due.min(self.next_upkeep))
+            .map_or(self.next_maintenance, |due| due.min(self.next_maintenance))
     }
 }
 
 impl<P: Peer> Broadcast<P> {
-    pub(super) fn tell_link(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, kind: LinkKind, token: u16) {
+    pub(super) fn send_link_control(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, kind: LinkKind, token: u16) {
         self.drop_stale_link_intents(cx);
         self.link_intents.push(cx.stats, to, Intent::Link(LinkSection { kind, token }));
     }
@@ -175,48 +175,48 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Requests a link from a member, or only probes its RTT if `wanted` is `None`.
-    pub(super) fn ask_member(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, wanted: Option<Choice>) {
+    pub(super) fn ask_member(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, wanted: Option<LinkReason>) {
         let token = cx.rng.u32() as u16;
         let member = cx.table.row(row).member;
-        let timeout = patience(cx.table, row).max(cx.table.ack_delay(row, cx.now));
-        let tries = Tries::new(cx.now, token, timeout);
-        self.overlay.questions.push(Question { row, member, wanted, tries });
-        self.send_question(cx, row, token, wanted);
+        let timeout = request_timeout(cx.table, row).max(cx.table.ack_delay(row, cx.now));
+        let attempts = Attempts::new(cx.now, token, timeout);
+        self.overlay.requests.push(LinkRequest { row, member, wanted, attempts });
+        self.send_request(cx, row, token, wanted);
     }
 
-    fn send_question(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, token: u16, wanted: Option<Choice>) {
+    fn send_request(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, token: u16, wanted: Option<LinkReason>) {
         let kind = match wanted {
             None => LinkKind::Probe,
             Some(_) if self.links.len() == 0 => LinkKind::Plea,
             Some(_) => LinkKind::Request,
         };
         let to = Target::member(cx.table, row);
-        self.tell_link(cx, to, kind, token);
+        self.send_link_control(cx, to, kind, token);
     }
 
     /// Retries link requests that have timed out, for up to three attempts in total. RTT probes are not retried.
-    pub(super) fn repeat_questions(&mut self, cx: &mut Cx<'_, P>) {
+    pub(super) fn retry_requests(&mut self, cx: &mut Cx<'_, P>) {
         let mut at = 0;
-        while let Some(question) = self.overlay.questions.get_mut(at) {
-            if question.tries.due > cx.now {
+        while let Some(request) = self.overlay.requests.get_mut(at) {
+            if request.attempts.due > cx.now {
                 at += 1;
                 continue;
             }
-            let (row, wanted) = (question.row, question.wanted);
+            let (row, wanted) = (request.row, request.wanted);
             self.overlay.unanswered = self.overlay.unanswered.saturating_add(1);
             // A node without neighbours asks other members instead.
-            let tries = if self.links.len() == 0 { 1 } else { 3 };
-            let stays = cx.table.is_member(row, question.member) && question.tries.count < tries;
+            let attempts = if self.links.len() == 0 { 1 } else { 3 };
+            let stays = cx.table.is_member(row, request.member) && request.attempts.count < attempts;
             if stays && wanted.is_some() {
-                let timeout = patience(cx.table, row) * (2 << question.tries.count);
-                let token = question.tries.repeat(cx.now, timeout);
-                self.send_question(cx, row, token, wanted);
+                let timeout = request_timeout(cx.table, row) * (2 << request.attempts.count);
+                let token = request.attempts.retry(cx.now, timeout);
+                self.send_request(cx, row, token, wanted);
                 at += 1;
             } else {
-                self.overlay.questions.swap_remove(at);
+                self.overlay.requests.swap_remove(at);
                 self.overlay.candidates.retain(|candidate| candidate.row != row);
-                if wanted.is_some() && self.overlay.restraint() == 1 {
-                    self.overlay.next_upkeep = cx.now;
+                if wanted.is_some() && self.overlay.timeout_backoff() == 1 {
+                    self.overlay.next_maintenance = cx.now;
                 }
             }
         }
@@ -253,13 +253,13 @@ impl<P: Peer> Broadcast<P> {
             }
         };
         if let Some(answer) = answer {
-            self.tell_link(cx, to, answer, token);
+            self.send_link_control(cx, to, answer, token);
         }
     }
 
     /// Whether a link request to this member is outstanding, so that an acceptance may be in flight.
     pub(super) fn awaits(&self, row: MemberIndex) -> bool {
-        self.overlay.questions.iter().any(|question| question.row == row && question.wanted.is_some())
+        self.overlay.requests.iter().any(|request| request.row == row && request.wanted.is_some())
     }
 
     /// Handles a link request. The response is queued first, because the member ignores link traffic until it arrives.
@@ -267,17 +267,17 @@ impl<P: Peer> Broadcast<P> {
         let Some(row) = to.row else { return };
         if let Some(link) = self.links.find(row).and_then(|slot| self.links.get_mut(slot)) {
             // The neighbour may have dropped its end of the link in the meantime.
-            (link.theirs, link.greetings) = (true, GREETINGS);
-            self.tell_link(cx, to, LinkKind::Accept, token);
+            (link.is_wanted_by_peer, link.capability_adverts) = (true, CAPABILITY_ADVERTS);
+            self.send_link_control(cx, to, LinkKind::Accept, token);
             return;
         }
         if self.links.len() >= room {
-            self.tell_link(cx, to, LinkKind::Refuse, token);
+            self.send_link_control(cx, to, LinkKind::Refuse, token);
             return;
         }
-        self.tell_link(cx, to, LinkKind::Accept, token);
+        self.send_link_control(cx, to, LinkKind::Accept, token);
         // Assume a high RTT until it is measured, so that the tree avoids the link.
-        let path = PathEstimate::guess(patience(cx.table, row));
+        let path = PathEstimate::guess(request_timeout(cx.table, row));
         if let Some(slot) = self.connect(cx, row, from.sender, None, path) {
             self.check(cx, slot);
         }
@@ -306,25 +306,25 @@ impl<P: Peer> Broadcast<P> {
                 }
             }
         }
-        let Some((question, rtt)) = self.overlay.answered(cx.now, token, row) else {
+        let Some((request, rtt)) = self.overlay.answered(cx.now, token, row) else {
             // The request has already timed out, so drop the link if the member accepted it.
             return (kind == LinkKind::Accept && slot.is_none()).then_some(LinkKind::Drop);
         };
         cx.table.has_answered(row);
         self.overlay.unanswered = 0;
-        if question.tries.count == 1 && slot.is_none() {
+        if request.attempts.count == 1 && slot.is_none() {
             self.overlay.measured += 1;
             self.overlay.measure(row, from.sender, rtt);
         }
-        match (kind, question.wanted) {
-            (LinkKind::Accept, Some(choice)) => self.linked(cx, from, row, choice, rtt),
+        match (kind, request.wanted) {
+            (LinkKind::Accept, Some(reason)) => self.linked(cx, from, row, reason, rtt),
             (LinkKind::Refuse, Some(_)) => {
                 for candidate in self.overlay.candidates.iter_mut().filter(|candidate| candidate.row == row) {
                     candidate.after = cx.now + Duration::from_secs(60);
                 }
                 self.overlay.refused = self.overlay.refused.saturating_add(1);
-                if self.overlay.reluctance() == 1 {
-                    self.overlay.next_upkeep = cx.now;
+                if self.overlay.rejection_backoff() == 1 {
+                    self.overlay.next_maintenance = cx.now;
                 }
             }
             _ => (),
@@ -333,14 +333,21 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Handles the acceptance of a request for a link.
-    fn linked(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, row: MemberIndex, choice: Choice, rtt: Duration) {
+    fn linked(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        row: MemberIndex,
+        reason: LinkReason,
+        rtt: Duration,
+    ) {
         self.overlay.candidates.retain(|candidate| candidate.row != row);
         match self.links.find(row).and_then(|slot| self.links.get_mut(slot)) {
-            Some(link) => (link.mine, link.greetings) = (Some(choice), GREETINGS),
-            None => _ = self.connect(cx, row, from.sender, Some(choice), PathEstimate::new(rtt)),
+            Some(link) => (link.local_reason, link.capability_adverts) = (Some(reason), CAPABILITY_ADVERTS),
+            None => _ = self.connect(cx, row, from.sender, Some(reason), PathEstimate::new(rtt)),
         }
         self.overlay.refused = 0;
-        self.overlay.next_upkeep = self.overlay.next_upkeep.min(cx.now + patience(cx.table, row));
+        self.overlay.next_maintenance = self.overlay.next_maintenance.min(cx.now + request_timeout(cx.table, row));
     }
 
     fn connect(
@@ -348,11 +355,11 @@ impl<P: Peer> Broadcast<P> {
         cx: &mut Cx<'_, P>,
         row: MemberIndex,
         member: Identity,
-        mine: Option<Choice>,
+        local_reason: Option<LinkReason>,
         path: PathEstimate,
     ) -> Option<LinkSlot> {
         let link = Link::new(cx.now, row, member, cx.table.row(row).addr.clone(), path);
-        let slot = self.links.insert(Link { mine, theirs: mine.is_none(), ..link })?;
+        let slot = self.links.insert(Link { local_reason, is_wanted_by_peer: local_reason.is_none(), ..link })?;
         self.tree.dirty = true;
         self.announce_recent(cx, slot);
         // A returning member should not have to wait until it is randomly selected for this digest.
@@ -363,8 +370,8 @@ impl<P: Peer> Broadcast<P> {
     fn release(&mut self, slot: Option<LinkSlot>) -> Option<LinkKind> {
         let Some(slot) = slot else { return Some(LinkKind::Drop) };
         let link = self.links.get_mut(slot)?;
-        link.theirs = false;
-        if link.mine.is_some() {
+        link.is_wanted_by_peer = false;
+        if link.local_reason.is_some() {
             return None;
         }
         self.remove_link(slot);
@@ -374,8 +381,8 @@ impl<P: Peer> Broadcast<P> {
     /// Handles a neighbour's notification that it has closed the link.
     fn drop_link(&mut self, cx: &Cx<'_, P>, slot: Option<LinkSlot>) {
         let Some(slot) = slot else { return };
-        if self.links.get(slot).is_some_and(|link| link.mine.is_some()) {
-            self.overlay.next_upkeep = cx.now;
+        if self.links.get(slot).is_some_and(|link| link.local_reason.is_some()) {
+            self.overlay.next_maintenance = cx.now;
         }
         self.remove_link(slot);
     }
@@ -393,9 +400,9 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn check(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot).filter(|link| link.check.is_none()) else { return };
         let token = cx.rng.u32() as u16;
-        link.check = Some(Tries::new(cx.now, token, link.path.timeout()));
+        link.check = Some(Attempts::new(cx.now, token, link.path.timeout()));
         let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
-        self.tell_link(cx, to, LinkKind::Check, token);
+        self.send_link_control(cx, to, LinkKind::Check, token);
     }
 
     /// Checks every link that has been silent for longer than its timeout. Called on signs of network trouble.
@@ -413,9 +420,9 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Retries link checks that have timed out, and drops unresponsive links.
-    pub(super) fn repeat_checks(&mut self, cx: &mut Cx<'_, P>) {
-        let lossy = self.overlay.late_answer.is_some_and(|at| cx.now < at + LOSSY);
-        let enough = cx.table.loss.significant_streak() + if lossy { MORE_TRIES } else { 0 };
+    pub(super) fn retry_checks(&mut self, cx: &mut Cx<'_, P>) {
+        let lossy = self.overlay.late_answer.is_some_and(|at| cx.now < at + LOSSY_PERIOD);
+        let enough = cx.table.loss.significant_streak() + if lossy { EXTRA_ATTEMPTS } else { 0 };
         // Responses may be queued behind large payloads, and replacing the link would only add more traffic.
         let queue = if self.bulk.is_busy() { cx.uplink.backlog.room(cx.now) } else { Duration::ZERO };
         for slot in self.links.all().iter() {
@@ -431,9 +438,9 @@ impl<P: Peer> Broadcast<P> {
                 continue;
             }
             let is_last = u32::from(check.count) + 1 >= enough;
-            let token = check.repeat(cx.now, if is_last { timeout + queue } else { timeout });
+            let token = check.retry(cx.now, if is_last { timeout + queue } else { timeout });
             let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
-            self.tell_link(cx, to, LinkKind::Check, token);
+            self.send_link_control(cx, to, LinkKind::Check, token);
         }
     }
 
@@ -445,10 +452,10 @@ impl<P: Peer> Broadcast<P> {
         self.overlay.refused = 0;
         if let Some(link) = self.links.get(slot) {
             let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
-            (0..DROP_COPIES).for_each(|_| self.tell_link(cx, to.clone(), LinkKind::Drop, 0));
+            (0..DROP_COPIES).for_each(|_| self.send_link_control(cx, to.clone(), LinkKind::Drop, 0));
         }
         self.remove_link(slot);
         self.check_all(cx);
-        self.overlay.next_upkeep = cx.now;
+        self.overlay.next_maintenance = cx.now;
     }
 }

@@ -17,9 +17,9 @@ use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
-use super::accept::Arrival;
-use super::log::history::LeaveOut;
-use super::message::MessagePlace;
+use super::accept::LastHop;
+use super::log::history::ContentFilter;
+use super::message::HistoryIndex;
 use super::overlay::slots::LinkSlot;
 use super::topics::interests::Interests;
 use super::{Broadcast, Intent, MessageId};
@@ -52,7 +52,7 @@ impl<P: Peer> Broadcast<P> {
         for wire in messages.iter() {
             let id = MessageId::new(wire.origin, wire.sequence);
             // If this node has only the message's id because of topic filtering, fill in the content.
-            if self.find_left_out(id).is_some_and(|place| self.fill(cx, place, &wire, slot)) {
+            if self.find_omitted(id).is_some_and(|index| self.fill(cx, index, &wire, slot)) {
                 continue;
             }
             if self.log.knows(id) || is_current_or_later_run(cx, wire.origin) {
@@ -62,8 +62,8 @@ impl<P: Peer> Broadcast<P> {
                 }
                 continue;
             }
-            self.receive(cx, id, &wire, &Arrival { from: from.addr, slot, pushed: false });
-            self.note_pulled_message(cx, from.addr, wire.age);
+            self.receive(cx, id, &wire, &LastHop { from: from.addr, slot, pushed: false });
+            self.record_pulled_message(cx, from.addr, wire.age);
         }
 
         // In rumour mongering, the sender stops spreading a message when it hears that others have it.
@@ -77,10 +77,10 @@ impl<P: Peer> Broadcast<P> {
         &mut self,
         cx: &mut Cx<'_, P>,
         to: &Target<P>,
-        places: &[MessagePlace],
+        indices: &[HistoryIndex],
         packet: &mut Writer<'_>,
     ) {
-        let rest = &places[self.write_from_history(cx, places, packet, &|_| None)..];
+        let rest = &indices[self.write_from_history(cx, indices, packet, &|_| None)..];
         if !rest.is_empty() {
             self.intents.push(cx.stats, to.clone(), Intent::Messages(SmallVec::from_slice(rest)));
         }
@@ -92,32 +92,32 @@ impl<P: Peer> Broadcast<P> {
         &mut self,
         cx: &mut Cx<'_, P>,
         to: &Target<P>,
-        places: &[MessagePlace],
+        indices: &[HistoryIndex],
         packet: &mut Writer<'_>,
     ) {
         let hashes = cx.hashes;
-        let consumed = self.write_from_history(cx, places, packet, &|message| Some(hashes.topic(message.topic())));
-        let rest = &places[consumed..];
+        let consumed = self.write_from_history(cx, indices, packet, &|message| Some(hashes.topic(message.topic())));
+        let rest = &indices[consumed..];
         if !rest.is_empty() {
-            self.intents.push(cx.stats, to.clone(), Intent::Names(SmallVec::from_slice(rest)));
+            self.intents.push(cx.stats, to.clone(), Intent::IdsOnly(SmallVec::from_slice(rest)));
         }
     }
 
-    /// Writes messages from the history until the packet is full. Returns how many of `places` were written or skipped.
-    /// `leave_out` selects the messages whose content is omitted.
+    /// Writes messages from the history until the packet is full. Returns how many of `indices` were written or
+    /// skipped. `omit` selects the messages whose content is omitted.
     pub(super) fn write_from_history(
         &self,
         cx: &mut Cx<'_, P>,
-        places: &[MessagePlace],
+        indices: &[HistoryIndex],
         packet: &mut Writer<'_>,
-        leave_out: LeaveOut<'_>,
+        omit: ContentFilter<'_>,
     ) -> usize {
         let mut consumed = 0;
         let mut outdated = 0;
         packet.list(tag::MESSAGES, |w| {
             // Messages that have left the history are skipped.
-            while let Some(place) = places.get(consumed) {
-                if let Some(message) = self.log.history.to_wire(cx.now, *place, leave_out) {
+            while let Some(index) = indices.get(consumed) {
+                if let Some(message) = self.log.history.to_wire(cx.now, *index, omit) {
                     message.write(w)?;
                     consumed += 1;
                     return Ok(true);
@@ -129,9 +129,9 @@ impl<P: Peer> Broadcast<P> {
         });
 
         cx.stats.broadcast_outdated += outdated;
-        cx.stats.broadcast_unfit += u64::from(consumed == 0 && !places.is_empty());
+        cx.stats.broadcast_unfit += u64::from(consumed == 0 && !indices.is_empty());
         // A message that does not fit into a packet of its own is skipped, too.
-        consumed.max(1).min(places.len())
+        consumed.max(1).min(indices.len())
     }
 
     /// Handles a neighbour's request for messages with their full ids and content (GRAFT_NAMED). A neighbour sends this
@@ -143,18 +143,18 @@ impl<P: Peer> Broadcast<P> {
         slot: LinkSlot,
         ids: List<'_, ShortId>,
     ) {
-        let mut places: SmallVec<[MessagePlace; 4]> =
+        let mut indices: SmallVec<[HistoryIndex; 4]> =
             ids.iter().take(MAX_PULLED).filter_map(|id| self.log.history.find_short(id)).collect();
         // If this node lacks the content too, the neighbour has to get it from another member.
-        places.retain(|place| self.log.history.left_out(*place).is_none() && self.try_count_graft(cx, slot, *place));
-        for place in &places {
-            if let Some(flight) = self.flights.get_mut(*place) {
+        indices.retain(|index| self.log.history.omitted(*index).is_none() && self.try_count_graft(cx, slot, *index));
+        for index in &indices {
+            if let Some(flight) = self.flights.get_mut(*index) {
                 flight.holders.insert(slot);
                 flight.pending.remove(slot);
             }
         }
-        if !places.is_empty() {
-            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Messages(places));
+        if !indices.is_empty() {
+            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Messages(indices));
         }
     }
 
@@ -170,42 +170,42 @@ impl<P: Peer> Broadcast<P> {
         let ids = wanted
             .iter()
             .flat_map(|range| range.sequences().map(move |sequence| MessageId::new(range.origin, sequence)));
-        let places = ids.take(4 * MAX_PULLED).filter_map(|id| self.log.history.find(id)).take(MAX_PULLED);
-        let mut places: SmallVec<[MessagePlace; 4]> = places.collect();
-        if !places.is_empty() {
-            self.withdraw_answers(from.addr, &places);
-            self.leave_out_queued(cx.now, &mut places);
+        let indices = ids.take(4 * MAX_PULLED).filter_map(|id| self.log.history.find(id)).take(MAX_PULLED);
+        let mut indices: SmallVec<[HistoryIndex; 4]> = indices.collect();
+        if !indices.is_empty() {
+            self.trim_queued_responses(from.addr, &indices);
+            self.skip_already_queued(cx.now, &mut indices);
             let to = match from.lane {
                 Lane::Stream => Target { lane: Lane::Stream, ..Target::answer(from) },
-                Lane::Datagram => target_for(cx, from.addr, places.len()),
+                Lane::Datagram => target_for(cx, from.addr, indices.len()),
             };
-            self.send_places(cx, to, places, interests);
+            self.send_filtered(cx, to, indices, interests);
         }
     }
 
     /// Under overload, skips messages that are already queued for another member, which will offer them to the rest.
-    fn leave_out_queued(&mut self, now: Instant, requested: &mut SmallVec<[MessagePlace; 4]>) {
+    fn skip_already_queued(&mut self, now: Instant, requested: &mut SmallVec<[HistoryIndex; 4]>) {
         let queue = self.intents.queue_of(Lane::Datagram, &Intent::Messages(SmallVec::new()));
         let answers =
-            queue.filter_map(|(_, intent)| if let Intent::Messages(places) = intent { Some(places) } else { None });
+            queue.filter_map(|(_, intent)| if let Intent::Messages(indices) = intent { Some(indices) } else { None });
         let mut answers = answers.peekable();
         if answers.peek().is_none() {
             self.answers_queued_since = now;
         } else if now.since(self.answers_queued_since) > STANDING_QUEUE {
-            answers.for_each(|queued| requested.retain(|place| !queued.contains(place)));
+            answers.for_each(|queued| requested.retain(|index| !queued.contains(index)));
         }
     }
 
     /// Removes re-requested messages from the responses queued for a member, and truncates the remainder to one full
     /// response. The member would obtain the rest elsewhere before they could be sent.
-    fn withdraw_answers(&mut self, member: &P, requested: &[MessagePlace]) {
+    fn trim_queued_responses(&mut self, member: &P, requested: &[HistoryIndex]) {
         let mut room = MAX_PULLED;
         self.intents.retain(|to, intent| match intent {
-            Intent::Messages(places) | Intent::Names(places) if to.addr == *member => {
-                places.retain(|place| !requested.contains(place));
-                places.truncate(room);
-                room -= places.len();
-                !places.is_empty()
+            Intent::Messages(indices) | Intent::IdsOnly(indices) if to.addr == *member => {
+                indices.retain(|index| !requested.contains(index));
+                indices.truncate(room);
+                room -= indices.len();
+                !indices.is_empty()
             }
             _ => true,
         });

@@ -3,7 +3,7 @@
 use gossip_collections::SmallVec;
 
 use super::{MAX_PULLED, MAX_SMALL_RESPONSE_MESSAGES};
-use crate::broadcast::message::MessagePlace;
+use crate::broadcast::message::HistoryIndex;
 use crate::broadcast::push::flights::Flight;
 use crate::broadcast::topics::interests::Interests;
 use crate::broadcast::{Broadcast, timing};
@@ -15,7 +15,7 @@ use crate::wire::{Item as _, List, Writer, tag};
 impl<P: Peer> Broadcast<P> {
     /// Writes the topics that this node wants, and the ids of its latest messages.
     pub(in crate::broadcast) fn write_recent(&mut self, cx: &Cx<'_, P>, packet: &mut Writer<'_>) {
-        self.write_asked(packet);
+        self.write_response_filter(packet);
         let mut recent = self.flights.recent(cx.now, timing::recent(cx));
         _ = packet.section(tag::MESSAGE_RECENT, |w| recent.try_for_each(|(_, flight)| flight.short.write(w)));
     }
@@ -37,8 +37,8 @@ impl<P: Peer> Broadcast<P> {
         // The member's list may cover a shorter period than this node's, so compare only the newer half of this node's
         // period.
         let recent = self.flights.recent(cx.now, timing::recent(cx) / 2).filter(|(_, flight)| should_be_listed(flight));
-        let missing_at_peer = recent.filter(|(_, flight)| !listed.contains(&flight.short)).map(|(place, _)| place);
-        let places: SmallVec<[MessagePlace; 4]> = missing_at_peer.take(MAX_SMALL_RESPONSE_MESSAGES).collect();
-        self.send_places(cx, Target::to(from.clone()), places, interests);
+        let missing_at_peer = recent.filter(|(_, flight)| !listed.contains(&flight.short)).map(|(index, _)| index);
+        let indices: SmallVec<[HistoryIndex; 4]> = missing_at_peer.take(MAX_SMALL_RESPONSE_MESSAGES).collect();
+        self.send_filtered(cx, Target::to(from.clone()), indices, interests);
     }
 }

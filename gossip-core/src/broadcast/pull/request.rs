@@ -3,7 +3,7 @@
 use gossip_collections::SmallVec;
 
 use super::{MAX_PULLED, is_current_or_later_run, target_for};
-use crate::broadcast::log::Keeping;
+use crate::broadcast::log::Retention;
 use crate::broadcast::{Broadcast, Intent, MessageId, timing};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
@@ -37,21 +37,21 @@ impl<P: Peer> Broadcast<P> {
         }
         let config = &cx.config.broadcast;
         let retry_after = if config.mode.compares() { config.gossip_interval } else { timing::settled_after(cx) };
-        let keeping = Keeping::new(cx);
+        let retention = Retention::new(cx);
 
         let mut ranges = SmallVec::new();
         let mut messages = 0;
         let mut rest = None;
         for Announcement { origin, first, last } in digest.filter(|it| !is_current_or_later_run(cx, it.origin)) {
             let is_member = cx.table.find(origin.id).is_some();
-            let Some(record) = self.log.origin(cx.now, &keeping, is_member, origin) else { continue };
+            let Some(record) = self.log.origin(cx.now, &retention, is_member, origin) else { continue };
             if record.from == 0 {
                 // This origin has not been seen before.
                 record.begin(first);
                 record.history = last;
             }
             if origin == from.sender {
-                record.note_first_kept(cx.now, first);
+                record.record_first_retained(cx.now, first);
             }
 
             let first = match resume.filter(|id| id.origin() == origin && id.sequence > 0) {
@@ -80,7 +80,7 @@ impl<P: Peer> Broadcast<P> {
         let to = target_for(cx, from.addr, messages);
         if messages > 0 {
             cx.stats.broadcast_pulls += messages as u64;
-            self.pull_rate_limit.spend(messages * self.log.history.usual_bytes());
+            self.pull_rate_limit.spend(messages * self.log.history.average_bytes());
             self.intents.push(cx.stats, to.clone(), Intent::Pull(ranges));
         }
         Some(Request { to, messages, rest })
@@ -94,7 +94,7 @@ impl<P: Peer> Broadcast<P> {
         ranges: &[Wanted],
         packet: &mut Writer<'_>,
     ) {
-        self.write_asked(packet);
+        self.write_response_filter(packet);
         let written = write_ranges(ranges, packet);
         if (1..ranges.len()).contains(&written) {
             self.intents.push(cx.stats, to.clone(), Intent::Pull(SmallVec::from_slice(&ranges[written..])));

@@ -20,7 +20,7 @@ use gossip_collections::backoff;
 use super::request::Request;
 use super::{MAX_PULLED, MAX_SMALL_RESPONSE_MESSAGES};
 use crate::broadcast::accept::AGE_UNIT;
-use crate::broadcast::log::Keeping;
+use crate::broadcast::log::Retention;
 use crate::broadcast::{Broadcast, Intent, MessageId, timing};
 use crate::identity::Identity;
 use crate::lane::Lane;
@@ -39,7 +39,7 @@ const WALKS_PER_DOUBLING: u32 = 4;
 const MISMATCH_LIFETIME_FACTOR: u32 = 25;
 /// The walk skips the rest of an origin after this many full requests return nothing new. A digest lists only a range,
 /// which may contain an arbitrarily large hole.
-const MAX_REQUESTS_IN_VAIN: u8 = 8;
+const MAX_EMPTY_REQUESTS: u8 = 8;
 /// The token of a page that is requested outside of a walk.
 pub(in crate::broadcast) const SINGLE_PAGE: u8 = 0;
 
@@ -60,7 +60,7 @@ pub(in crate::broadcast) struct Walk<P> {
     /// Number of pages of the last walk that showed no missing message.
     idle_pages: u32,
     /// Number of full requests since the peer's last new message.
-    requests_in_vain: u8,
+    empty_requests: u8,
     /// Number of walks since the last new message.
     pub(in crate::broadcast) idle_walks: u32,
     /// Whether the current packet contained a cursor.
@@ -78,7 +78,7 @@ impl<P: Peer> Walk<P> {
             lost_at: now,
             own_rest: None,
             idle_pages: 0,
-            requests_in_vain: 0,
+            empty_requests: 0,
             idle_walks: 0,
             has_cursor_in_packet: false,
         }
@@ -94,7 +94,7 @@ impl<P: Peer> Walk<P> {
             return self.lost_at;
         }
         let unit = timing::settled_after(cx);
-        let pause = unit.saturating_mul(self.idle_pages).min(timing::kept_for(cx) / 4);
+        let pause = unit.saturating_mul(self.idle_pages).min(timing::retention_time(cx) / 4);
         self.lost_at.max(self.asked_at + pause.max(backoff(unit, self.idle_walks / WALKS_PER_DOUBLING, MAX_DOUBLINGS)))
     }
 
@@ -108,14 +108,14 @@ impl<P: Peer> Walk<P> {
 impl<P: Peer> Broadcast<P> {
     /// Writes the hash of this node's history into a ping or an ack.
     pub(in crate::broadcast) fn write_fingerprint(&mut self, cx: &Cx<'_, P>, packet: &mut Writer<'_>) {
-        let fingerprint = self.log.fingerprint(cx.now, &Keeping::new(cx));
+        let fingerprint = self.log.fingerprint(cx.now, &Retention::new(cx));
         _ = packet.section(tag::MESSAGE_FINGERPRINT, |w| w.u32(fingerprint));
     }
 
     /// Handles a member's fingerprint. A mismatch starts a walk, but if the local fingerprint is changing, the mismatch
     /// must persist first.
     pub(in crate::broadcast) fn handle_fingerprint(&mut self, cx: &mut Cx<'_, P>, from: &P, fingerprint: u32) {
-        if self.log.agrees(cx.now, &Keeping::new(cx), fingerprint) {
+        if self.log.agrees(cx.now, &Retention::new(cx), fingerprint) {
             self.walk.mismatch_since = None;
             if cx.now >= self.walk.lost_at {
                 self.walk.end(cx.now);
@@ -125,7 +125,8 @@ impl<P: Peer> Broadcast<P> {
         let mismatch_age = cx.now.since(*self.walk.mismatch_since.get_or_insert(cx.now));
         let settled_after = timing::settled_after(cx);
         // Members change their fingerprints at slightly different times.
-        let may_be_skew = mismatch_age < timing::skew(settled_after) && !self.log.is_steady(cx.now, &Keeping::new(cx));
+        let may_be_skew =
+            mismatch_age < timing::skew(settled_after) && !self.log.is_steady(cx.now, &Retention::new(cx));
         if mismatch_age > settled_after * MISMATCH_LIFETIME_FACTOR {
             // By now the mismatch may have a new cause, such as messages in flight. Give those time to arrive.
             self.walk.mismatch_since = Some(cx.now);
@@ -142,7 +143,7 @@ impl<P: Peer> Broadcast<P> {
     fn ask_for_page(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, messages: usize) {
         // Each datagram extends the timeout, but a frame shows no progress until it is complete.
         let transfer = match to.lane {
-            Lane::Stream => cx.table.link_to(to.row).receive_timeout(messages * self.log.history.usual_bytes()),
+            Lane::Stream => cx.table.link_to(to.row).receive_timeout(messages * self.log.history.average_bytes()),
             Lane::Datagram => Duration::ZERO,
         };
         let walk = &mut self.walk;
@@ -155,11 +156,11 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Records a new message pulled from a member. `age` is in tenths of a second.
-    pub(super) fn note_pulled_message(&mut self, cx: &Cx<'_, P>, from: &P, age: u16) {
+    pub(super) fn record_pulled_message(&mut self, cx: &Cx<'_, P>, from: &P, age: u16) {
         if self.walk.peer.as_ref() != Some(from) {
             return;
         }
-        self.walk.requests_in_vain = 0;
+        self.walk.empty_requests = 0;
         let silent_at = cx.now + timing::settled_after(cx);
         if self.was_member_at(cx.now.saturating_sub(AGE_UNIT * u32::from(age))) {
             self.walk.lost_at = self.walk.lost_at.max(silent_at);
@@ -266,9 +267,9 @@ impl<P: Peer> Broadcast<P> {
         walk.idle_pages = walk.idle_pages.saturating_add(u32::from(request.messages == 0));
         let unlisted = rest.into_iter().chain(walk.own_rest).min().map(|origin| MessageId::new(origin, 0));
         let mut next = request.rest.or(unlisted);
-        walk.requests_in_vain += u8::from(request.rest.is_some());
-        if walk.requests_in_vain > MAX_REQUESTS_IN_VAIN {
-            walk.requests_in_vain = 0;
+        walk.empty_requests += u8::from(request.rest.is_some());
+        if walk.empty_requests > MAX_EMPTY_REQUESTS {
+            walk.empty_requests = 0;
             next = next.map(|id| MessageId::new(after(id.origin()), 0));
         }
         if next > walk.position {
@@ -302,7 +303,7 @@ impl<P: Peer> Broadcast<P> {
         packet: &mut Writer<'_>,
     ) {
         let is_ahead = |(target, intent): &(Target<P>, Intent)| {
-            target.addr == to.addr && matches!(intent, Intent::Messages(_) | Intent::Names(_))
+            target.addr == to.addr && matches!(intent, Intent::Messages(_) | Intent::IdsOnly(_))
         };
         if self.intents.queue_of(to.lane, &Intent::Page(cursor)).any(is_ahead) {
             return self.intents.push(cx.stats, to.clone(), Intent::Page(cursor));
@@ -321,22 +322,22 @@ fn after(origin: Identity) -> Identity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::broadcast::lab::Lab;
+    use crate::broadcast::harness::Harness;
 
     /// Whether the first mismatch starts a walk if it occurs `quiet` after the node's last message.
-    fn walks_at_once(quiet: Duration) -> bool {
-        let mut lab = Lab::new(2);
-        lab.now = lab.now + Duration::from_secs(10);
-        lab.nodes[0].broadcasts_mut(lab.now).send(b"t", b"news").unwrap();
-        lab.now = lab.now + quiet;
-        let (broadcast, mut cx) = lab.parts(0);
+    fn walks_immediately(quiet: Duration) -> bool {
+        let mut harness = Harness::new(2);
+        harness.now = harness.now + Duration::from_secs(10);
+        harness.nodes[0].broadcasts_mut(harness.now).send(b"t", b"news").unwrap();
+        harness.now = harness.now + quiet;
+        let (broadcast, mut cx) = harness.parts(0);
         broadcast.handle_fingerprint(&mut cx, &1, 7);
         broadcast.walk.peer.is_some()
     }
 
     #[test]
     fn a_node_with_a_steady_history_walks_at_the_first_mismatch() {
-        assert!(!walks_at_once(Duration::from_millis(100)));
-        assert!(walks_at_once(Duration::from_secs(10)));
+        assert!(!walks_immediately(Duration::from_millis(100)));
+        assert!(walks_immediately(Duration::from_secs(10)));
     }
 }

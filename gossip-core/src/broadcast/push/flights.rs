@@ -9,11 +9,11 @@ use alloc::collections::BinaryHeap;
 
 use gossip_collections::VecDeque;
 
-use super::outbox::Passage;
-use super::repeats::Retransmissions;
-use crate::broadcast::message::MessagePlace;
+use super::outbox::SendGate;
+use super::retransmissions::Retransmissions;
+use crate::broadcast::message::HistoryIndex;
 use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
-use crate::broadcast::push::send_window::{Measured, Window};
+use crate::broadcast::push::send_window::{RttSample, SendWindow};
 use crate::budget::Budget;
 use crate::stats::Fill;
 use crate::time::{Instant, earliest};
@@ -73,7 +73,7 @@ impl Flight {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AckTimer {
     pub(crate) at: Instant,
-    pub(crate) place: MessagePlace,
+    pub(crate) index: HistoryIndex,
     pub(crate) slot: LinkSlot,
     /// Number of bytes that were queued on the uplink ahead of the message. The time to send them is added only when
     /// the timer expires, because the estimate of the uplink's speed may improve until then.
@@ -84,12 +84,12 @@ pub(crate) struct AckTimer {
 pub(crate) struct Flights {
     /// One entry per recent message, in history order. `first` is the history index of the oldest.
     flights: VecDeque<Flight>,
-    first: MessagePlace,
+    first: HistoryIndex,
     /// The links that have delayed acks, and when those are to be sent.
     pub(crate) delayed_ack_links: Slots,
     pub(crate) delayed_acks_due: Option<Instant>,
     pub(crate) ack_timers: BinaryHeap<Reverse<AckTimer>>,
-    pub(crate) window: Window,
+    pub(crate) window: SendWindow,
     pub(crate) retransmissions: Retransmissions,
     /// Time for which a message counts as recent, and its acknowledgements are awaited.
     pub(crate) recent_period: Duration,
@@ -106,7 +106,7 @@ impl Flights {
             delayed_ack_links: Slots::default(),
             delayed_acks_due: None,
             ack_timers: BinaryHeap::new(),
-            window: Window::new(),
+            window: SendWindow::new(),
             retransmissions: Retransmissions::new(),
             recent_period: Duration::MAX,
             peak: 0,
@@ -118,14 +118,14 @@ impl Flights {
         self.max = budget.cap(MAX_FLIGHTS);
     }
 
-    pub(crate) fn get_mut(&mut self, place: MessagePlace) -> Option<&mut Flight> {
-        self.flights.get_mut(usize::try_from(place.checked_sub(self.first)?).ok()?)
+    pub(crate) fn get_mut(&mut self, index: HistoryIndex) -> Option<&mut Flight> {
+        self.flights.get_mut(usize::try_from(index.checked_sub(self.first)?).ok()?)
     }
 
     pub(crate) fn begin(
         &mut self,
         now: Instant,
-        place: MessagePlace,
+        index: HistoryIndex,
         short: ShortId,
         size_bytes: usize,
         holders: Slots,
@@ -134,18 +134,18 @@ impl Flights {
             || self.flights.len() >= self.max
         {
             if let Some(old) = self.flights.pop_front() {
-                old.in_flight.iter().for_each(|slot| self.window.gave_up(self.first, slot, old.size_bytes));
+                old.in_flight.iter().for_each(|slot| self.window.abandon(self.first, slot, old.size_bytes));
             }
             self.first += 1;
         }
         if self.flights.is_empty() {
-            self.first = place;
+            self.first = index;
         }
-        if self.max < MAX_FLIGHTS && place % (self.max as u64 / 4) == 0 {
+        if self.max < MAX_FLIGHTS && index % (self.max as u64 / 4) == 0 {
             // Prune stale timers, which would far outnumber the tracked messages during a burst.
-            self.ack_timers.retain(|Reverse(timer)| timer.place >= self.first);
+            self.ack_timers.retain(|Reverse(timer)| timer.index >= self.first);
         }
-        debug_assert_eq!(place, self.first + self.flights.len() as u64, "places follow each other");
+        debug_assert_eq!(index, self.first + self.flights.len() as u64, "places follow each other");
         self.flights.push_back(Flight {
             short,
             accepted_at: now,
@@ -176,7 +176,7 @@ impl Flights {
     }
 
     /// Returns the messages that are younger than `age`, newest first.
-    pub(crate) fn recent(&self, now: Instant, age: Duration) -> impl Iterator<Item = (MessagePlace, &Flight)> {
+    pub(crate) fn recent(&self, now: Instant, age: Duration) -> impl Iterator<Item = (HistoryIndex, &Flight)> {
         let newest = (self.first..self.first + self.flights.len() as u64).rev().zip(self.flights.iter().rev());
         newest.take_while(move |(_, flight)| now < flight.accepted_at + age)
     }
@@ -192,39 +192,39 @@ impl Flights {
 
     /// Returns the view through which the outbox of a link writes its messages. `queued` is the number of bytes in the
     /// uplink's queue. `due` is the ack deadline for messages whose timer expired while they were in the outbox.
-    pub(crate) fn passage(&mut self, now: Instant, slot: LinkSlot, due: Instant, queued: u64) -> ToLink<'_> {
-        ToLink { flights: self, now, slot, due, queued }
+    pub(crate) fn gate(&mut self, now: Instant, slot: LinkSlot, due: Instant, queued: u64) -> LinkGate<'_> {
+        LinkGate { flights: self, now, slot, due, queued }
     }
 
     /// Removes an acked message from the send window, and returns its RTT sample if it was timed.
     pub(crate) fn handle_ack(
         &mut self,
         now: Instant,
-        place: MessagePlace,
+        index: HistoryIndex,
         slot: LinkSlot,
         times: (Duration, Duration),
-    ) -> Option<Measured> {
-        let flight = self.flights.get_mut(usize::try_from(place.checked_sub(self.first)?).ok()?)?;
+    ) -> Option<RttSample> {
+        let flight = self.flights.get_mut(usize::try_from(index.checked_sub(self.first)?).ok()?)?;
         if !flight.in_flight.contains(slot) {
             return None;
         }
         flight.in_flight.remove(slot);
         let is_only_copy = flight.attempts[usize::from(slot)] == 1;
-        if let Some(took) = flight.time_since_sent(now, slot).filter(|_| is_only_copy) {
-            self.window.on_arrival(slot, flight.size_bytes, took);
+        if let Some(rtt) = flight.time_since_sent(now, slot).filter(|_| is_only_copy) {
+            self.window.on_arrival(slot, flight.size_bytes, rtt);
         }
-        self.window.acknowledged(now, place, slot, flight.size_bytes, times)
+        self.window.acknowledged(now, index, slot, flight.size_bytes, times)
     }
 
     /// Starts the timer for an acknowledgement.
-    pub(crate) fn start_ack_timer(&mut self, at: Instant, place: MessagePlace, slot: LinkSlot) {
-        self.ack_timers.push(Reverse(AckTimer { at, place, slot, bytes_ahead: 0 }));
+    pub(crate) fn start_ack_timer(&mut self, at: Instant, index: HistoryIndex, slot: LinkSlot) {
+        self.ack_timers.push(Reverse(AckTimer { at, index, slot, bytes_ahead: 0 }));
     }
 
     /// Discards the earliest timers if their acks have arrived, to avoid needless wake-ups.
     pub(crate) fn stop_answered_timers(&mut self) {
-        while let Some(Reverse(AckTimer { place, slot, .. })) = self.ack_timers.peek().copied() {
-            if self.get_mut(place).is_some_and(|flight| flight.pending.contains(slot)) {
+        while let Some(Reverse(AckTimer { index, slot, .. })) = self.ack_timers.peek().copied() {
+            if self.get_mut(index).is_some_and(|flight| flight.pending.contains(slot)) {
                 return;
             }
             self.ack_timers.pop();
@@ -232,22 +232,22 @@ impl Flights {
     }
 
     /// Removes a lost copy from the send window, which may shrink as a result.
-    pub(crate) fn handle_loss(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot) {
-        let flight = self.get_mut(place).filter(|flight| flight.in_flight.contains(slot));
+    pub(crate) fn handle_loss(&mut self, now: Instant, index: HistoryIndex, slot: LinkSlot) {
+        let flight = self.get_mut(index).filter(|flight| flight.in_flight.contains(slot));
         if let Some((age, bytes)) =
             flight.and_then(|flight| Some((flight.time_since_sent(now, slot)?, flight.size_bytes)))
         {
             self.window.on_loss(now, slot, now.saturating_sub(age), bytes);
         }
-        self.give_up(place, slot);
+        self.abandon(index, slot);
     }
 
     /// Stops waiting for an acknowledgement.
-    pub(crate) fn give_up(&mut self, place: MessagePlace, slot: LinkSlot) {
-        let Some(flight) = self.get_mut(place).filter(|flight| flight.in_flight.contains(slot)) else { return };
+    pub(crate) fn abandon(&mut self, index: HistoryIndex, slot: LinkSlot) {
+        let Some(flight) = self.get_mut(index).filter(|flight| flight.in_flight.contains(slot)) else { return };
         flight.in_flight.remove(slot);
         let size_bytes = flight.size_bytes;
-        self.window.gave_up(place, slot, size_bytes);
+        self.window.abandon(index, slot, size_bytes);
     }
 
     /// Delays the acks for a neighbour until `at` at the latest.
@@ -257,15 +257,15 @@ impl Flights {
     }
 
     /// Returns all recent messages, newest first.
-    pub(crate) fn newest_mut(&mut self) -> impl Iterator<Item = (MessagePlace, &mut Flight)> {
+    pub(crate) fn newest_mut(&mut self) -> impl Iterator<Item = (HistoryIndex, &mut Flight)> {
         (self.first..self.first + self.flights.len() as u64).rev().zip(self.flights.iter_mut().rev())
     }
 
     /// Clears a link's state so that its slot can be reused.
     pub(crate) fn forget_link(&mut self, slot: LinkSlot) {
-        for (place, flight) in (self.first..).zip(&mut self.flights) {
+        for (index, flight) in (self.first..).zip(&mut self.flights) {
             if flight.in_flight.contains(slot) {
-                self.window.gave_up(place, slot, flight.size_bytes);
+                self.window.abandon(index, slot, flight.size_bytes);
             }
             for slots in [
                 &mut flight.holders,
@@ -291,7 +291,7 @@ impl Flights {
 }
 
 /// Checks and records the messages that are written into a packet for one neighbour.
-pub(crate) struct ToLink<'a> {
+pub(crate) struct LinkGate<'a> {
     flights: &'a mut Flights,
     now: Instant,
     slot: LinkSlot,
@@ -300,28 +300,28 @@ pub(crate) struct ToLink<'a> {
     queued: u64,
 }
 
-impl Passage for ToLink<'_> {
+impl SendGate for LinkGate<'_> {
     fn has_room(&mut self) -> bool {
         self.flights.window.has_room(self.slot)
     }
 
-    fn is_needed(&mut self, place: MessagePlace) -> bool {
+    fn is_needed(&mut self, index: HistoryIndex) -> bool {
         let slot = self.slot;
-        let Some(flight) = self.flights.get_mut(place) else { return true };
+        let Some(flight) = self.flights.get_mut(index) else { return true };
         let needed = !flight.holders.contains(slot);
         if !needed {
             flight.pending.remove(slot);
             flight.queued.remove(slot);
             flight.overdue.remove(slot);
-            self.flights.give_up(place, slot);
+            self.flights.abandon(index, slot);
         }
         needed
     }
 
-    fn written(&mut self, place: MessagePlace) {
+    fn written(&mut self, index: HistoryIndex) {
         let now = self.now;
         let slot = self.slot;
-        let Some(flight) = self.flights.get_mut(place) else { return };
+        let Some(flight) = self.flights.get_mut(index) else { return };
         flight.queued.remove(slot);
         let written = &mut flight.written[usize::from(slot)];
         let is_first = *written == 0;
@@ -341,11 +341,11 @@ impl Passage for ToLink<'_> {
             // Time only the first copy, because the ack of an earlier one could yield an RTT near zero (Karn and
             // Partridge, SIGCOMM 1987).
             if is_first {
-                self.flights.window.time(now, place, slot, self.queued + u64::from(size_bytes));
+                self.flights.window.time(now, index, slot, self.queued + u64::from(size_bytes));
             }
         }
         if overdue {
-            self.flights.start_ack_timer(self.due, place, slot);
+            self.flights.start_ack_timer(self.due, index, slot);
         }
     }
 }
@@ -355,12 +355,12 @@ mod tests {
     use super::*;
 
     const NOW: Instant = Instant::from_micros(1_000_000);
-    const WAY: Duration = Duration::from_millis(20);
+    const RTT: Duration = Duration::from_millis(20);
 
     fn flying(count: u64) -> Flights {
         let mut flights = Flights::new();
-        for place in 0..count {
-            flights.begin(NOW, place, ShortId(place as u32), 1000, Slots::default());
+        for index in 0..count {
+            flights.begin(NOW, index, ShortId(index as u32), 1000, Slots::default());
         }
         flights
     }
@@ -369,30 +369,30 @@ mod tests {
     fn what_a_neighbour_has_from_another_is_not_sent_to_it() {
         let mut flights = flying(1);
         flights.get_mut(0).expect("a flight").holders.insert(2);
-        assert!(!flights.passage(NOW, 2, NOW, 0).is_needed(0));
-        assert!(flights.passage(NOW, 3, NOW, 0).is_needed(0));
+        assert!(!flights.gate(NOW, 2, NOW, 0).is_needed(0));
+        assert!(flights.gate(NOW, 3, NOW, 0).is_needed(0));
     }
 
     #[test]
     fn only_the_first_copy_measures_a_round_trip() {
         let mut flights = flying(1);
-        flights.passage(NOW, 1, NOW, 0).written(0);
-        flights.passage(NOW, 2, NOW, 0).written(0);
-        flights.give_up(0, 2);
-        flights.passage(NOW + WAY, 2, NOW, 0).written(0);
-        let took = [1, 2].map(|slot| flights.handle_ack(NOW + WAY, 0, slot, (WAY, Duration::ZERO)).map(|one| one.took));
-        assert_eq!(took, [Some(WAY), None]);
+        flights.gate(NOW, 1, NOW, 0).written(0);
+        flights.gate(NOW, 2, NOW, 0).written(0);
+        flights.abandon(0, 2);
+        flights.gate(NOW + RTT, 2, NOW, 0).written(0);
+        let rtt = [1, 2].map(|slot| flights.handle_ack(NOW + RTT, 0, slot, (RTT, Duration::ZERO)).map(|one| one.rtt));
+        assert_eq!(rtt, [Some(RTT), None]);
     }
 
     #[test]
     fn what_is_acknowledged_given_up_or_on_a_link_that_is_gone_makes_room() {
         let mut flights = flying(1000);
         let fill = |flights: &mut Flights| {
-            let mut passage = flights.passage(NOW, 1, NOW, 0);
+            let mut gate = flights.gate(NOW, 1, NOW, 0);
             (0..1000)
-                .take_while(|place| {
-                    passage.has_room() && {
-                        passage.written(*place);
+                .take_while(|index| {
+                    gate.has_room() && {
+                        gate.written(*index);
                         true
                     }
                 })
@@ -400,9 +400,9 @@ mod tests {
         };
         let most = fill(&mut flights);
         assert!((1..1000).contains(&most));
-        flights.handle_ack(NOW + WAY, 0, 1, (WAY, Duration::ZERO));
+        flights.handle_ack(NOW + RTT, 0, 1, (RTT, Duration::ZERO));
         assert!(flights.window.has_room(1));
-        (1..most).for_each(|place| flights.give_up(place, 1));
+        (1..most).for_each(|index| flights.abandon(index, 1));
         assert!(fill(&mut flights) >= most);
         flights.forget_link(1);
         assert!(fill(&mut flights) >= most);

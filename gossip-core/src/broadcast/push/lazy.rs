@@ -7,7 +7,7 @@ use core::time::Duration;
 use gossip_collections::{BTreeMap, SmallVec};
 
 use super::MAX_GRAFTS;
-use crate::broadcast::message::MessagePlace;
+use crate::broadcast::message::HistoryIndex;
 use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
 use crate::broadcast::{Broadcast, timing};
 use crate::peer::Peer;
@@ -27,10 +27,10 @@ const LOADED_DELAY: Duration = Duration::from_secs(3);
 const MAX_RECENT: usize = 64;
 const MAX_RECENT_LOADED: usize = 512;
 /// Minimum propagation time assumed under load.
-const LOADED_WAY: Duration = Duration::from_secs(1);
-/// Maximum number of announced but missing messages to track. `MAX_MISSING_EACH` is the limit per first announcer.
+const LOADED_TRANSIT_TIME: Duration = Duration::from_secs(1);
+/// Maximum number of announced but missing messages to track. `MAX_MISSING_PER_LINK` is the limit per first announcer.
 pub(crate) const MAX_MISSING: usize = 1024;
-const MAX_MISSING_EACH: usize = 256;
+const MAX_MISSING_PER_LINK: usize = 256;
 /// Maximum number of announcers that are remembered for one message.
 const MAX_ANNOUNCERS: usize = 4;
 
@@ -59,7 +59,7 @@ pub(crate) struct Lazy {
     pause_ends: Instant,
     lossy_until: Instant,
     missing: BTreeMap<ShortId, Missing>,
-    each: [u16; MAX_LINKS],
+    missing_per_link: [u16; MAX_LINKS],
     next_graft: Option<Instant>,
     /// Peak number of missing messages.
     peak: usize,
@@ -72,7 +72,7 @@ impl Lazy {
             pause_ends: Instant::ZERO,
             lossy_until: Instant::ZERO,
             missing: BTreeMap::new(),
-            each: [0; MAX_LINKS],
+            missing_per_link: [0; MAX_LINKS],
             next_graft: None,
             peak: 0,
         }
@@ -92,15 +92,15 @@ impl Lazy {
     }
 
     /// Records that the tree failed to deliver a message to this node or a neighbour.
-    pub(crate) fn note_loss(&mut self, now: Instant) {
+    pub(crate) fn record_loss(&mut self, now: Instant) {
         self.pause_ends = self.pause_ends.min(now);
         self.lossy_until = now + LOSS_MEMORY;
     }
 
     /// Brings the next announcements forward after a loss, because other neighbours may lack the message as well.
     pub(crate) fn announce_sooner<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
-        self.note_loss(cx.now);
-        let soon = cx.now + at_random(cx, timing::reach(cx.table) * 2 / 5);
+        self.record_loss(cx.now);
+        let soon = cx.now + random_delay(cx, timing::propagation_time(cx.table) * 2 / 5);
         self.announce_at = self.announce_at.map(|at| at.min(soon));
     }
 
@@ -108,7 +108,7 @@ impl Lazy {
     pub(crate) fn forget(&mut self, id: ShortId) {
         let Some(missing) = self.missing.remove(&id) else { return };
         if let Some(first) = missing.announcers.first() {
-            self.each[usize::from(first.slot)] -= 1;
+            self.missing_per_link[usize::from(first.slot)] -= 1;
         }
     }
 
@@ -117,9 +117,9 @@ impl Lazy {
             missing.announcers.retain(|announcer| announcer.slot != slot);
             !missing.announcers.is_empty()
         });
-        self.each = [0; MAX_LINKS];
+        self.missing_per_link = [0; MAX_LINKS];
         for missing in self.missing.values() {
-            self.each[usize::from(missing.announcers[0].slot)] += 1;
+            self.missing_per_link[usize::from(missing.announcers[0].slot)] += 1;
         }
     }
 }
@@ -163,8 +163,9 @@ impl<P: Peer> Broadcast<P> {
     pub(in crate::broadcast) fn announce_later(&mut self, cx: &mut Cx<'_, P>) {
         if self.lazy.announce_at.is_none() {
             // One end of a link should announce well before the other, but under high loss the first must be early.
-            let reach = timing::reach(cx.table);
-            let wait = at_random(cx, if cx.table.loss.is_high() { reach * 2 / 5 } else { reach });
+            let propagation_time = timing::propagation_time(cx.table);
+            let wait =
+                random_delay(cx, if cx.table.loss.is_high() { propagation_time * 2 / 5 } else { propagation_time });
             self.lazy.announce_at = Some(cx.now + self.announced_after(cx) + wait);
         }
     }
@@ -173,7 +174,7 @@ impl<P: Peer> Broadcast<P> {
     /// that are merely queued at a relay.
     fn announced_after(&self, cx: &Cx<'_, P>) -> Duration {
         if self.tree.load.is_high() {
-            LOADED_DELAY.max(timing::reach(cx.table))
+            LOADED_DELAY.max(timing::propagation_time(cx.table))
         } else {
             cx.table.typical_round_trip() / if super::should_retransmit_early(cx) { 4 } else { 2 }
         }
@@ -193,7 +194,7 @@ impl<P: Peer> Broadcast<P> {
         let mut notes: SmallVec<[(LinkSlot, ShortId); 16]> = SmallVec::new();
         let all = self.links.all();
         let branches = self.tree.branches(&self.links);
-        for (place, flight) in self.flights.newest_mut() {
+        for (index, flight) in self.flights.newest_mut() {
             if !flight.needs_announcement {
                 // Older messages have been announced.
                 break;
@@ -203,7 +204,7 @@ impl<P: Peer> Broadcast<P> {
                 continue;
             }
             flight.needs_announcement = false;
-            if self.log.history.get(place).is_none() {
+            if self.log.history.get(index).is_none() {
                 // The id of a message without content is not urgent.
                 continue;
             }
@@ -224,24 +225,28 @@ impl<P: Peer> Broadcast<P> {
 
     /// Asks a new neighbour whether it has the recent messages. It may have had no other links.
     pub(in crate::broadcast) fn announce_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
-        self.note_recent(cx, slot, timing::recent(cx), tag::ASK);
+        self.send_recent_ids(cx, slot, timing::recent(cx), tag::ASK);
     }
 
     /// Queries a new child about messages in transit, which it may have missed from both its old and its new parent.
     pub(in crate::broadcast) fn ask_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
-        let age = timing::reach(cx.table).max(if self.tree.load.is_high() { LOADED_WAY } else { Duration::ZERO });
-        self.note_recent(cx, slot, age, tag::ASK);
+        let age = timing::propagation_time(cx.table).max(if self.tree.load.is_high() {
+            LOADED_TRANSIT_TIME
+        } else {
+            Duration::ZERO
+        });
+        self.send_recent_ids(cx, slot, age, tag::ASK);
     }
 
     /// Asks the tree neighbours whether they have a message. Those that do not will request it immediately.
-    pub(in crate::broadcast) fn offer(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, have: Slots) {
-        let Some(short) = self.log.history.short(place) else { return };
+    pub(in crate::broadcast) fn offer(&mut self, cx: &mut Cx<'_, P>, index: HistoryIndex, have: Slots) {
+        let Some(short) = self.log.history.short(index) else { return };
         for slot in self.tree.branches(&self.links).without(have).iter() {
             self.send_control(cx, slot, tag::ASK, short);
         }
     }
 
-    fn note_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, age: Duration, tag: u8) {
+    fn send_recent_ids(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, age: Duration, tag: u8) {
         let most = if self.tree.load.is_high() { MAX_RECENT_LOADED } else { MAX_RECENT };
         let recent = self.flights.recent(cx.now, age).take(most);
         let lacking =
@@ -260,16 +265,16 @@ impl<P: Peer> Broadcast<P> {
         ids: List<'_, ShortId>,
         asks: bool,
     ) {
-        ids.iter().for_each(|id| self.note_announced(cx, slot, id, asks));
+        ids.iter().for_each(|id| self.handle_announcement(cx, slot, id, asks));
         // Call this once for the whole batch, because it scans all missing messages.
         self.graft(cx);
     }
 
-    fn note_announced(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, id: ShortId, asks: bool) {
-        if let Some(place) = self.log.history.find_short(id) {
-            if let Some(flight) = self.flights.get_mut(place) {
+    fn handle_announcement(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, id: ShortId, asks: bool) {
+        if let Some(index) = self.log.history.find_short(id) {
+            if let Some(flight) = self.flights.get_mut(index) {
                 if !flight.holders.contains(slot) {
-                    self.log.history.acknowledge(place);
+                    self.log.history.acknowledge(index);
                 }
                 flight.holders.insert(slot);
             }
@@ -290,9 +295,9 @@ impl<P: Peer> Broadcast<P> {
                 missing.due = cx.now;
             }
         } else if lazy.missing.len() < cx.budget.cap(MAX_MISSING)
-            && usize::from(lazy.each[usize::from(slot)]) < MAX_MISSING_EACH
+            && usize::from(lazy.missing_per_link[usize::from(slot)]) < MAX_MISSING_PER_LINK
         {
-            lazy.each[usize::from(slot)] += 1;
+            lazy.missing_per_link[usize::from(slot)] += 1;
             lazy.missing.insert(id, Missing::new(cx.now + wait, slot));
             lazy.peak = lazy.peak.max(lazy.missing.len());
         } else {
@@ -330,7 +335,7 @@ impl<P: Peer> Broadcast<P> {
         }
         for (slot, id) in asked {
             cx.stats.broadcast_grafts += 1;
-            self.lazy.note_loss(cx.now);
+            self.lazy.record_loss(cx.now);
             self.send_control(cx, slot, tag::GRAFT, id);
         }
     }
@@ -347,66 +352,66 @@ fn graft_delay<P: Peer>(cx: &Cx<'_, P>) -> Duration {
 }
 
 /// Returns a random time up to `most`.
-fn at_random<P>(cx: &mut Cx<'_, P>, most: Duration) -> Duration {
+fn random_delay<P>(cx: &mut Cx<'_, P>, most: Duration) -> Duration {
     Duration::from_micros(cx.rng.below(most.as_micros() as usize) as u64)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::broadcast::lab::Lab;
+    use crate::broadcast::harness::Harness;
 
     #[test]
     fn what_one_announcer_does_not_send_is_asked_of_two_at_a_time() {
-        let mut lab = Lab::new(4);
-        (1..4).for_each(|other| lab.link(0, other, Duration::from_millis(20)));
-        let (broadcast, mut cx) = lab.parts(0);
-        broadcast.links.all().iter().for_each(|slot| broadcast.note_announced(&mut cx, slot, ShortId(7), false));
-        assert_eq!([(); 3].map(|()| grafts_after(&mut lab, 10_000)), [1, 3, 5]);
+        let mut harness = Harness::new(4);
+        (1..4).for_each(|other| harness.link(0, other, Duration::from_millis(20)));
+        let (broadcast, mut cx) = harness.parts(0);
+        broadcast.links.all().iter().for_each(|slot| broadcast.handle_announcement(&mut cx, slot, ShortId(7), false));
+        assert_eq!([(); 3].map(|()| grafts_after(&mut harness, 10_000)), [1, 3, 5]);
     }
 
     /// Returns a node with a far and a near neighbour, and their slots.
-    fn far_and_near() -> (Lab, [LinkSlot; 2]) {
-        let mut lab = Lab::new(3);
-        lab.link(0, 1, Duration::from_millis(200));
-        lab.link(0, 2, Duration::from_millis(10));
-        let slots: SmallVec<[LinkSlot; 2]> = lab.parts(0).0.links.all().iter().collect();
-        (lab, [slots[0], slots[1]])
+    fn far_and_near() -> (Harness, [LinkSlot; 2]) {
+        let mut harness = Harness::new(3);
+        harness.link(0, 1, Duration::from_millis(200));
+        harness.link(0, 2, Duration::from_millis(10));
+        let slots: SmallVec<[LinkSlot; 2]> = harness.parts(0).0.links.all().iter().collect();
+        (harness, [slots[0], slots[1]])
     }
 
     /// Lets time pass, and returns the number of grafts so far.
-    fn grafts_after(lab: &mut Lab, millis: u64) -> u64 {
-        lab.now = lab.now + Duration::from_millis(millis);
-        let (broadcast, mut cx) = lab.parts(0);
+    fn grafts_after(harness: &mut Harness, millis: u64) -> u64 {
+        harness.now = harness.now + Duration::from_millis(millis);
+        let (broadcast, mut cx) = harness.parts(0);
         broadcast.graft(&mut cx);
         cx.stats.broadcast_grafts
     }
 
     #[test]
     fn a_far_announcer_does_not_hold_up_the_requests_to_a_near_one() {
-        let (mut lab, slots) = far_and_near();
-        let (broadcast, mut cx) = lab.parts(0);
-        slots.iter().for_each(|slot| broadcast.note_announced(&mut cx, *slot, ShortId(7), true));
-        assert_eq!([0, 50, 100].map(|millis| grafts_after(&mut lab, millis)), [1, 3, 5]);
+        let (mut harness, slots) = far_and_near();
+        let (broadcast, mut cx) = harness.parts(0);
+        slots.iter().for_each(|slot| broadcast.handle_announcement(&mut cx, *slot, ShortId(7), true));
+        assert_eq!([0, 50, 100].map(|millis| grafts_after(&mut harness, millis)), [1, 3, 5]);
     }
 
     #[test]
     fn a_near_announcer_that_comes_late_is_asked_before_a_far_one_is_overdue() {
-        let (mut lab, [far, near]) = far_and_near();
-        let (broadcast, mut cx) = lab.parts(0);
-        broadcast.note_announced(&mut cx, far, ShortId(7), true);
-        assert_eq!([0, 100].map(|millis| grafts_after(&mut lab, millis)), [1, 1]);
-        let (broadcast, mut cx) = lab.parts(0);
-        broadcast.note_announced(&mut cx, near, ShortId(7), false);
-        assert_eq!(grafts_after(&mut lab, 50), 3);
+        let (mut harness, [far, near]) = far_and_near();
+        let (broadcast, mut cx) = harness.parts(0);
+        broadcast.handle_announcement(&mut cx, far, ShortId(7), true);
+        assert_eq!([0, 100].map(|millis| grafts_after(&mut harness, millis)), [1, 1]);
+        let (broadcast, mut cx) = harness.parts(0);
+        broadcast.handle_announcement(&mut cx, near, ShortId(7), false);
+        assert_eq!(grafts_after(&mut harness, 50), 3);
     }
 
     #[test]
     fn where_a_message_is_not_acknowledged_announcements_come_sooner() {
-        let mut lab = Lab::new(2);
-        let (broadcast, mut cx) = lab.parts(0);
+        let mut harness = Harness::new(2);
+        let (broadcast, mut cx) = harness.parts(0);
         broadcast.lazy.announce_at = Some(cx.now + Duration::from_secs(60));
         broadcast.lazy.announce_sooner(&mut cx);
-        assert!(broadcast.lazy.announce_at.is_some_and(|at| at < cx.now + timing::reach(cx.table)));
+        assert!(broadcast.lazy.announce_at.is_some_and(|at| at < cx.now + timing::propagation_time(cx.table)));
     }
 }

@@ -12,12 +12,12 @@
 //!
 //! See [`crate::broadcast`] for the other terms, and [`crate::protocol::Cx`] for `cx` and the uplink.
 
+mod backpressure;
 pub(super) mod flights;
 pub(super) mod lazy;
 mod neighbour;
 pub(super) mod outbox;
-mod pressure;
-mod repeats;
+mod retransmissions;
 mod send_window;
 
 use core::cmp::Reverse;
@@ -26,11 +26,11 @@ use core::time::Duration;
 use gossip_collections::{SmallVec, sort};
 
 use self::flights::AckTimer;
-use super::message::MessagePlace;
+use super::message::HistoryIndex;
 use super::overlay::estimate::Path;
 use super::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
 use super::{Broadcast, Intent};
-use crate::broadcast::push::send_window::Measured;
+use crate::broadcast::push::send_window::RttSample;
 use crate::lane::Lane;
 use crate::path::size::SHORT;
 use crate::peer::Peer;
@@ -60,7 +60,7 @@ struct SendOrder {
 impl<P: Peer> Broadcast<P> {
     /// Pushes a new message along the tree, except to the `holders`, which have it already. An urgent message may also
     /// take links outside the tree.
-    pub(super) fn push(&mut self, cx: &mut Cx<'_, P>, class: Class, place: MessagePlace, holders: Slots) {
+    pub(super) fn push(&mut self, cx: &mut Cx<'_, P>, class: Class, index: HistoryIndex, holders: Slots) {
         // Count the message towards this node's load. If the load changes, mark the tree `dirty`, so that this node
         // reviews its position in it.
         let no_neighbour_has_it = holders == Slots::default();
@@ -82,20 +82,20 @@ impl<P: Peer> Broadcast<P> {
             return;
         }
         let slots: SmallVec<[LinkSlot; MAX_LINKS]> =
-            if sends_in_ascending_order(place) { receivers.iter().collect() } else { receivers.iter().rev().collect() };
+            if sends_in_ascending_order(index) { receivers.iter().collect() } else { receivers.iter().rev().collect() };
 
-        let topic = self.topic_of(cx, place);
+        let topic = self.topic_of(cx, index);
         for slot in slots {
             match topic {
                 // Nobody behind this link subscribes to the topic. A link of the tree still gets the message's id.
                 Some(topic) if !self.links.get(slot).is_some_and(|link| link.wanted.contains(topic)) => {
                     if branches.contains(slot) {
-                        self.push_named(cx, slot, class, place);
+                        self.push_id_only(cx, slot, class, index);
                     }
                 }
                 // This node is still fetching the content, and pushes the message when that has arrived.
-                Some(_) if self.is_being_fetched(place) => (),
-                _ => self.push_to(cx, slot, class, place),
+                Some(_) if self.is_being_fetched(index) => (),
+                _ => self.push_to(cx, slot, class, index),
             }
         }
     }
@@ -111,23 +111,23 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Pushes a message to a neighbour, which has to acknowledge it.
-    pub(super) fn push_to(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, place: MessagePlace) {
-        let manifest = if self.is_manifest(place) { self.log.history.short(place) } else { None };
+    pub(super) fn push_to(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, index: HistoryIndex) {
+        let manifest = if self.is_manifest(index) { self.log.history.short(index) } else { None };
         if let Some(short_id) = manifest {
             self.bulk.await_confirmation(short_id, slot);
         }
 
-        if self.enqueue(cx, slot, class, place) {
+        if self.enqueue(cx, slot, class, index) {
             if manifest.is_some() && !self.bulk.will_order(cx.now, slot, self.flights.is_busy(cx.now)) {
-                self.schedule_parts(slot, place);
+                self.schedule_parts(slot, index);
             }
             self.flush(cx, slot);
         }
     }
 
     /// Arranges for the parts of a large payload to follow the first copy of its manifest to a neighbour.
-    fn schedule_parts(&mut self, slot: LinkSlot, place: MessagePlace) {
-        let Some(flight) = self.flights.get_mut(place) else { return };
+    fn schedule_parts(&mut self, slot: LinkSlot, index: HistoryIndex) {
+        let Some(flight) = self.flights.get_mut(index) else { return };
         let Some(link) = self.links.get(slot) else { return };
         if flight.attempts[usize::from(slot)] == 1 {
             self.pushed_manifests.push((flight.short, (link.row, Path::of(&link.path))));
@@ -136,12 +136,12 @@ impl<P: Peer> Broadcast<P> {
 
     /// Puts a message into a link's outbox, and starts the timer for its ack. Returns false if the message is queued
     /// there already, or if the outbox is full.
-    pub(super) fn enqueue(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, place: MessagePlace) -> bool {
+    pub(super) fn enqueue(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, index: HistoryIndex) -> bool {
         let Some(link) = self.links.get_mut(slot) else { return false };
-        if self.flights.get_mut(place).is_some_and(|flight| flight.queued.contains(slot)) {
+        if self.flights.get_mut(index).is_some_and(|flight| flight.queued.contains(slot)) {
             return false;
         }
-        if !link.outbox.push(class, place, self.log.history.bytes_of(place), cx.budget) {
+        if !link.outbox.push(class, index, self.log.history.bytes_of(index), cx.budget) {
             cx.stats.broadcast_outbox_full += 1;
             return false;
         }
@@ -149,22 +149,22 @@ impl<P: Peer> Broadcast<P> {
 
         let ack_deadline = cx.now + link.path.retry_after(should_retransmit_early(cx));
         let has_seen_ack = self.flights.retransmissions.is_measured;
-        let Some(flight) = self.flights.get_mut(place) else { return true };
+        let Some(flight) = self.flights.get_mut(index) else { return true };
         let has_timer = flight.pending.contains(slot);
         flight.pending.insert(slot);
         flight.queued.insert(slot);
         flight.attempts[usize::from(slot)] += 1;
         if flight.attempts[usize::from(slot)] == 1 {
-            self.log.history.count_sent_copy(place, true);
+            self.log.history.count_sent_copy(index, true);
         }
 
         // The timer is running already if the neighbour has requested a message whose ack is still pending.
         if !has_timer {
             // The timeout is extended by the time that the uplink needs for the bytes ahead of this copy. Until the
             // first ack arrives, assume that the copies for all neighbours are ahead of it.
-            let copy_bytes = if has_seen_ack { 0 } else { flight.pending.len() * self.log.history.bytes_of(place) };
+            let copy_bytes = if has_seen_ack { 0 } else { flight.pending.len() * self.log.history.bytes_of(index) };
             let bytes_ahead = cx.uplink.backlog.bytes(cx.now) + copy_bytes as u64;
-            self.flights.ack_timers.push(Reverse(AckTimer { at: ack_deadline, place, slot, bytes_ahead }));
+            self.flights.ack_timers.push(Reverse(AckTimer { at: ack_deadline, index, slot, bytes_ahead }));
         }
         true
     }
@@ -172,22 +172,22 @@ impl<P: Peer> Broadcast<P> {
     /// Handles a graft, a neighbour's request for a message that it lacks. The message is sent if the retransmission
     /// budget allows it.
     pub(super) fn handle_graft(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, id: ShortId) {
-        let Some(place) = self.log.history.find_short(id) else { return };
-        let Some(class) = self.log.history.class(place) else { return };
-        if self.try_count_graft(cx, slot, place) && self.flights.retransmissions.try_spend_budget() {
-            self.lazy.note_loss(cx.now);
+        let Some(index) = self.log.history.find_short(id) else { return };
+        let Some(class) = self.log.history.class(index) else { return };
+        if self.try_count_graft(cx, slot, index) && self.flights.retransmissions.try_spend_budget() {
+            self.lazy.record_loss(cx.now);
             // Measure the round trip of the next ack from now, not from an earlier attempt.
-            self.flights.retransmissions.record_attempt(cx.now, place, slot, None);
+            self.flights.retransmissions.record_attempt(cx.now, index, slot, None);
             // The request shows that any earlier copy was lost. Stop counting that copy against the send window.
-            self.flights.handle_loss(cx.now, place, slot);
-            self.push_to(cx, slot, class, place);
+            self.flights.handle_loss(cx.now, index, slot);
+            self.push_to(cx, slot, class, index);
         }
     }
 
     /// Counts a neighbour's request for a message, and returns whether to serve it. Requests are refused after
     /// [`MAX_GRAFTS`], and for messages that are no longer recent. The neighbour has to pull those.
-    pub(super) fn try_count_graft(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace) -> bool {
-        let Some(flight) = self.flights.get_mut(place) else { return false };
+    pub(super) fn try_count_graft(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, index: HistoryIndex) -> bool {
+        let Some(flight) = self.flights.get_mut(index) else { return false };
         let grafts = &mut flight.grafts[usize::from(slot)];
         let is_allowed = *grafts < MAX_GRAFTS;
         if is_allowed {
@@ -228,12 +228,12 @@ impl<P: Peer> Broadcast<P> {
     /// them instead. This node still announces their ids.
     pub(super) fn cancel_queued_pushes(&mut self, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
-        for place in link.outbox.take_queued(Class::Normal) {
-            let Some(flight) = self.flights.get_mut(place) else { continue };
+        for index in link.outbox.take_queued(Class::Normal) {
+            let Some(flight) = self.flights.get_mut(index) else { continue };
             flight.queued.remove(slot);
             flight.pending.remove(slot);
             flight.overdue.remove(slot);
-            self.flights.give_up(place, slot);
+            self.flights.abandon(index, slot);
         }
     }
 
@@ -274,11 +274,11 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn on_ack(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, id: ShortId) {
         let Some(link) = self.links.get_mut(slot) else { return };
         link.heard = cx.now;
-        let Some(place) = self.log.history.find_short(id) else { return };
-        let Some(flight) = self.flights.get_mut(place) else { return };
+        let Some(index) = self.log.history.find_short(id) else { return };
+        let Some(flight) = self.flights.get_mut(index) else { return };
 
         if !flight.holders.contains(slot) {
-            self.log.history.acknowledge(place);
+            self.log.history.acknowledge(index);
             if let Some(rtt) = flight.time_since_sent(cx.now, slot) {
                 cx.record_uplink_rtt(link.row, rtt);
             }
@@ -287,9 +287,9 @@ impl<P: Peer> Broadcast<P> {
 
         if flight.pending.contains(slot) {
             flight.pending.remove(slot);
-            self.on_awaited_ack(cx, slot, place);
+            self.on_awaited_ack(cx, slot, index);
             self.flights.stop_answered_timers();
-        } else if let Some(rtt) = self.flights.retransmissions.on_duplicate_ack(place, slot) {
+        } else if let Some(rtt) = self.flights.retransmissions.on_duplicate_ack(index, slot) {
             // A second ack shows that both copies arrived. The retransmission was spurious, so lengthen the timeout.
             link.path.sample_late(rtt);
         }
@@ -298,35 +298,35 @@ impl<P: Peer> Broadcast<P> {
     /// Updates the link and uplink estimates from an expected ack, then sends any messages that now fit into the send
     /// window.
     #[inline]
-    fn on_awaited_ack(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace) {
+    fn on_awaited_ack(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, index: HistoryIndex) {
         let Some(link) = self.links.get_mut(slot) else { return };
         let retransmissions = &mut self.flights.retransmissions;
         retransmissions.earn_retransmission();
         if let Some(rtt) =
-            retransmissions.detect_spurious_timeout(cx.now, place, slot, &link.path, cx.uplink.backlog.jitter())
+            retransmissions.detect_spurious_timeout(cx.now, index, slot, &link.path, cx.uplink.backlog.jitter())
         {
             // The timing of the ack shows that the timeout was too short.
             link.path.sample_queue(rtt);
         }
 
         // After a retransmission it is unknown which copy an ack belongs to (Karn and Partridge, SIGCOMM 1987).
-        let Some(flight) = self.flights.get_mut(place) else { return };
+        let Some(flight) = self.flights.get_mut(index) else { return };
         let was_sent_once = flight.attempts[usize::from(slot)] == 1 && flight.grafts[usize::from(slot)] == 0;
         // The age of the message is a round trip only if it did not wait in the outbox.
         let unqueued_rtt = (!flight.delayed.contains(slot)).then(|| cx.now.since(flight.accepted_at));
         if let Some(rtt) = unqueued_rtt.filter(|_| was_sent_once) {
-            let SendOrder { position, copies } = send_order(place, slot, &flight.attempts);
+            let SendOrder { position, copies } = send_order(index, slot, &flight.attempts);
             self.tree.load.uplink.sample(position, copies, link.path.lateness(rtt));
         }
 
-        let window_sample = self.flights.handle_ack(cx.now, place, slot, (link.path.shortest, cx.uplink.jitter * 2));
-        if let Some(Measured { late, queued, .. }) = window_sample.filter(|_| was_sent_once) {
+        let window_sample = self.flights.handle_ack(cx.now, index, slot, (link.path.shortest, cx.uplink.jitter * 2));
+        if let Some(RttSample { late, queued, .. }) = window_sample.filter(|_| was_sent_once) {
             cx.uplink.backlog.measure(cx.now, queued, late);
         }
 
         // The send window times some messages from their actual transmission. Under high load, use only those RTT
         // samples.
-        let window_rtt = window_sample.map(|sample| sample.took);
+        let window_rtt = window_sample.map(|sample| sample.rtt);
         let link_rtt =
             if self.tree.load.is_high() { window_rtt } else { unqueued_rtt.or(window_rtt).filter(|_| was_sent_once) };
         if let Some(rtt) = link_rtt {
@@ -338,7 +338,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Handles all ack timers that have expired.
     pub(super) fn handle_ack_timeouts(&mut self, cx: &mut Cx<'_, P>) {
-        while let Some(Reverse(AckTimer { at, place, slot, bytes_ahead })) = self.flights.ack_timers.peek().copied() {
+        while let Some(Reverse(AckTimer { at, index, slot, bytes_ahead })) = self.flights.ack_timers.peek().copied() {
             if at > cx.now {
                 break;
             }
@@ -346,20 +346,20 @@ impl<P: Peer> Broadcast<P> {
 
             // Allow for the time that the message spent behind other bytes in the queue of this node's uplink.
             let deadline = at + cx.uplink.backlog.wait_behind(bytes_ahead);
-            if deadline > cx.now && self.flights.get_mut(place).is_some_and(|flight| flight.pending.contains(slot)) {
-                self.flights.start_ack_timer(deadline, place, slot);
+            if deadline > cx.now && self.flights.get_mut(index).is_some_and(|flight| flight.pending.contains(slot)) {
+                self.flights.start_ack_timer(deadline, index, slot);
             } else {
-                self.on_ack_timeout(cx, place, slot);
+                self.on_ack_timeout(cx, index, slot);
             }
         }
         self.flush_blocked_links(cx);
     }
 
     /// Handles a missing ack: retransmits the message, asks the neighbour whether it arrived, or gives up.
-    fn on_ack_timeout(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, slot: LinkSlot) {
+    fn on_ack_timeout(&mut self, cx: &mut Cx<'_, P>, index: HistoryIndex, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
         let timeout = link.path.retry_after(should_retransmit_early(cx));
-        let Some(flight) = self.flights.get_mut(place).filter(|flight| flight.pending.contains(slot)) else { return };
+        let Some(flight) = self.flights.get_mut(index).filter(|flight| flight.pending.contains(slot)) else { return };
         if flight.queued.contains(slot) {
             // The message has not left the outbox yet. Its timer starts again when it does.
             flight.overdue.insert(slot);
@@ -372,47 +372,47 @@ impl<P: Peer> Broadcast<P> {
         let is_first_undelayed_copy = attempts == 1 && !flight.delayed.contains(slot);
         if is_first_undelayed_copy && accepted_at + timeout > cx.now {
             // The link's timeout has grown since the timer was set, so keep waiting.
-            self.flights.start_ack_timer(accepted_at + timeout, place, slot);
+            self.flights.start_ack_timer(accepted_at + timeout, index, slot);
             return;
         }
 
         let is_link_silent = link.heard <= accepted_at;
         if attempts >= MAX_ATTEMPTS {
             flight.pending.remove(slot);
-            self.flights.give_up(place, slot);
+            self.flights.abandon(index, slot);
             if is_link_silent {
                 self.drop_silent_link(cx, slot);
             }
             return;
         }
 
-        let Some(class) = self.log.history.class(place) else { return self.flights.give_up(place, slot) };
+        let Some(class) = self.log.history.class(index) else { return self.flights.abandon(index, slot) };
         self.lazy.announce_sooner(cx);
         self.flights.retransmissions.record_attempt(
             cx.now,
-            place,
+            index,
             slot,
             is_first_undelayed_copy.then_some(accepted_at),
         );
         if attempts < MAX_TRANSMISSIONS + u8::from(cx.table.loss.is_high()) && self.try_spend_retransmission() {
-            self.flights.handle_loss(cx.now, place, slot);
-            if let Some(flight) = self.flights.get_mut(place) {
+            self.flights.handle_loss(cx.now, index, slot);
+            if let Some(flight) = self.flights.get_mut(index) {
                 flight.pending.remove(slot);
             }
-            return self.push_to(cx, slot, class, place);
+            return self.push_to(cx, slot, class, index);
         }
 
         // A large message that is never acked may exceed the path MTU, so request an MTU probe.
-        let may_exceed_mtu = attempts == MAX_TRANSMISSIONS && self.log.history.bytes_of(place) > SHORT;
+        let may_exceed_mtu = attempts == MAX_TRANSMISSIONS && self.log.history.bytes_of(index) > SHORT;
         if let Some(link) = self.links.get(slot).filter(|_| may_exceed_mtu) {
             cx.table.request_mtu_probe(link.row);
         }
 
         // Ask whether the message arrived instead of sending it again, with exponential backoff.
-        if let Some(flight) = self.flights.get_mut(place) {
+        if let Some(flight) = self.flights.get_mut(index) {
             flight.attempts[usize::from(slot)] += 1;
         }
-        self.flights.start_ack_timer(cx.now + timeout * (1 << (attempts - 1)), place, slot);
+        self.flights.start_ack_timer(cx.now + timeout * (1 << (attempts - 1)), index, slot);
         self.send_control(cx, slot, tag::ASK, short_id);
         if is_link_silent {
             self.check(cx, slot);
@@ -436,15 +436,15 @@ fn should_retransmit_early<P: Peer>(cx: &Cx<'_, P>) -> bool {
 
 /// Whether the copies of a message are sent in ascending order of links. The order alternates from message to message.
 /// This lets the node separate two delays: a copy's wait behind the other copies, and the round trip of its link.
-fn sends_in_ascending_order(place: MessagePlace) -> bool {
-    place % 2 == 0
+fn sends_in_ascending_order(index: HistoryIndex) -> bool {
+    index % 2 == 0
 }
 
 /// Returns where a neighbour's copy came in the order of sending. `attempts` is above 0 for each link that got a copy.
-fn send_order(place: MessagePlace, slot: LinkSlot, attempts: &[u8; MAX_LINKS]) -> SendOrder {
+fn send_order(index: HistoryIndex, slot: LinkSlot, attempts: &[u8; MAX_LINKS]) -> SendOrder {
     let copies = attempts.iter().filter(|count| **count > 0).count();
     let on_lower_slots = attempts[..usize::from(slot)].iter().filter(|count| **count > 0).count();
     let position =
-        if sends_in_ascending_order(place) { on_lower_slots } else { (copies - 1).saturating_sub(on_lower_slots) };
+        if sends_in_ascending_order(index) { on_lower_slots } else { (copies - 1).saturating_sub(on_lower_slots) };
     SendOrder { position, copies }
 }

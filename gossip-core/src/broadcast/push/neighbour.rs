@@ -2,8 +2,8 @@
 //!
 //! See [`crate::broadcast`] for the terms.
 
-use crate::broadcast::accept::Arrival;
-use crate::broadcast::message::MessagePlace;
+use crate::broadcast::accept::LastHop;
+use crate::broadcast::message::HistoryIndex;
 use crate::broadcast::overlay::slots::LinkSlot;
 use crate::broadcast::{Broadcast, MessageId};
 use crate::peer::Peer;
@@ -26,16 +26,16 @@ impl<P: Peer> Broadcast<P> {
             // Look for a duplicate before the payload is copied. The sequence number is compared as well, because two
             // of many thousand messages may share a 4-byte short id.
             let is_same =
-                |place: &MessagePlace| self.log.history.id(*place).is_some_and(|id| id.sequence == wire.sequence);
-            if let Some(place) = self.log.history.find_short(short_id).filter(is_same) {
-                if self.log.history.left_out(place).is_some() && self.fill(cx, place, &wire, slot) {
+                |index: &HistoryIndex| self.log.history.id(*index).is_some_and(|id| id.sequence == wire.sequence);
+            if let Some(index) = self.log.history.find_short(short_id).filter(is_same) {
+                if self.log.history.omitted(index).is_some() && self.fill(cx, index, &wire, slot) {
                     if let Some(slot) = slot {
                         self.acknowledge(cx, slot, tag::PUSH_ACK, short_id);
                     }
                     continue;
                 }
                 match slot {
-                    Some(slot) => self.handle_duplicate(cx, slot, place, short_id),
+                    Some(slot) => self.handle_duplicate(cx, slot, index, short_id),
                     None => cx.stats.broadcast_duplicates += 1,
                 }
                 continue;
@@ -57,21 +57,21 @@ impl<P: Peer> Broadcast<P> {
                 cx.stats.broadcast_duplicates += 1;
                 continue;
             }
-            self.receive(cx, id, &wire, &Arrival { from: from.addr, slot, pushed: true });
+            self.receive(cx, id, &wire, &LastHop { from: from.addr, slot, pushed: true });
             self.pull_overdue(cx, from, id);
         }
     }
 
     /// Handles a duplicate. If it came over a link outside the tree, the response is PRUNE, which tells the neighbour
     /// to stop pushing there. A retransmission only gets another ack.
-    fn handle_duplicate(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace, short_id: ShortId) {
+    fn handle_duplicate(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, index: HistoryIndex, short_id: ShortId) {
         cx.stats.broadcast_duplicates += 1;
-        if self.is_manifest(place) {
-            self.bulk.handle_question(cx.now, slot, short_id);
+        if self.is_manifest(index) {
+            self.bulk.handle_confirmation_query(cx.now, slot, short_id);
         }
 
         let mut is_retransmission = false;
-        if let Some(flight) = self.flights.get_mut(place) {
+        if let Some(flight) = self.flights.get_mut(index) {
             is_retransmission = flight.holders.contains(slot) && !flight.pending.contains(slot);
             flight.holders.insert(slot);
         }
@@ -96,7 +96,7 @@ impl<P: Peer> Broadcast<P> {
             // Tell the sender that there is no link, but only once for all sections of a packet.
             let already_told = self.last_rejected.replace((cx.now, row)) == Some((cx.now, row));
             if !already_told && !self.awaits(row) {
-                self.tell_link(cx, Target { row: Some(row), ..Target::answer(from) }, LinkKind::Drop, 0);
+                self.send_link_control(cx, Target { row: Some(row), ..Target::answer(from) }, LinkKind::Drop, 0);
             }
             // Pushed messages are still accepted, because the sender may not know yet that the link is gone.
             if let Section::Push(pushed) = section {
@@ -110,7 +110,7 @@ impl<P: Peer> Broadcast<P> {
 
         match section {
             Section::Advert(advert) => self.handle_advert(cx, slot, advert),
-            Section::Interests(told) => self.handle_interests(cx, slot, &told),
+            Section::Interests(advertised) => self.handle_interests(cx, slot, &advertised),
             Section::Push(pushed) => self.handle_pushed(cx, from, Some(slot), pushed),
             Section::Ack(ids) => ids.iter().for_each(|id| self.on_ack(cx, slot, id)),
             Section::Prune(ids) => self.handle_pruned(cx, slot, ids),
@@ -130,7 +130,7 @@ impl<P: Peer> Broadcast<P> {
         }
         if let Some(link) = self.links.get_mut(slot) {
             link.child = false;
-            link.told = None;
+            link.last_sent = None;
             self.tree.dirty = true;
         }
     }

@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use gossip_collections::VecDeque;
 
 use crate::broadcast::Broadcast;
-use crate::broadcast::log::history::{History, LeaveOut};
-use crate::broadcast::message::{Message, MessagePlace};
+use crate::broadcast::log::history::{ContentFilter, History};
+use crate::broadcast::message::{HistoryIndex, Message};
 use crate::broadcast::overlay::slots::LinkSlot;
 use crate::broadcast::topics::interests::Interests;
 use crate::budget::Budget;
@@ -27,23 +27,23 @@ pub(crate) const MAX_WAITING: usize = 4096;
 const CONTROL_TAGS: [u8; 5] = [tag::PUSH_ACK, tag::PRUNE, tag::GRAFT, tag::GRAFT_NAMED, tag::ASK];
 
 /// Controls which messages are sent to a neighbour, and when.
-pub(crate) trait Passage {
+pub(crate) trait SendGate {
     /// Whether the send window allows another message.
     fn has_room(&mut self) -> bool;
     /// Whether the neighbour may still need the message. If not, the message is skipped.
-    fn is_needed(&mut self, place: MessagePlace) -> bool;
+    fn is_needed(&mut self, index: HistoryIndex) -> bool;
     /// Records that a message was written, or was dropped because it could not be written.
-    fn written(&mut self, place: MessagePlace);
+    fn written(&mut self, index: HistoryIndex);
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     /// History indices and sizes of the queued messages, by class.
-    messages: [VecDeque<(MessagePlace, u32)>; Class::ALL.len()],
+    messages: [VecDeque<(HistoryIndex, u32)>; Class::ALL.len()],
     /// Counts, modulo 8, the packets for which several classes competed. It decides which class goes first.
     turn: u8,
     /// Size of the queued messages in bytes.
-    weight: usize,
+    queued_bytes: usize,
     lists: [Vec<ShortId>; CONTROL_TAGS.len()],
     announced: Vec<ShortId>,
     /// Whether an intent for this link is queued already.
@@ -52,21 +52,21 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     /// Queues a message of the given size. Returns false if the queue is full.
-    pub(crate) fn push(&mut self, class: Class, place: MessagePlace, bytes: usize, budget: &Budget) -> bool {
+    pub(crate) fn push(&mut self, class: Class, index: HistoryIndex, bytes: usize, budget: &Budget) -> bool {
         let queue = &mut self.messages[class as usize];
         let room = queue.len() < budget.cap(MAX_WAITING);
         if room {
-            queue.push_back((place, bytes as u32));
-            self.weight += bytes;
+            queue.push_back((index, bytes as u32));
+            self.queued_bytes += bytes;
         }
         room
     }
 
     /// Drains the queued messages of a class.
-    pub(crate) fn take_queued(&mut self, class: Class) -> impl Iterator<Item = MessagePlace> + use<> {
+    pub(crate) fn take_queued(&mut self, class: Class) -> impl Iterator<Item = HistoryIndex> + use<> {
         let waiting = core::mem::take(&mut self.messages[class as usize]);
-        self.weight -= waiting.iter().map(|(_, bytes)| *bytes as usize).sum::<usize>();
-        waiting.into_iter().map(|(place, _)| place)
+        self.queued_bytes -= waiting.iter().map(|(_, bytes)| *bytes as usize).sum::<usize>();
+        waiting.into_iter().map(|(index, _)| index)
     }
 
     /// Number of queued messages of a class.
@@ -75,13 +75,13 @@ impl Outbox {
     }
 
     /// Size of the queued messages in bytes.
-    pub(crate) fn weight(&self) -> usize {
-        self.weight
+    pub(crate) fn queued_bytes(&self) -> usize {
+        self.queued_bytes
     }
 
     /// Returns the message of a class that has waited longest.
-    pub(crate) fn first(&self, class: Class) -> Option<MessagePlace> {
-        self.messages[class as usize].front().map(|(place, _)| *place)
+    pub(crate) fn first(&self, class: Class) -> Option<HistoryIndex> {
+        self.messages[class as usize].front().map(|(index, _)| *index)
     }
 
     /// Queues a short id for the section with this tag. Returns false if the queue is full.
@@ -121,15 +121,15 @@ impl Outbox {
     }
 
     /// Fills an empty packet. A message that is too large even for an empty packet is dropped, to avoid blocking the
-    /// queue. `leave_out` selects the messages whose content is omitted.
+    /// queue. `omit` selects the messages whose content is omitted.
     pub(crate) fn write(
         &mut self,
         now: Instant,
         history: &History,
         packet: &mut Writer<'_>,
         stats: &mut Stats,
-        leave_out: LeaveOut<'_>,
-        passage: &mut impl Passage,
+        omit: ContentFilter<'_>,
+        gate: &mut impl SendGate,
     ) {
         let before = packet.len();
         for (tag, list) in CONTROL_TAGS.iter().zip(&mut self.lists) {
@@ -140,24 +140,24 @@ impl Outbox {
         packet.list(tag::PUSH, |w| {
             while let Some(of) = class {
                 let waiting = &mut self.messages[of as usize];
-                let Some((place, bytes)) = waiting.front().copied() else {
+                let Some((index, bytes)) = waiting.front().copied() else {
                     class = order.next();
                     continue;
                 };
-                let needed = passage.is_needed(place);
-                if needed && !passage.has_room() {
+                let needed = gate.is_needed(index);
+                if needed && !gate.has_room() {
                     class = None;
                     break;
                 }
-                let message = if needed { history.to_pushed(now, place, leave_out) } else { None };
+                let message = if needed { history.to_pushed(now, index, omit) } else { None };
                 match &message {
                     Some(message) => message.write(w)?,
                     None => stats.broadcast_outdated += u64::from(needed),
                 }
                 waiting.pop_front();
-                self.weight -= bytes as usize;
+                self.queued_bytes -= bytes as usize;
                 if needed {
-                    passage.written(place);
+                    gate.written(index);
                 }
                 if message.is_some() {
                     return Ok(true);
@@ -167,9 +167,9 @@ impl Outbox {
         });
         write_ids(packet, tag::IHAVE, &mut self.announced);
         let unfit = class.filter(|_| packet.len() == before);
-        if let Some((place, bytes)) = unfit.and_then(|of| self.messages[of as usize].pop_front()) {
-            self.weight -= bytes as usize;
-            passage.written(place);
+        if let Some((index, bytes)) = unfit.and_then(|of| self.messages[of as usize].pop_front()) {
+            self.queued_bytes -= bytes as usize;
+            gate.written(index);
             stats.broadcast_unfit += 1;
         }
     }
@@ -196,10 +196,10 @@ impl<P: Peer> Broadcast<P> {
         let key = cx.hashes;
         let wanted = &link.wanted;
         let unwanted = |message: &Message| Some(key.topic(message.topic())).filter(|topic| !wanted.contains(*topic));
-        let leave_out = |message: &Message| if *wanted == Interests::All { None } else { unwanted(message) };
-        let mut passage = flights.passage(cx.now, slot, due, cx.uplink.backlog.bytes(cx.now));
+        let omit = |message: &Message| if *wanted == Interests::All { None } else { unwanted(message) };
+        let mut gate = flights.gate(cx.now, slot, due, cx.uplink.backlog.bytes(cx.now));
         let before = packet.len();
-        link.outbox.write(cx.now, &self.log.history, packet, cx.stats, &leave_out, &mut passage);
+        link.outbox.write(cx.now, &self.log.history, packet, cx.stats, &omit, &mut gate);
         // If not even one id fits into the caller's buffer, another packet would not help.
         let needs_another_packet =
             if link.outbox.has_control_entries() { packet.len() > before } else { link.outbox.has_messages() };
@@ -221,7 +221,7 @@ fn write_ids(packet: &mut Writer<'_>, tag: u8, ids: &mut Vec<ShortId>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::broadcast::message::{Held, Message, MessageId};
+    use crate::broadcast::message::{Message, MessageId, StoredMessage};
     use crate::identity::{Identity, NodeId};
     use crate::random::{MapHasher, Rng};
     use crate::wire::ClusterKey;
@@ -230,16 +230,16 @@ mod tests {
     /// A gate that admits a fixed number of messages.
     struct Room(usize);
 
-    impl Passage for Room {
+    impl SendGate for Room {
         fn has_room(&mut self) -> bool {
             self.0 > 0
         }
 
-        fn is_needed(&mut self, _: MessagePlace) -> bool {
+        fn is_needed(&mut self, _: HistoryIndex) -> bool {
             true
         }
 
-        fn written(&mut self, _: MessagePlace) {
+        fn written(&mut self, _: HistoryIndex) {
             self.0 -= 1;
         }
     }
@@ -253,11 +253,11 @@ mod tests {
         for sequence in 1..=60 {
             let class = Class::ALL[sequence as usize % 3];
             let id = MessageId { origin: me.id, generation: 1, sequence };
-            let held = Held::Content(
+            let held = StoredMessage::Content(
                 Message::new(id, class, &Content { topic: b"t", payload: &[0; 400], ..Content::default() }),
                 None,
             );
-            assert!(outbox.push(class, history.push(now, now, held, 7).place, 400, &Budget::NONE));
+            assert!(outbox.push(class, history.push(now, now, held, 7).index, 400, &Budget::NONE));
         }
         for _ in 0..8 {
             let (mut buf, mut ids) = ([0; 600], Vec::new());
@@ -276,8 +276,8 @@ mod tests {
         for (sequence, payload) in [(1, [0; 900].as_slice()), (2, b"short")] {
             let id = MessageId { origin: me.id, generation: 1, sequence };
             let content = Content { topic: b"t", payload, ..Content::default() };
-            let held = Held::Content(Message::new(id, Class::Normal, &content), None);
-            assert!(outbox.push(Class::Normal, history.push(now, now, held, 7).place, payload.len(), &Budget::NONE));
+            let held = StoredMessage::Content(Message::new(id, Class::Normal, &content), None);
+            assert!(outbox.push(Class::Normal, history.push(now, now, held, 7).index, payload.len(), &Budget::NONE));
         }
         let mut write = || {
             let (mut buf, mut ids) = ([0; 600], Vec::new());
@@ -289,6 +289,6 @@ mod tests {
         };
         assert_eq!(write(), (1, false, false));
         assert_eq!(write(), (0, true, true));
-        assert_eq!(outbox.weight(), 0);
+        assert_eq!(outbox.queued_bytes(), 0);
     }
 }

@@ -6,7 +6,7 @@
 
 use core::time::Duration;
 
-use crate::broadcast::message::MessagePlace;
+use crate::broadcast::message::HistoryIndex;
 use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
 use crate::path::congestion::limit::{Limit, QueueSensor};
 use crate::time::Instant;
@@ -26,9 +26,9 @@ const BASE_RTT_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, Debug)]
 struct LinkPath {
     /// Number of unacknowledged bytes.
-    on_way: u32,
+    in_flight: u32,
     /// The message being timed, its send time, and the number of bytes queued on the uplink at that time.
-    timed: Option<(MessagePlace, Instant, u64)>,
+    timed: Option<(HistoryIndex, Instant, u64)>,
     /// Shortest round trip in the current interval, and in the previous one.
     base: [Duration; 2],
     limit: Limit,
@@ -36,12 +36,12 @@ struct LinkPath {
 }
 
 const UNKNOWN: LinkPath =
-    LinkPath { on_way: 0, timed: None, base: [Duration::MAX; 2], limit: Limit::NONE, sensor: QueueSensor::NEW };
+    LinkPath { in_flight: 0, timed: None, base: [Duration::MAX; 2], limit: Limit::NONE, sensor: QueueSensor::NEW };
 
 /// A measured round trip.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Measured {
-    pub(crate) took: Duration,
+pub(crate) struct RttSample {
+    pub(crate) rtt: Duration,
     /// How far the sample exceeds the base RTT.
     pub(crate) late: Duration,
     /// Number of bytes that the uplink had to send up to and including the message.
@@ -49,15 +49,15 @@ pub(crate) struct Measured {
 }
 
 #[derive(Debug)]
-pub(crate) struct Window {
+pub(crate) struct SendWindow {
     limit: u32,
-    on_way: u32,
-    ways: [LinkPath; MAX_LINKS],
+    in_flight: u32,
+    paths: [LinkPath; MAX_LINKS],
     /// Neighbours that are blocked by the window.
     waiting: Slots,
     /// Start of the current interval. The next three fields hold its minimum delay, its peak bytes in flight, and
     /// whether the window was ever full.
-    span: Instant,
+    interval_start: Instant,
     late: Option<Duration>,
     most: u32,
     was_full: bool,
@@ -66,14 +66,14 @@ pub(crate) struct Window {
     is_congested: bool,
 }
 
-impl Window {
+impl SendWindow {
     pub(crate) fn new() -> Self {
         Self {
             limit: INITIAL_WINDOW,
-            on_way: 0,
-            ways: [UNKNOWN; MAX_LINKS],
+            in_flight: 0,
+            paths: [UNKNOWN; MAX_LINKS],
             waiting: Slots::default(),
-            span: Instant::ZERO,
+            interval_start: Instant::ZERO,
             late: None,
             most: 0,
             was_full: false,
@@ -89,13 +89,13 @@ impl Window {
 
     /// Whether another message may be sent to a neighbour. If not, marks the neighbour as blocked.
     pub(crate) fn has_room(&mut self, slot: LinkSlot) -> bool {
-        let way = &self.ways[usize::from(slot)];
-        if way.on_way as usize >= way.limit.bytes() {
+        let path = &self.paths[usize::from(slot)];
+        if path.in_flight as usize >= path.limit.bytes() {
             self.waiting.insert(slot);
             return false;
         }
         // A neighbour that does not answer must not block the others.
-        let room = self.on_way < self.limit && way.on_way < self.limit / 2;
+        let room = self.in_flight < self.limit && path.in_flight < self.limit / 2;
         if !room {
             self.waiting.insert(slot);
             self.was_full = true;
@@ -105,46 +105,46 @@ impl Window {
 
     /// Takes the set of blocked neighbours, unless the window is still full.
     pub(crate) fn take_waiting(&mut self) -> Slots {
-        if self.on_way < self.limit { core::mem::take(&mut self.waiting) } else { Slots::default() }
+        if self.in_flight < self.limit { core::mem::take(&mut self.waiting) } else { Slots::default() }
     }
 
     pub(crate) fn wrote(&mut self, slot: LinkSlot, bytes: u32) {
-        self.on_way += bytes;
-        self.most = self.most.max(self.on_way);
-        self.ways[usize::from(slot)].on_way += bytes;
+        self.in_flight += bytes;
+        self.most = self.most.max(self.in_flight);
+        self.paths[usize::from(slot)].in_flight += bytes;
     }
 
     /// Starts timing a message, unless another is being timed on this link. `queued` is the uplink backlog in bytes,
     /// including the message.
-    pub(crate) fn time(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot, queued: u64) {
-        self.ways[usize::from(slot)].timed.get_or_insert((place, now, queued));
+    pub(crate) fn time(&mut self, now: Instant, index: HistoryIndex, slot: LinkSlot, queued: u64) {
+        self.paths[usize::from(slot)].timed.get_or_insert((index, now, queued));
     }
 
     fn left(&mut self, slot: LinkSlot, bytes: u32) {
-        self.on_way -= bytes;
-        self.ways[usize::from(slot)].on_way -= bytes;
+        self.in_flight -= bytes;
+        self.paths[usize::from(slot)].in_flight -= bytes;
     }
 
     /// Removes a message whose acknowledgement is no longer awaited.
-    pub(crate) fn gave_up(&mut self, place: MessagePlace, slot: LinkSlot, bytes: u32) {
+    pub(crate) fn abandon(&mut self, index: HistoryIndex, slot: LinkSlot, bytes: u32) {
         self.left(slot, bytes);
-        self.ways[usize::from(slot)].timed.take_if(|(timed, ..)| *timed == place);
+        self.paths[usize::from(slot)].timed.take_if(|(timed, ..)| *timed == index);
     }
 
     /// Records the delivery of a message that was sent only once.
-    pub(crate) fn on_arrival(&mut self, slot: LinkSlot, bytes: u32, took: Duration) {
-        let way = &mut self.ways[usize::from(slot)];
-        way.sensor.sample(took);
-        way.limit.on_arrival(bytes as usize, way.on_way as usize, way.sensor.has_queue());
+    pub(crate) fn on_arrival(&mut self, slot: LinkSlot, bytes: u32, rtt: Duration) {
+        let path = &mut self.paths[usize::from(slot)];
+        path.sensor.sample(rtt);
+        path.limit.on_arrival(bytes as usize, path.in_flight as usize, path.sensor.has_queue());
     }
 
     pub(crate) fn on_loss(&mut self, now: Instant, slot: LinkSlot, sent_at: Instant, bytes: u32) {
-        let way = &mut self.ways[usize::from(slot)];
-        way.limit.on_loss(now, sent_at, bytes as usize, way.on_way as usize, way.sensor.has_queue());
+        let path = &mut self.paths[usize::from(slot)];
+        path.limit.on_loss(now, sent_at, bytes as usize, path.in_flight as usize, path.sensor.has_queue());
     }
 
     pub(crate) fn forget(&mut self, slot: LinkSlot) {
-        self.ways[usize::from(slot)] = UNKNOWN;
+        self.paths[usize::from(slot)] = UNKNOWN;
         self.waiting.remove(slot);
     }
 
@@ -153,31 +153,31 @@ impl Window {
     pub(crate) fn acknowledged(
         &mut self,
         now: Instant,
-        place: MessagePlace,
+        index: HistoryIndex,
         slot: LinkSlot,
         bytes: u32,
         (shortest, usual): (Duration, Duration),
-    ) -> Option<Measured> {
+    ) -> Option<RttSample> {
         self.left(slot, bytes);
-        let (_, at, queued) = self.ways[usize::from(slot)].timed.take_if(|(timed, ..)| *timed == place)?;
-        let took = now.since(at);
+        let (_, at, queued) = self.paths[usize::from(slot)].timed.take_if(|(timed, ..)| *timed == index)?;
+        let rtt = now.since(at);
         if now > self.base_since + BASE_RTT_INTERVAL {
-            self.ways.iter_mut().for_each(|way| way.base = [Duration::MAX, way.base[0]]);
+            self.paths.iter_mut().for_each(|path| path.base = [Duration::MAX, path.base[0]]);
             self.base_since = now;
         }
-        let base = &mut self.ways[usize::from(slot)].base;
+        let base = &mut self.paths[usize::from(slot)].base;
         if *base == [Duration::MAX; 2] {
             base[0] = shortest;
         }
-        base[0] = base[0].min(took);
+        base[0] = base[0].min(rtt);
         // A queue at this node delays all acknowledgements, a queue at a neighbour only its own.
-        let late = took - base[0].min(base[1]);
+        let late = rtt - base[0].min(base[1]);
         let queue = late.saturating_sub(usual);
         self.late = Some(self.late.map_or(queue, |before| before.min(queue)));
-        if now >= self.span + ADJUST_INTERVAL {
+        if now >= self.interval_start + ADJUST_INTERVAL {
             self.adjust(now);
         }
-        Some(Measured { took, late, queued })
+        Some(RttSample { rtt, late, queued })
     }
 
     fn adjust(&mut self, now: Instant) {
@@ -190,7 +190,7 @@ impl Window {
             let more = u64::from(self.limit) * (target - late) / target;
             self.limit = self.limit.saturating_add(more as u32).min(MAX_WINDOW);
         }
-        (self.span, self.most, self.was_full) = (now, self.on_way, false);
+        (self.interval_start, self.most, self.was_full) = (now, self.in_flight, false);
     }
 }
 
@@ -200,24 +200,24 @@ mod tests {
 
     const IDLE: Duration = Duration::from_millis(20);
 
-    /// Sends 300-byte messages over each of `ways` in turn, through an uplink of `rate` bytes per millisecond. Returns
+    /// Sends 300-byte messages over each of `paths` in turn, through an uplink of `rate` bytes per millisecond. Returns
     /// the final queueing delay in milliseconds. A slow path delays only its own acks.
-    fn settle(window: &mut Window, rate: u64, ways: &[Duration]) -> u64 {
-        let (mut free, mut acks) = (0, alloc::collections::BTreeSet::<(u64, MessagePlace, LinkSlot, Duration)>::new());
-        let mut place = 0;
+    fn settle(window: &mut SendWindow, rate: u64, paths: &[Duration]) -> u64 {
+        let (mut free, mut acks) = (0, alloc::collections::BTreeSet::<(u64, HistoryIndex, LinkSlot, Duration)>::new());
+        let mut index = 0;
         for now in 0..20_000_u64 {
-            while let Some((at, of, slot, way)) = acks.first().copied().filter(|(at, ..)| *at <= now * 1000) {
-                acks.remove(&(at, of, slot, way));
-                window.acknowledged(Instant::from_micros(at), of, slot, 300, (way, Duration::ZERO));
+            while let Some((at, of, slot, path)) = acks.first().copied().filter(|(at, ..)| *at <= now * 1000) {
+                acks.remove(&(at, of, slot, path));
+                window.acknowledged(Instant::from_micros(at), of, slot, 300, (path, Duration::ZERO));
             }
-            for slot in 0..ways.len() as LinkSlot {
-                while window.has_room(slot) && place < (now + 1) * 20 {
-                    place += 1;
+            for slot in 0..paths.len() as LinkSlot {
+                while window.has_room(slot) && index < (now + 1) * 20 {
+                    index += 1;
                     window.wrote(slot, 300);
-                    window.time(Instant::from_micros(now * 1000), place, slot, 0);
+                    window.time(Instant::from_micros(now * 1000), index, slot, 0);
                     free = free.max(now * 1000) + 300_000 / rate;
-                    let way = ways[usize::from(slot)];
-                    acks.insert((free + way.as_micros() as u64, place, slot, IDLE));
+                    let path = paths[usize::from(slot)];
+                    acks.insert((free + path.as_micros() as u64, index, slot, IDLE));
                 }
             }
         }
@@ -226,21 +226,21 @@ mod tests {
 
     #[test]
     fn the_queue_of_an_uplink_stays_short() {
-        let mut window = Window::new();
+        let mut window = SendWindow::new();
         let queue = settle(&mut window, 1250, &[IDLE; 4]);
         assert!((5..60).contains(&queue), "{queue} ms");
     }
 
     #[test]
     fn an_uplink_that_bears_everything_is_not_held_up() {
-        let mut window = Window::new();
+        let mut window = SendWindow::new();
         assert_eq!(settle(&mut window, 12_500, &[IDLE; 4]), 0);
         assert!(window.has_room(0));
     }
 
     #[test]
     fn a_neighbour_that_answers_late_alone_does_not_make_the_window_smaller() {
-        let mut window = Window::new();
+        let mut window = SendWindow::new();
         settle(&mut window, 12_500, &[IDLE, IDLE, IDLE * 8]);
         assert!(window.limit >= INITIAL_WINDOW, "{}", window.limit);
     }
@@ -249,13 +249,13 @@ mod tests {
     fn jitter_does_not_make_the_window_smaller() {
         let late = Duration::from_millis(60);
         let limits = [Duration::ZERO, late].map(|usual| {
-            let mut window = Window::new();
-            for place in 1..100 {
-                let sent = Instant::from_micros(place * 50_000);
+            let mut window = SendWindow::new();
+            for index in 1..100 {
+                let sent = Instant::from_micros(index * 50_000);
                 window.wrote(0, MIN_WINDOW);
-                window.time(sent, place, 0, 0);
-                let took = if place == 1 { IDLE } else { IDLE + late };
-                window.acknowledged(sent + took, place, 0, MIN_WINDOW, (IDLE, usual));
+                window.time(sent, index, 0, 0);
+                let rtt = if index == 1 { IDLE } else { IDLE + late };
+                window.acknowledged(sent + rtt, index, 0, MIN_WINDOW, (IDLE, usual));
             }
             window.limit
         });
@@ -264,18 +264,18 @@ mod tests {
 
     #[test]
     fn a_neighbour_that_never_answers_keeps_nobody_waiting() {
-        let mut window = Window::new();
+        let mut window = SendWindow::new();
         let now = Instant::from_micros(1);
-        let mut places = 1..10_000;
+        let mut indices = 1..10_000;
         while window.has_room(7) {
             window.wrote(7, 300);
-            window.time(now, places.next().expect("a limit"), 7, 0);
+            window.time(now, indices.next().expect("a limit"), 7, 0);
         }
         assert!(window.has_room(1));
-        places.for_each(|place| {
+        indices.for_each(|index| {
             window.wrote(1, 300);
-            window.time(now, place, 1, 0);
-            window.acknowledged(now + IDLE, place, 1, 300, (IDLE, Duration::ZERO));
+            window.time(now, index, 1, 0);
+            window.acknowledged(now + IDLE, index, 1, 300, (IDLE, Duration::ZERO));
         });
         assert!(window.has_room(1));
     }

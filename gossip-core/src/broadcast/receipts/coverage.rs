@@ -7,7 +7,7 @@ const Z: u128 = 1_959_964;
 const Z_SQUARED: u128 = 3_841_459;
 /// Minimum and maximum number of members that a survey asks, if there are that many.
 const MIN_SURVEYED: usize = 32;
-pub(crate) const MOST: usize = 1024;
+pub(crate) const MAX_SURVEYED: usize = 1024;
 
 /// The result of a survey: how many of the sampled members have the message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -82,7 +82,7 @@ impl Survey {
         // If all n members asked have the message, the bound is n / (n + z^2).
         let others = (ONE - u128::from(share_ppm)).max(1);
         let needed = (Z_SQUARED * u128::from(share_ppm) / (ONE * others)) as usize + 1;
-        Self { sample: needed.clamp(MIN_SURVEYED, MOST), share_ppm, ..Self::default() }
+        Self { sample: needed.clamp(MIN_SURVEYED, MAX_SURVEYED), share_ppm, ..Self::default() }
     }
 
     /// Sets the survey's timeout.
@@ -129,6 +129,6 @@ mod tests {
             let bound = Coverage { have: sample, asked: sample, members: 1 << 30 }.at_least_ppm();
             assert!(bound >= share_ppm, "{share}: {sample} show {bound}");
         }
-        assert_eq!((Survey::until(0.99).sample, Survey::until(1.0).sample), (381, MOST));
+        assert_eq!((Survey::until(0.99).sample, Survey::until(1.0).sample), (381, MAX_SURVEYED));
     }
 }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use gossip_collections::{BTreeMap, SmallVec};
 
 use crate::broadcast::bulk::MAX_ASKED;
-use crate::broadcast::message::MessagePlace;
+use crate::broadcast::message::HistoryIndex;
 use crate::broadcast::{Broadcast, Intent, timing};
 use crate::heirs::{HeirSet, Heirs};
 use crate::peer::Peer;
@@ -19,13 +19,13 @@ use crate::wire::tag;
 /// Maximum number of recent messages to hand off even though a neighbour has already acked them.
 const MAX_ACKNOWLEDGED: usize = 256;
 /// Maximum number of queries per target in each round.
-const QUESTIONS_PER_ROUND: usize = 4;
+const QUERIES_PER_ROUND: usize = 4;
 /// Maximum number of messages that are sent again in a round.
 const RESENDS_PER_ROUND: usize = 256;
 
 #[derive(Debug)]
 struct Pending {
-    place: MessagePlace,
+    index: HistoryIndex,
     short: ShortId,
     /// Whether any member, not necessarily a handoff target, has the message.
     is_acknowledged: bool,
@@ -47,7 +47,7 @@ pub(crate) struct MessageHandOver {
     messages: Vec<Pending>,
     payloads: BTreeMap<ShortId, Payload>,
     /// The first history index that has not been scanned yet.
-    next_place: MessagePlace,
+    next_place: HistoryIndex,
     /// The token of each query.
     tokens: Vec<u16>,
     resends_left: usize,
@@ -59,20 +59,20 @@ impl MessageHandOver {
     /// Adds the messages that the application has sent since the last call.
     pub(crate) fn begin<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>) {
         let history = &broadcast.log.history;
-        let places = history.places();
+        let indices = history.indices();
         let recent = Some(cx.now.saturating_sub(timing::recent(cx)));
         let known = self.messages.len();
-        for place in (places.start.max(self.next_place)..places.end).rev() {
-            let Some((message, short)) = history.get(place).zip(history.short(place)) else { continue };
+        for index in (indices.start.max(self.next_place)..indices.end).rev() {
+            let Some((message, short)) = history.get(index).zip(history.short(index)) else { continue };
             if message.id.origin() != *cx.me || message.topic().first() == Some(&0) {
                 continue;
             }
-            let is_acknowledged = history.is_acknowledged(place);
-            let is_recent = history.born(place) >= recent && self.messages.len() < known + MAX_ACKNOWLEDGED;
+            let is_acknowledged = history.is_acknowledged(index);
+            let is_recent = history.published_at(index) >= recent && self.messages.len() < known + MAX_ACKNOWLEDGED;
             if is_acknowledged && !is_recent && !broadcast.bulk.is_in_demand(cx.now, short) {
                 continue;
             }
-            self.messages.push(Pending { place, short, is_acknowledged, holders: 0 });
+            self.messages.push(Pending { index, short, is_acknowledged, holders: 0 });
             if let Some(parts) = broadcast.bulk.parts(short) {
                 // Super-seeding saves bandwidth, but a lost offer would stall the payload for seconds.
                 broadcast.bulk.open(short);
@@ -80,7 +80,7 @@ impl MessageHandOver {
             }
         }
         self.messages[known..].reverse();
-        self.next_place = places.end;
+        self.next_place = indices.end;
         self.tokens.resize_with(self.messages.len().div_ceil(MAX_RECEIPT), || broadcast.tokens.take());
     }
 
@@ -91,36 +91,36 @@ impl MessageHandOver {
         self.messages.iter().filter(|message| !message.is_acknowledged || lacks_payload(&message.short)).count()
     }
 
-    pub(crate) fn is_held_by(&self, heir: HeirSet) -> bool {
-        self.messages.iter().all(|message| message.holders & heir != 0)
-            && self.payloads.values().all(|payload| payload.holders & heir != 0)
+    pub(crate) fn is_held_by(&self, target: HeirSet) -> bool {
+        self.messages.iter().all(|message| message.holders & target != 0)
+            && self.payloads.values().all(|payload| payload.holders & target != 0)
     }
 
-    fn lacks_payload(&self, heir: HeirSet, message: &Pending) -> bool {
-        self.payloads.get(&message.short).is_some_and(|payload| payload.holders & heir == 0)
+    fn lacks_payload(&self, target: HeirSet, message: &Pending) -> bool {
+        self.payloads.get(&message.short).is_some_and(|payload| payload.holders & target == 0)
     }
 
     pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>, heirs: &Heirs) {
         self.review(broadcast);
-        self.answering &= heirs.live(cx.table).fold(0, |live, (heir, _)| live | heir);
+        self.answering &= heirs.live(cx.table).fold(0, |live, (target, _)| live | target);
         // More packets would only lengthen the queue of a full uplink.
         let has_room = broadcast.intents.is_empty();
         self.resends_left = if has_room { RESENDS_PER_ROUND } else { 0 };
 
-        for (heir, to) in heirs.live(cx.table) {
+        for (target, to) in heirs.live(cx.table) {
             let questions = self.messages.chunks(MAX_RECEIPT).enumerate();
-            let is_open = |message: &Pending| message.holders & heir == 0 || self.lacks_payload(heir, message);
+            let is_open = |message: &Pending| message.holders & target == 0 || self.lacks_payload(target, message);
             let open = questions.filter(|(_, chunk)| chunk.iter().any(is_open));
-            for (number, chunk) in open.take(if has_room { QUESTIONS_PER_ROUND } else { 1 }) {
+            for (number, chunk) in open.take(if has_room { QUERIES_PER_ROUND } else { 1 }) {
                 let token = self.tokens[number];
                 let ids = chunk.iter().map(|message| message.short).collect();
-                broadcast.intents.push(cx.stats, to.clone(), Intent::Question(token, ids));
+                broadcast.intents.push(cx.stats, to.clone(), Intent::ReceiptQuery(token, ids));
             }
 
-            let lacking = self.payloads.iter().filter(|(_, payload)| payload.holders & heir == 0);
+            let lacking = self.payloads.iter().filter(|(_, payload)| payload.holders & target == 0);
             let ids: SmallVec<[ShortId; 1]> = lacking.map(|(short, _)| *short).take(MAX_ASKED).collect();
             if !ids.is_empty() {
-                broadcast.intents.push(cx.stats, to, Intent::PayloadQuestion(ids));
+                broadcast.intents.push(cx.stats, to, Intent::PayloadQuery(ids));
             }
         }
     }
@@ -129,8 +129,8 @@ impl MessageHandOver {
     fn review<P: Peer>(&mut self, broadcast: &Broadcast<P>) {
         let history = &broadcast.log.history;
         for message in &mut self.messages {
-            let is_withdrawn = history.places().contains(&message.place) && history.get(message.place).is_none();
-            message.is_acknowledged |= is_withdrawn || history.is_acknowledged(message.place);
+            let is_withdrawn = history.indices().contains(&message.index) && history.get(message.index).is_none();
+            message.is_acknowledged |= is_withdrawn || history.is_acknowledged(message.index);
         }
         self.payloads.retain(|short, payload| {
             payload.is_confirmed = broadcast.bulk.is_confirmed(*short);
@@ -144,24 +144,24 @@ impl MessageHandOver {
         cx: &mut Cx<'_, P>,
         broadcast: &mut Broadcast<P>,
         from: &Source<'_, P>,
-        heir: HeirSet,
+        target: HeirSet,
         receipt: &Receipt<'_>,
     ) -> bool {
         let Receipt::Answer { token, bits } = receipt else { return false };
         let Some(number) = self.tokens.iter().position(|asked| asked == token) else { return false };
         let Some(chunk) = self.messages.chunks_mut(MAX_RECEIPT).nth(number) else { return false };
-        self.answering |= heir;
+        self.answering |= target;
 
         let mut is_progress = false;
         let mut lacking = SmallVec::new();
-        for (at, message) in chunk.iter_mut().enumerate().filter(|(_, message)| message.holders & heir == 0) {
+        for (at, message) in chunk.iter_mut().enumerate().filter(|(_, message)| message.holders & target == 0) {
             if bits.get(at / 8).is_some_and(|byte| byte >> (at % 8) & 1 == 1) {
-                message.holders |= heir;
+                message.holders |= target;
                 message.is_acknowledged = true;
                 is_progress = true;
-            } else if self.resends_left > 0 && !broadcast.is_on_its_way(cx, message.place) {
+            } else if self.resends_left > 0 && !broadcast.is_propagating(cx, message.index) {
                 self.resends_left -= 1;
-                lacking.push(message.place);
+                lacking.push(message.index);
             }
         }
         if !lacking.is_empty() {
@@ -171,34 +171,34 @@ impl MessageHandOver {
     }
 
     /// Handles an availability report. Returns whether it newly confirms that the target has a complete payload.
-    pub(crate) fn handle_have(&mut self, heir: HeirSet, have: &Have<'_>) -> bool {
+    pub(crate) fn handle_have(&mut self, target: HeirSet, have: &Have<'_>) -> bool {
         let is_whole = |payload: &Payload| have.ranges().next() == Some(0..payload.parts);
-        self.payloads.get(&have.body).is_some_and(is_whole) && self.note_holder(heir, have.body)
+        self.payloads.get(&have.body).is_some_and(is_whole) && self.record_holder(target, have.body)
     }
 
     /// Like [`Self::handle_have`] for a `BODY_STATUS` section, which also lists payloads that the target has since
     /// evicted or does not need.
-    pub(crate) fn handle_status(&mut self, heir: HeirSet, body: &[u8]) -> bool {
+    pub(crate) fn handle_status(&mut self, target: HeirSet, body: &[u8]) -> bool {
         let Ok(Section::Status(Status::Confirmed | Status::Doubtful, ids)) = Section::read(tag::BODY_STATUS, body)
         else {
             return false;
         };
-        ids.iter().filter(|short| self.note_holder(heir, *short)).count() > 0
+        ids.iter().filter(|short| self.record_holder(target, *short)).count() > 0
     }
 
     /// Records that a target has a payload, and returns whether this is new information.
-    fn note_holder(&mut self, heir: HeirSet, short: ShortId) -> bool {
-        let payload = self.payloads.get_mut(&short).filter(|payload| payload.holders & heir == 0);
-        payload.map(|payload| payload.holders |= heir).is_some()
+    fn record_holder(&mut self, target: HeirSet, short: ShortId) -> bool {
+        let payload = self.payloads.get_mut(&short).filter(|payload| payload.holders & target == 0);
+        payload.map(|payload| payload.holders |= target).is_some()
     }
 }
 
 impl<P: Peer> Broadcast<P> {
     /// Whether a message is still queued for a neighbour, or is too recent to have reached all members.
-    fn is_on_its_way(&mut self, cx: &Cx<'_, P>, place: MessagePlace) -> bool {
+    fn is_propagating(&mut self, cx: &Cx<'_, P>, index: HistoryIndex) -> bool {
         let spread_time = cx.config.membership.gossip_interval;
         self.flights
-            .get_mut(place)
+            .get_mut(index)
             .is_some_and(|flight| flight.is_queued() || cx.now < flight.accepted_at + spread_time)
     }
 }

@@ -14,7 +14,7 @@ use core::time::Duration;
 use gossip_collections::{SmallVec, backoff};
 
 use self::coverage::{Coverage, Survey};
-use super::message::MessagePlace;
+use super::message::HistoryIndex;
 use super::{Broadcast, BroadcastError, Intent, MessageId, timing};
 use crate::event::Event;
 use crate::identity::Identity;
@@ -28,7 +28,7 @@ use crate::wire::broadcast::{MAX_RECEIPT, Receipt, ShortId};
 const MAX_SURVEYS: usize = 64;
 const MAX_ASKED: usize = 4096;
 /// Maximum number of members that a survey queries per `REQUEST_INTERVAL`.
-const AT_ONCE: usize = 64;
+const QUERY_BATCH: usize = 64;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(5);
 /// Number of receipt requests before a message that was published without any neighbours is reported as unacknowledged.
 const MAX_RECEIPT_REQUESTS: u8 = 3;
@@ -48,7 +48,7 @@ pub struct Delivery {
 
 /// A member of a survey's sample.
 #[derive(Debug)]
-struct Asked {
+struct SampledMember {
     row: MemberIndex,
     member: Identity,
     due: Instant,
@@ -57,14 +57,14 @@ struct Asked {
 }
 
 #[derive(Debug)]
-struct Running {
+struct ActiveSurvey {
     id: MessageId,
     short: ShortId,
     token: u16,
     share_ppm: u32,
     ends: Instant,
     next: Instant,
-    asked: Vec<Asked>,
+    asked: Vec<SampledMember>,
     done: bool,
     coverage: Coverage,
 }
@@ -73,11 +73,11 @@ struct Running {
 #[derive(Debug, Default)]
 pub(crate) struct Receipts {
     /// Oldest first.
-    surveys: Vec<Running>,
+    surveys: Vec<ActiveSurvey>,
     /// Unacknowledged published messages, as `(next check, history index, requests sent)`.
-    watched: BinaryHeap<Reverse<(Instant, MessagePlace, u8)>>,
+    watched: BinaryHeap<Reverse<(Instant, HistoryIndex, u8)>>,
     /// The latest receipt requests for messages that were published without any neighbours, each with its token.
-    orphans: Vec<(u16, Vec<MessagePlace>)>,
+    unlinked: Vec<(u16, Vec<HistoryIndex>)>,
 }
 
 impl Receipts {
@@ -94,7 +94,7 @@ impl Receipts {
 
     /// Evicts finished surveys, oldest first, until a sample of `count` members fits. Returns whether it succeeded.
     fn make_room(&mut self, count: usize) -> bool {
-        let asked = |surveys: &[Running]| surveys.iter().map(|survey| survey.asked.len()).sum::<usize>();
+        let asked = |surveys: &[ActiveSurvey]| surveys.iter().map(|survey| survey.asked.len()).sum::<usize>();
         while self.surveys.len() >= MAX_SURVEYS || asked(&self.surveys) + count > MAX_ASKED {
             let Some(oldest) = self.surveys.iter().position(|survey| survey.done) else { return false };
             self.surveys.remove(oldest);
@@ -105,29 +105,29 @@ impl Receipts {
 
 impl<P: Peer> Broadcast<P> {
     /// Starts waiting for the first ack of a message that this node published.
-    pub(super) fn watch_for_acks(&mut self, cx: &mut Cx<'_, P>, id: MessageId, place: MessagePlace) {
+    pub(super) fn watch_for_acks(&mut self, cx: &mut Cx<'_, P>, id: MessageId, index: HistoryIndex) {
         if cx.table.live().len() <= 1 {
-            self.tell_unacknowledged(cx, id, place);
+            self.report_unacknowledged(cx, id, index);
             return;
         }
-        let patience = self.links.iter().map(|(_, link)| link.path.timeout()).max();
+        let timeout = self.links.iter().map(|(_, link)| link.path.timeout()).max();
         // One timeout for the message, and one for its retransmission.
-        let wait = patience.unwrap_or(cx.table.typical_response_timeout()) * 2;
-        self.receipts.watched.push(Reverse((cx.now + wait, place, 0)));
-        let kept = self.log.history.places();
+        let wait = timeout.unwrap_or(cx.table.typical_response_timeout()) * 2;
+        self.receipts.watched.push(Reverse((cx.now + wait, index, 0)));
+        let kept = self.log.history.indices();
         if self.receipts.watched.len() > cx.budget.rows.max(2 * self.log.history.len()) {
-            self.receipts.watched.retain(|Reverse((_, place, _))| kept.contains(place));
+            self.receipts.watched.retain(|Reverse((_, index, _))| kept.contains(index));
         }
     }
 
-    pub(super) fn tend_receipts(&mut self, cx: &mut Cx<'_, P>) {
-        self.look_after_watched(cx);
+    pub(super) fn handle_receipt_timeouts(&mut self, cx: &mut Cx<'_, P>) {
+        self.check_unacknowledged(cx);
         let mut at = 0;
         while let Some(survey) = self.receipts.surveys.get_mut(at) {
             if !survey.done && survey.next <= cx.now {
                 let asked = survey.ask(cx);
                 let done = survey.done.then(|| Event::Coverage(survey.id, survey.coverage));
-                let intent = Intent::Question(survey.token, SmallVec::from_slice(&[survey.short]));
+                let intent = Intent::ReceiptQuery(survey.token, SmallVec::from_slice(&[survey.short]));
                 for row in asked {
                     self.intents.push(cx.stats, to_row(cx, row), intent.clone());
                 }
@@ -138,73 +138,73 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Emits [`Event::Unacknowledged`], unless the message belongs to an internal protocol.
-    fn tell_unacknowledged(&self, cx: &mut Cx<'_, P>, id: MessageId, place: MessagePlace) {
-        if self.log.history.get(place).is_none_or(|message| message.topic().first() != Some(&0)) {
+    fn report_unacknowledged(&self, cx: &mut Cx<'_, P>, id: MessageId, index: HistoryIndex) {
+        if self.log.history.get(index).is_none_or(|message| message.topic().first() != Some(&0)) {
             cx.events.push(Event::Unacknowledged(id));
         }
     }
 
-    fn look_after_watched(&mut self, cx: &mut Cx<'_, P>) {
-        let mut orphans = Vec::new();
-        while let Some(Reverse((due, place, asked))) = self.receipts.watched.peek().copied() {
+    fn check_unacknowledged(&mut self, cx: &mut Cx<'_, P>) {
+        let mut unlinked = Vec::new();
+        while let Some(Reverse((due, index, asked))) = self.receipts.watched.peek().copied() {
             if due > cx.now {
                 break;
             }
             self.receipts.watched.pop();
-            let Some((id, acknowledged, linked)) = self.log.history.pushed(place) else { continue };
+            let Some((id, acknowledged, linked)) = self.log.history.pushed(index) else { continue };
             if acknowledged > 0 {
                 continue;
             }
-            if self.flights.get_mut(place).is_some_and(|flight| flight.is_queued()) {
-                self.receipts.watched.push(Reverse((cx.now + cx.table.typical_response_timeout(), place, asked)));
+            if self.flights.get_mut(index).is_some_and(|flight| flight.is_queued()) {
+                self.receipts.watched.push(Reverse((cx.now + cx.table.typical_response_timeout(), index, asked)));
             } else if linked || asked >= MAX_RECEIPT_REQUESTS {
-                self.tell_unacknowledged(cx, id, place);
+                self.report_unacknowledged(cx, id, index);
             } else {
-                orphans.push(place);
-                self.receipts.watched.push(Reverse((cx.now + cx.table.typical_response_timeout(), place, asked + 1)));
+                unlinked.push(index);
+                self.receipts.watched.push(Reverse((cx.now + cx.table.typical_response_timeout(), index, asked + 1)));
             }
         }
-        if !orphans.is_empty() {
-            self.ask_for_orphans(cx, &orphans);
+        if !unlinked.is_empty() {
+            self.query_unlinked(cx, &unlinked);
         }
     }
 
     /// Asks a few members about messages that were sent to random members and that nobody has acknowledged.
-    fn ask_for_orphans(&mut self, cx: &mut Cx<'_, P>, orphans: &[MessagePlace]) {
+    fn query_unlinked(&mut self, cx: &mut Cx<'_, P>, unlinked: &[HistoryIndex]) {
         let rows = cx.table.pick(cx.rng, cx.config.broadcast.fanout, |_| true);
-        self.receipts.orphans.clear();
-        for chunk in orphans.chunks(MAX_RECEIPT) {
+        self.receipts.unlinked.clear();
+        for chunk in unlinked.chunks(MAX_RECEIPT) {
             let token = self.tokens.take();
-            self.receipts.orphans.push((token, chunk.to_vec()));
+            self.receipts.unlinked.push((token, chunk.to_vec()));
             // Use a placeholder for evicted messages, so that the bits of the response still line up.
-            let short = |place: &MessagePlace| self.log.history.short(*place).unwrap_or(ShortId(0));
+            let short = |index: &HistoryIndex| self.log.history.short(*index).unwrap_or(ShortId(0));
             let ids: SmallVec<[ShortId; 1]> = chunk.iter().map(short).collect();
             for row in &rows {
-                self.intents.push(cx.stats, to_row(cx, *row), Intent::Question(token, ids.clone()));
+                self.intents.push(cx.stats, to_row(cx, *row), Intent::ReceiptQuery(token, ids.clone()));
             }
         }
     }
 
     pub(super) fn survey(&mut self, cx: &mut Cx<'_, P>, id: MessageId, survey: Survey) -> Result<(), BroadcastError> {
-        let short = self.log.history.find(id).and_then(|place| self.log.history.short(place));
+        let short = self.log.history.find(id).and_then(|index| self.log.history.short(index));
         let short = short.ok_or(BroadcastError::Gone)?;
         let others = cx.table.live().len().saturating_sub(1);
         if !self.receipts.make_room(survey.sample.min(others)) {
-            return Err(BroadcastError::Busy { retry_after: timing::reach(cx.table) });
+            return Err(BroadcastError::Busy { retry_after: timing::propagation_time(cx.table) });
         }
         let next = cx.now + cx.table.typical_round_trip() * 2;
         let sample = cx.table.sample(cx.rng, survey.sample, |_| true).into_iter();
         let asked = sample.map(|row| {
             let member = cx.table.row(row).member;
-            Asked { row, member, due: next, times: 0, has: false }
+            SampledMember { row, member, due: next, times: 0, has: false }
         });
-        let asked: Vec<Asked> = asked.collect();
+        let asked: Vec<SampledMember> = asked.collect();
         let coverage = Coverage { have: 0, asked: asked.len(), members: others };
         let token = self.tokens.take();
         let ends = cx.now + survey.within;
         let share_ppm = survey.share_ppm;
         let next = if asked.is_empty() { cx.now } else { next };
-        let running = Running { id, short, token, share_ppm, ends, next, asked, done: false, coverage };
+        let running = ActiveSurvey { id, short, token, share_ppm, ends, next, asked, done: false, coverage };
         self.receipts.surveys.push(running);
         Ok(())
     }
@@ -230,13 +230,13 @@ impl<P: Peer> Broadcast<P> {
 
     /// Whether this node has a message. Omitted content counts as missing only if this node subscribes to the topic.
     pub(super) fn has_message(&self, id: ShortId) -> bool {
-        let wants = |place| self.log.history.left_out(place).is_some_and(|topic| self.topics.may_want(topic));
-        self.log.history.find_short(id).is_some_and(|place| !wants(place))
+        let wants = |index| self.log.history.omitted(index).is_some_and(|topic| self.topics.may_want(topic));
+        self.log.history.find_short(id).is_some_and(|index| !wants(index))
     }
 
     fn handle_receipts(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, token: u16, bits: &[u8]) {
         self.samples.handle(cx.now, token, bits[0] & 1 == 1);
-        let of = |survey: &&mut Running| survey.token == token && !survey.done;
+        let of = |survey: &&mut ActiveSurvey| survey.token == token && !survey.done;
         for survey in self.receipts.surveys.iter_mut().filter(of) {
             let mut asked = survey.asked.iter_mut().filter(|_| bits[0] & 1 == 1);
             if let Some(asked) = asked.find(|asked| asked.member == from.sender) {
@@ -245,18 +245,18 @@ impl<P: Peer> Broadcast<P> {
                 survey.next = cx.now;
             }
         }
-        let Some((_, orphans)) = self.receipts.orphans.iter().find(|(asked, _)| *asked == token) else { return };
-        for (at, place) in orphans.iter().enumerate() {
+        let Some((_, unlinked)) = self.receipts.unlinked.iter().find(|(asked, _)| *asked == token) else { return };
+        for (at, index) in unlinked.iter().enumerate() {
             if bits.get(at / 8).is_some_and(|byte| byte >> (at % 8) & 1 == 1) {
-                self.log.history.acknowledge(*place);
+                self.log.history.acknowledge(*index);
             }
         }
     }
 }
 
-impl Running {
+impl ActiveSurvey {
     /// Updates the coverage, schedules the next step, and returns the next batch of members to query.
-    fn ask<P: Peer>(&mut self, cx: &Cx<'_, P>) -> SmallVec<[MemberIndex; AT_ONCE]> {
+    fn ask<P: Peer>(&mut self, cx: &Cx<'_, P>) -> SmallVec<[MemberIndex; QUERY_BATCH]> {
         self.asked.retain(|asked| asked.has || cx.table.is_member(asked.row, asked.member));
         let have = self.asked.iter().filter(|asked| asked.has).count();
         let members = cx.table.live().len().saturating_sub(1);
@@ -270,7 +270,7 @@ impl Running {
         }
         for asked in self.asked.iter_mut().filter(|asked| !asked.has) {
             if asked.due <= cx.now {
-                if now.len() == AT_ONCE {
+                if now.len() == QUERY_BATCH {
                     self.next = cx.now + REQUEST_INTERVAL;
                     break;
                 }

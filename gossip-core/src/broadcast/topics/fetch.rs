@@ -6,9 +6,9 @@
 use gossip_collections::SmallVec;
 use gossip_collections::map::BTreeMap;
 
-use crate::broadcast::accept::{Arrival, MessageKind};
+use crate::broadcast::accept::{LastHop, MessageKind};
 use crate::broadcast::log::gaps::report_gap;
-use crate::broadcast::message::{Held, MessagePlace};
+use crate::broadcast::message::{HistoryIndex, StoredMessage};
 use crate::broadcast::overlay::slots::LinkSlot;
 use crate::broadcast::{Broadcast, Intent, MessageId};
 use crate::peer::Peer;
@@ -24,7 +24,7 @@ const MAX_FETCHES: usize = 1024;
 const TRIES: u8 = 12;
 #[derive(Debug)]
 struct Fetch {
-    place: MessagePlace,
+    index: HistoryIndex,
     topic: TopicHash,
     /// The neighbour that omitted the content.
     slot: Option<LinkSlot>,
@@ -60,25 +60,25 @@ impl<P: Peer> Broadcast<P> {
     pub(in crate::broadcast) fn fetch_if_wanted(
         &mut self,
         cx: &mut Cx<'_, P>,
-        place: MessagePlace,
-        came: &Arrival<'_, P>,
+        index: HistoryIndex,
+        last_hop: &LastHop<'_, P>,
     ) {
-        let Some(topic) = self.log.history.left_out(place) else { return };
+        let Some(topic) = self.log.history.omitted(index) else { return };
         cx.stats.broadcast_left_out += 1;
-        let wanted = self.topics.may_want(topic) || came.pushed && self.is_wanted(topic, came.slot);
-        let Some(id) = self.log.history.id(place).filter(|_| wanted) else { return };
-        let slot = came.slot.filter(|_| came.pushed);
-        slot.into_iter().for_each(|slot| self.tell_wanted_again(slot));
+        let wanted = self.topics.may_want(topic) || last_hop.pushed && self.is_wanted(topic, last_hop.slot);
+        let Some(id) = self.log.history.id(index).filter(|_| wanted) else { return };
+        let slot = last_hop.slot.filter(|_| last_hop.pushed);
+        slot.into_iter().for_each(|slot| self.readvertise_topics(slot));
         if self.fetches.open.len() >= cx.budget.cap(MAX_FETCHES) {
-            return self.tell_gap(cx, id, topic);
+            return self.report_unavailable(cx, id, topic);
         }
-        self.fetches.open.insert(id, Fetch { place, topic, slot, tries: 0, due: cx.now });
+        self.fetches.open.insert(id, Fetch { index, topic, slot, tries: 0, due: cx.now });
         self.fetches.peak = self.fetches.peak.max(self.fetches.open.len());
         self.fetches.next = Some(cx.now);
     }
 
-    pub(in crate::broadcast) fn is_being_fetched(&self, place: MessagePlace) -> bool {
-        self.log.history.id(place).is_some_and(|id| self.fetches.open.contains_key(&id))
+    pub(in crate::broadcast) fn is_being_fetched(&self, index: HistoryIndex) -> bool {
+        self.log.history.id(index).is_some_and(|id| self.fetches.open.contains_key(&id))
     }
 
     /// Sends the requests that are due.
@@ -111,11 +111,11 @@ impl<P: Peer> Broadcast<P> {
     /// Makes one attempt to fetch a message. Returns the pull request to send, if any. The first attempt uses a graft
     /// instead if a neighbour omitted the content.
     fn fetch_one(&mut self, cx: &mut Cx<'_, P>, id: MessageId) -> Option<(Target<P>, Wanted)> {
-        let Fetch { place, topic, slot, tries, .. } = *self.fetches.open.get(&id)?;
-        let gone = self.log.history.id(place) != Some(id);
-        if tries >= TRIES || gone || self.log.history.left_out(place).is_none() {
+        let Fetch { index, topic, slot, tries, .. } = *self.fetches.open.get(&id)?;
+        let gone = self.log.history.id(index) != Some(id);
+        if tries >= TRIES || gone || self.log.history.omitted(index).is_none() {
             self.fetches.open.remove(&id);
-            self.stop_fetching(cx, id, topic, (!gone).then_some(place));
+            self.stop_fetching(cx, id, topic, (!gone).then_some(index));
             return None;
         }
         if !self.pull_rate_limit.allows(cx.now) {
@@ -123,23 +123,23 @@ impl<P: Peer> Broadcast<P> {
             self.fetches.open.get_mut(&id)?.due = self.pull_rate_limit.poll_timeout(true).unwrap_or(cx.now);
             return None;
         }
-        self.pull_rate_limit.spend(self.log.history.usual_bytes());
+        self.pull_rate_limit.spend(self.log.history.average_bytes());
         cx.stats.broadcast_fetches += 1;
         let fetch = self.fetches.open.get_mut(&id)?;
         fetch.tries += 1;
         fetch.due = cx.now + cx.table.typical_response_timeout() * (1 << (tries / 3));
         let first = slot.filter(|_| tries == 0);
-        if let Some((slot, short)) = first.zip(self.log.history.short(place)) {
+        if let Some((slot, short)) = first.zip(self.log.history.short(index)) {
             self.send_control(cx, slot, tag::GRAFT_NAMED, short);
             return None;
         }
-        let to = self.whom_to_ask(cx, id, topic, tries)?;
+        let to = self.choose_source(cx, id, topic, tries)?;
         Some((to, Wanted { origin: id.origin(), first: id.sequence, more: 0 }))
     }
 
     /// Chooses the member to ask, alternating between the origin and either a neighbour that receives the topic or a
     /// random member.
-    fn whom_to_ask(&self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash, tries: u8) -> Option<Target<P>> {
+    fn choose_source(&self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash, tries: u8) -> Option<Target<P>> {
         let origin = cx.table.find(id.origin).filter(|row| cx.table.is_member(*row, id.origin()));
         let origin = origin.map(|row| cx.table.row(row).addr.clone());
         if let Some(origin) = origin.filter(|_| tries <= 1 || tries % 2 == 1) {
@@ -155,28 +155,28 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Ends a fetch: the message was withdrawn or has left the history, or nobody has its content.
-    fn stop_fetching(&mut self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash, place: Option<MessagePlace>) {
-        let withdrawn = place.is_some_and(|place| self.log.history.left_out(place).is_none());
+    fn stop_fetching(&mut self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash, index: Option<HistoryIndex>) {
+        let withdrawn = index.is_some_and(|index| self.log.history.omitted(index).is_none());
         if !withdrawn {
-            self.tell_gap(cx, id, topic);
+            self.report_unavailable(cx, id, topic);
         }
-        let Some(place) = place else { return };
-        if let Some(short) = self.log.history.short(place) {
+        let Some(index) = index else { return };
+        if let Some(short) = self.log.history.short(index) {
             self.release_dependents(cx, short);
         }
-        self.push_again(cx, place);
+        self.push_again(cx, index);
     }
 
     /// Pushes a message to the neighbours that waited for it, with or without content.
-    fn push_again(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace) {
-        let Some(flight) = self.flights.get_mut(place) else { return };
+    fn push_again(&mut self, cx: &mut Cx<'_, P>, index: HistoryIndex) {
+        let Some(flight) = self.flights.get_mut(index) else { return };
         let have = flight.holders.union(flight.pending);
-        if let Some(class) = self.log.history.class(place) {
-            self.push(cx, class, place, have);
+        if let Some(class) = self.log.history.class(index) {
+            self.push(cx, class, index, have);
         }
     }
 
-    fn tell_gap(&mut self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash) {
+    fn report_unavailable(&mut self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash) {
         if !self.topics.may_want(topic) {
             return;
         }
@@ -189,11 +189,11 @@ impl<P: Peer> Broadcast<P> {
     pub(in crate::broadcast) fn fill<O>(
         &mut self,
         cx: &mut Cx<'_, P>,
-        place: MessagePlace,
+        index: HistoryIndex,
         wire: &WireMessage<'_, O>,
         slot: Option<LinkSlot>,
     ) -> bool {
-        let Some(id) = self.log.history.id(place).filter(|_| self.log.history.left_out(place).is_some()) else {
+        let Some(id) = self.log.history.id(index).filter(|_| self.log.history.omitted(index).is_some()) else {
             return false;
         };
         let wanted = match wire.body {
@@ -204,14 +204,14 @@ impl<P: Peer> Broadcast<P> {
         if !wanted {
             return false;
         }
-        let held = Held::new(cx.now, id, wire.class, &wire.body);
-        cx.stats.broadcast_displaced += u64::from(self.log.history.fill(place, held));
+        let held = StoredMessage::new(cx.now, id, wire.class, &wire.body);
+        cx.stats.broadcast_displaced += u64::from(self.log.history.fill(index, held));
         self.fetches.open.remove(&id);
-        if let Some((flight, slot)) = self.flights.get_mut(place).zip(slot) {
+        if let Some((flight, slot)) = self.flights.get_mut(index).zip(slot) {
             flight.holders.insert(slot);
         }
-        self.push_again(cx, place);
-        self.deliver_if_wanted(cx, place, MessageKind::Ordinary);
+        self.push_again(cx, index);
+        self.deliver_if_wanted(cx, index, MessageKind::Ordinary);
         true
     }
 
@@ -222,11 +222,11 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Returns a message's history index if its content was omitted.
-    pub(in crate::broadcast) fn find_left_out(&self, id: MessageId) -> Option<MessagePlace> {
-        if !self.log.history.has_left_out() {
+    pub(in crate::broadcast) fn find_omitted(&self, id: MessageId) -> Option<HistoryIndex> {
+        if !self.log.history.has_omitted() {
             return None;
         }
-        self.log.history.find(id).filter(|place| self.log.history.left_out(*place).is_some())
+        self.log.history.find(id).filter(|index| self.log.history.omitted(*index).is_some())
     }
 
     /// Whether the application waits for the content of a message.

@@ -42,20 +42,20 @@ impl Interests {
     }
 
     /// Replaces the set with one from a packet, and returns whether it changed.
-    pub(crate) fn hear(&mut self, told: Option<List<'_, TopicHash>>) -> bool {
-        let known = match (&*self, told) {
+    pub(crate) fn update(&mut self, advertised: Option<List<'_, TopicHash>>) -> bool {
+        let known = match (&*self, advertised) {
             (Self::All, None) => true,
-            (Self::Some(topics), Some(told)) => topics.iter().copied().eq(told.iter()),
+            (Self::Some(topics), Some(advertised)) => topics.iter().copied().eq(advertised.iter()),
             _ => false,
         };
         if !known {
-            *self = Self::heard(told);
+            *self = Self::from_wire(advertised);
         }
         !known
     }
 
-    pub(crate) fn heard(told: Option<List<'_, TopicHash>>) -> Self {
-        told.map_or(Self::All, |told| Self::Some(told.iter().collect()))
+    pub(crate) fn from_wire(advertised: Option<List<'_, TopicHash>>) -> Self {
+        advertised.map_or(Self::All, |advertised| Self::Some(advertised.iter().collect()))
     }
 
     /// Returns the wire representation, in which `None` means all topics.

@@ -13,7 +13,7 @@ use core::time::Duration;
 use gossip_collections::{BTreeSet, SmallVec};
 
 use self::interests::Interests;
-use super::message::MessagePlace;
+use super::message::HistoryIndex;
 use super::overlay::links::Link;
 use super::overlay::slots::{LinkSlot, Slots};
 use super::{Broadcast, Intent, Message};
@@ -41,13 +41,13 @@ pub(crate) struct Topics {
     pub(crate) changed: bool,
     branches: Slots,
     /// The topic filter for the response to the current packet.
-    asker: Option<(Instant, Option<MemberIndex>, Interests)>,
+    response_filter: Option<(Instant, Option<MemberIndex>, Interests)>,
 }
 
 impl Topics {
     pub(crate) fn new() -> Self {
         let (names, own, branches) = (None, Interests::All, Slots::default());
-        Self { names, own, active: false, changed: false, branches, asker: None }
+        Self { names, own, active: false, changed: false, branches, response_filter: None }
     }
 
     pub(crate) fn is_active(&self) -> bool {
@@ -72,14 +72,14 @@ impl Topics {
 
     /// Takes the topic filter for the response to the current packet. The default is all topics.
     pub(crate) fn asked(&mut self, now: Instant, by: Option<MemberIndex>) -> Interests {
-        let asker = self.asker.take().filter(|(at, of, _)| (*at, *of) == (now, by));
-        asker.map_or(Interests::All, |(.., wanted)| wanted)
+        let response_filter = self.response_filter.take().filter(|(at, of, _)| (*at, *of) == (now, by));
+        response_filter.map_or(Interests::All, |(.., wanted)| wanted)
     }
 }
 
 impl<P> Link<P> {
     pub(crate) fn write_wanted(&self, packet: &mut Writer<'_>) {
-        if let Some(wanted) = &self.told_wanted {
+        if let Some(wanted) = &self.advertised_topics {
             _ = packet.section(tag::INTERESTS, |w| Advert::tell(false, wanted.topics(), w));
         }
     }
@@ -107,26 +107,26 @@ impl<P: Peer> Broadcast<P> {
         self.topics.active |= names.is_some();
         self.topics.changed = true;
         (self.topics.names, self.topics.own) = (names, own);
-        self.tend_links(cx);
+        self.update_routing(cx);
     }
 
-    pub(super) fn handle_interests(&mut self, cx: &Cx<'_, P>, slot: LinkSlot, told: &Advert<'_>) {
+    pub(super) fn handle_interests(&mut self, cx: &Cx<'_, P>, slot: LinkSlot, advertised: &Advert<'_>) {
         let Some(link) = self.links.get_mut(slot) else { return };
         link.heard = cx.now;
-        if link.wanted.hear(told.topics) {
+        if link.wanted.update(advertised.topics) {
             self.topics.active = true;
             self.topics.changed = true;
         }
     }
 
     /// Records the topic filter for the response to the current packet.
-    pub(super) fn note_asker(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>, told: &Advert<'_>) {
-        self.topics.asker = Some((cx.now, from.row, Interests::heard(told.topics)));
+    pub(super) fn set_response_filter(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>, advertised: &Advert<'_>) {
+        self.topics.response_filter = Some((cx.now, from.row, Interests::from_wire(advertised.topics)));
     }
 
     /// Returns the links to members that depend on this node for messages. A node without a route to the root pushes
     /// over all links, but only its children depend on it.
-    fn behind(&self) -> Slots {
+    fn downstream(&self) -> Slots {
         if self.tree.is_attached() {
             return self.tree.branches(&self.links);
         }
@@ -134,9 +134,9 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Returns the topics subscribed to on this side of a link.
-    fn wanted_here(&self, but: LinkSlot) -> Interests {
+    fn wanted_here(&self, except: LinkSlot) -> Interests {
         let mut wanted = self.topics.own.clone();
-        for slot in self.behind().iter().filter(|slot| *slot != but) {
+        for slot in self.downstream().iter().filter(|slot| *slot != except) {
             if wanted == Interests::All {
                 break;
             }
@@ -150,13 +150,13 @@ impl<P: Peer> Broadcast<P> {
     /// Whether this node or a downstream neighbour needs the content of this topic.
     pub(super) fn is_wanted(&self, topic: TopicHash, from: Option<LinkSlot>) -> bool {
         let wants = |link: &Link<P>| link.advert.is_some() && link.wanted.contains(topic);
-        let behind = |slot| self.links.get(slot).is_some_and(wants);
-        self.topics.may_want(topic) || self.behind().iter().any(|slot| Some(slot) != from && behind(slot))
+        let downstream = |slot| self.links.get(slot).is_some_and(wants);
+        self.topics.may_want(topic) || self.downstream().iter().any(|slot| Some(slot) != from && downstream(slot))
     }
 
     /// Recomputes the subscriptions to advertise on each link. Returns whether any adverts need to be sent.
-    pub(super) fn sum_up(&mut self) -> bool {
-        let branches = self.behind();
+    pub(super) fn recompute_interests(&mut self) -> bool {
+        let branches = self.downstream();
         let moved = core::mem::replace(&mut self.topics.branches, branches) != branches;
         if !core::mem::take(&mut self.topics.changed) && !moved {
             return false;
@@ -164,10 +164,10 @@ impl<P: Peer> Broadcast<P> {
         for slot in self.links.all().iter() {
             let wanted = self.wanted_here(slot);
             let Some(link) = self.links.get_mut(slot) else { continue };
-            if link.told_wanted.as_ref().unwrap_or(&Interests::All) != &wanted {
-                link.told_wanted = Some(wanted);
+            if link.advertised_topics.as_ref().unwrap_or(&Interests::All) != &wanted {
+                link.advertised_topics = Some(wanted);
                 // Subscriptions are sent with the next advert, and repeated in every round.
-                link.told = None;
+                link.last_sent = None;
                 self.tree.dirty = true;
             }
         }
@@ -175,15 +175,15 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Advertises the subscriptions again to a neighbour that omitted content which this node needs.
-    pub(super) fn tell_wanted_again(&mut self, slot: LinkSlot) {
-        if self.links.get(slot).is_none_or(|link| link.told.is_none()) {
+    pub(super) fn readvertise_topics(&mut self, slot: LinkSlot) {
+        if self.links.get(slot).is_none_or(|link| link.last_sent.is_none()) {
             // The next advert is due already.
             return;
         }
         let wanted = self.wanted_here(slot);
         if let Some(link) = self.links.get_mut(slot) {
-            link.told_wanted = Some(wanted);
-            link.told = None;
+            link.advertised_topics = Some(wanted);
+            link.last_sent = None;
             self.tree.dirty = true;
         }
     }
@@ -196,23 +196,23 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Writes the topic filter for a request, unless this node subscribes to all topics.
-    pub(super) fn write_asked(&self, packet: &mut Writer<'_>) {
+    pub(super) fn write_response_filter(&self, packet: &mut Writer<'_>) {
         if self.topics.own != Interests::All {
             _ = packet.section(tag::INTERESTS, |w| Advert::tell(true, self.topics.own.topics(), w));
         }
     }
 
     /// Returns a message's topic hash, or `None` if topic filtering does not apply.
-    pub(super) fn topic_of(&self, cx: &Cx<'_, P>, place: MessagePlace) -> Option<TopicHash> {
-        let left_out = self.log.history.left_out(place);
-        let content = || self.log.history.get(place).map(|message| cx.hashes.topic(message.topic()));
-        left_out.or_else(|| if self.topics.active { content() } else { None })
+    pub(super) fn topic_of(&self, cx: &Cx<'_, P>, index: HistoryIndex) -> Option<TopicHash> {
+        let omitted = self.log.history.omitted(index);
+        let content = || self.log.history.get(index).map(|message| cx.hashes.topic(message.topic()));
+        omitted.or_else(|| if self.topics.active { content() } else { None })
     }
 
     /// Pushes a message without its content to a tree neighbour that does not need the topic.
-    pub(super) fn push_named(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, place: MessagePlace) {
-        let own = self.log.history.id(place).is_some_and(|id| id.origin == cx.me.id);
-        if self.enqueue(cx, slot, class, place) {
+    pub(super) fn push_id_only(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, index: HistoryIndex) {
+        let own = self.log.history.id(index).is_some_and(|id| id.origin == cx.me.id);
+        if self.enqueue(cx, slot, class, index) {
             // Do not delay this node's own messages, which are waiting for their first ack.
             if own {
                 self.flush(cx, slot);
@@ -223,27 +223,27 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Sends messages to a member, omitting the content of topics that it does not subscribe to.
-    pub(super) fn send_places(
+    pub(super) fn send_filtered(
         &mut self,
         cx: &mut Cx<'_, P>,
         to: Target<P>,
-        mut places: SmallVec<[MessagePlace; 4]>,
+        mut indices: SmallVec<[HistoryIndex; 4]>,
         wanted: &Interests,
     ) {
-        let mut names: SmallVec<[MessagePlace; 4]> = SmallVec::new();
+        let mut names: SmallVec<[HistoryIndex; 4]> = SmallVec::new();
         if *wanted != Interests::All {
-            places.retain(|place| {
-                let message = self.log.history.get(*place);
+            indices.retain(|index| {
+                let message = self.log.history.get(*index);
                 let keep = message.is_none_or(|message| wanted.contains(cx.hashes.topic(message.topic())));
-                names.extend((!keep).then_some(*place));
+                names.extend((!keep).then_some(*index));
                 keep
             });
         }
         if !names.is_empty() {
-            self.intents.push(cx.stats, to.clone(), Intent::Names(names));
+            self.intents.push(cx.stats, to.clone(), Intent::IdsOnly(names));
         }
-        if !places.is_empty() {
-            self.intents.push(cx.stats, to, Intent::Messages(places));
+        if !indices.is_empty() {
+            self.intents.push(cx.stats, to, Intent::Messages(indices));
         }
     }
 }

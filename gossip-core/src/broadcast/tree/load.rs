@@ -11,7 +11,7 @@ use gossip_collections::{SmallVec, sort};
 use super::UNIT;
 use crate::broadcast::Broadcast;
 use crate::broadcast::overlay::slots::MAX_LINKS;
-use crate::path::congestion::copy_time::Uplink;
+use crate::path::congestion::copy_time::CopyTime;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::{Instant, earliest};
@@ -30,7 +30,7 @@ const COPIES: usize = 3;
 /// If more bytes than this are queued for neighbours, a node under load sheds one more child.
 const BACKLOG: usize = 128 << 10;
 /// Penalty increment for each excess child. The last child within the limit gets a quarter of it.
-const BURDEN: u32 = (20_000 / UNIT) as u32;
+const PENALTY_STEP: u32 = (20_000 / UNIT) as u32;
 /// Delay before the first request for a round, so that other nodes can detect the load too.
 const SEEN_BY_ALL: Duration = Duration::from_millis(20);
 /// Bounds on the interval between requests for a rebalancing round.
@@ -40,27 +40,27 @@ const MAX_ROUND_WAIT: Duration = Duration::from_secs(8);
 /// Recent load of a node.
 #[derive(Debug, Default)]
 pub(crate) struct Load {
-    /// Start of the current interval. It has seen `count` messages, of which `begun` did not arrive over a link.
-    span: Instant,
+    /// Start of the current interval. It has seen `count` messages, of which `originated` did not arrive over a link.
+    interval_start: Instant,
     count: u16,
-    begun: u16,
+    originated: u16,
     /// Number of consecutive busy intervals before the current one.
-    spans: u8,
+    busy_intervals: u8,
     /// Whether most messages enter the tree at this node, and are therefore sent over all its tree links.
     is_origin: bool,
     /// When the current period of high load ends, if there is one.
     until: Option<Instant>,
-    pub(crate) uplink: Uplink,
+    pub(crate) uplink: CopyTime,
     /// When to ask for the next round, and how long to wait after that.
-    shift_at: Option<Instant>,
+    rebalance_at: Option<Instant>,
     wait: Duration,
 }
 
 /// Extra distance that is advertised to a neighbour.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Burden {
+pub(crate) struct Penalty {
     /// The penalty in distance units.
-    pub(crate) way: u32,
+    pub(crate) cost: u32,
     /// Rank among the children in the last round.
     rank: Option<u8>,
     /// Whether the neighbour remained a child despite the penalty.
@@ -72,18 +72,18 @@ impl Load {
     /// uplink.
     pub(crate) fn count(&mut self, now: Instant, begins_here: bool, is_behind: bool, neighbours: usize) -> bool {
         self.uplink.count(now);
-        if now >= self.span + LOAD_INTERVAL {
-            let many = self.count >= BUSY_MESSAGES && now < self.span + LOAD_INTERVAL * 2;
-            self.spans = if many { self.spans.saturating_add(1) } else { 0 };
-            self.is_origin = self.begun > self.count / 2;
-            (self.span, self.count, self.begun) = (now, 0, 0);
+        if now >= self.interval_start + LOAD_INTERVAL {
+            let many = self.count >= BUSY_MESSAGES && now < self.interval_start + LOAD_INTERVAL * 2;
+            self.busy_intervals = if many { self.busy_intervals.saturating_add(1) } else { 0 };
+            self.is_origin = self.originated > self.count / 2;
+            (self.interval_start, self.count, self.originated) = (now, 0, 0);
         }
         self.count = self.count.saturating_add(1);
-        self.begun = self.begun.saturating_add(u16::from(begins_here));
-        let is_much = self.spans >= BUSY_INTERVALS
+        self.originated = self.originated.saturating_add(u16::from(begins_here));
+        let is_loaded = self.busy_intervals >= BUSY_INTERVALS
             || (is_behind && self.count >= BUSY_MESSAGES)
-            || self.uplink.is_tight(neighbours);
-        is_much && self.prolong(now)
+            || self.uplink.is_saturated(neighbours);
+        is_loaded && self.prolong(now)
     }
 
     /// Handles a saturated uplink, which counts as high load if there are children to shed. Returns whether high load
@@ -96,7 +96,7 @@ impl Load {
     fn prolong(&mut self, now: Instant) -> bool {
         let begins = self.until.replace(now + LOAD_COOLDOWN).is_none();
         if begins {
-            (self.shift_at, self.wait) = (Some(now + SEEN_BY_ALL), MIN_ROUND_WAIT);
+            (self.rebalance_at, self.wait) = (Some(now + SEEN_BY_ALL), MIN_ROUND_WAIT);
         }
         begins
     }
@@ -107,13 +107,13 @@ impl Load {
 
     #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.until, self.shift_at])
+        earliest([self.until, self.rebalance_at])
     }
 
     /// Returns the target number of children, or `None` if the load is not high.
-    fn room(&mut self, now: Instant, has_parent: bool) -> Option<usize> {
+    fn max_children(&mut self, now: Instant, has_parent: bool) -> Option<usize> {
         if self.until.take_if(|until| *until <= now).is_some() {
-            (self.spans, self.shift_at) = (0, None);
+            (self.busy_intervals, self.rebalance_at) = (0, None);
         }
         // A message is sent over every tree link except the one on which it arrived.
         let branches = COPIES + usize::from(!self.is_origin);
@@ -121,48 +121,48 @@ impl Load {
     }
 
     /// Whether to request a rebalancing round now. Requests do not back off while the send queues are too long.
-    fn is_shift_due(&mut self, now: Instant, is_behind: bool) -> bool {
+    fn is_rebalance_due(&mut self, now: Instant, is_behind: bool) -> bool {
         if is_behind {
             self.wait = MIN_ROUND_WAIT;
-            self.shift_at = self.shift_at.map(|at| at.min(now + MIN_ROUND_WAIT));
+            self.rebalance_at = self.rebalance_at.map(|at| at.min(now + MIN_ROUND_WAIT));
         }
-        let due = self.shift_at.is_some_and(|at| at <= now);
+        let due = self.rebalance_at.is_some_and(|at| at <= now);
         if due {
-            self.shift_at = Some(now + self.wait);
+            self.rebalance_at = Some(now + self.wait);
             self.wait = gossip_collections::doubled(self.wait, MAX_ROUND_WAIT);
         }
         due
     }
 }
 
-/// Returns the penalty for the child with this rank, given a target of `room` children.
-fn way_of(rank: usize, room: usize) -> u32 {
-    match (rank + 1).checked_sub(room) {
+/// Returns the penalty for the child with this rank, given a target of `max_children` children.
+fn penalty_for(rank: usize, max_children: usize) -> u32 {
+    match (rank + 1).checked_sub(max_children) {
         None => 0,
-        Some(0) => BURDEN / 4,
-        Some(above) => BURDEN * (above as u32 + 1),
+        Some(0) => PENALTY_STEP / 4,
+        Some(above) => PENALTY_STEP * (above as u32 + 1),
     }
 }
 
 impl<P: Peer> Broadcast<P> {
     /// Whether too much is queued for neighbours.
     fn is_behind(&self) -> bool {
-        self.links.iter().map(|(_, link)| link.outbox.weight()).sum::<usize>() > BACKLOG
+        self.links.iter().map(|(_, link)| link.outbox.queued_bytes()).sum::<usize>() > BACKLOG
     }
 
     /// Returns the target number of children under load, reduced by one while the send queues are too long.
-    fn room(&mut self, now: Instant) -> Option<usize> {
-        let room = self.tree.load.room(now, self.tree.has_parent())?;
-        Some(if self.is_behind() { room.saturating_sub(1).max(1) } else { room })
+    fn max_children(&mut self, now: Instant) -> Option<usize> {
+        let max_children = self.tree.load.max_children(now, self.tree.has_parent())?;
+        Some(if self.is_behind() { max_children.saturating_sub(1).max(1) } else { max_children })
     }
 
     /// Asks the root for a new round if this node is overloaded, so that children can choose other parents.
-    pub(in crate::broadcast) fn shift_children(&mut self, cx: &mut Cx<'_, P>) {
-        let Some(room) = self.room(cx.now) else { return };
+    pub(in crate::broadcast) fn rebalance_children(&mut self, cx: &mut Cx<'_, P>) {
+        let Some(max_children) = self.max_children(cx.now) else { return };
         let children = self.links.iter().filter(|(_, link)| link.child).count();
         let is_behind = self.is_behind();
-        if self.tree.load.is_shift_due(cx.now, is_behind) && children > room {
-            self.hurry(cx);
+        if self.tree.load.is_rebalance_due(cx.now, is_behind) && children > max_children {
+            self.request_round(cx);
         }
     }
 
@@ -171,29 +171,32 @@ impl<P: Peer> Broadcast<P> {
     /// Penalties change only with a new round. Otherwise every child that joined or left would change the others'
     /// distances and cause more churn, and within a round a child could not switch to its preferred parent anyway. A
     /// child that stays despite its penalty has no alternative, so it is ranked ahead of the others from then on.
-    pub(in crate::broadcast) fn burden_children(&mut self, now: Instant, is_new_round: bool) {
-        let Some(room) = self.room(now) else {
-            self.links.iter_mut().for_each(|(_, link)| link.burden = Burden::default());
+    pub(in crate::broadcast) fn update_penalties(&mut self, now: Instant, is_new_round: bool) {
+        let Some(max_children) = self.max_children(now) else {
+            self.links.iter_mut().for_each(|(_, link)| link.penalty = Penalty::default());
             return;
         };
         if !is_new_round {
             return;
         }
         for (_, link) in self.links.iter_mut().filter(|(_, link)| link.child) {
-            link.burden.stays |= link.burden.rank.is_some_and(|rank| usize::from(rank) >= room);
+            link.penalty.stays |= link.penalty.rank.is_some_and(|rank| usize::from(rank) >= max_children);
         }
         let mut children: SmallVec<[_; MAX_LINKS]> = SmallVec::new();
         for (slot, link) in self.links.iter().filter(|(_, link)| link.child) {
-            let Burden { rank, stays, .. } = link.burden;
+            let Penalty { rank, stays, .. } = link.penalty;
             children.push((!stays, rank.unwrap_or(u8::MAX), link.path.shortest, slot));
         }
         sort(&mut children);
         for (slot, link) in self.links.iter_mut() {
             match children.iter().position(|(.., child)| *child == slot) {
                 Some(rank) => {
-                    link.burden = Burden { way: way_of(rank, room), rank: Some(rank as u8), ..link.burden };
+                    link.penalty =
+                        Penalty { cost: penalty_for(rank, max_children), rank: Some(rank as u8), ..link.penalty };
                 }
-                None => link.burden = Burden { way: way_of(children.len(), room), ..Burden::default() },
+                None => {
+                    link.penalty = Penalty { cost: penalty_for(children.len(), max_children), ..Penalty::default() }
+                }
             }
         }
     }
@@ -204,7 +207,7 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
-    use crate::broadcast::lab::Lab;
+    use crate::broadcast::harness::Harness;
 
     const STEP: Duration = Duration::from_millis(5);
 
@@ -225,8 +228,8 @@ mod tests {
             (0..1000).filter(|at| load.count(start + Duration::from_millis(*at), false, false, 0)).collect::<Vec<_>>();
         assert_eq!(begins, [200]);
         let last = start + Duration::from_millis(999);
-        assert_eq!(load.room(start + LOAD_COOLDOWN, true), Some(3));
-        assert_eq!(load.room(last + LOAD_COOLDOWN, true), None);
+        assert_eq!(load.max_children(start + LOAD_COOLDOWN, true), Some(3));
+        assert_eq!(load.max_children(last + LOAD_COOLDOWN, true), None);
         assert_eq!(load.poll_timeout(), None);
     }
 
@@ -235,58 +238,58 @@ mod tests {
         let mut load = Load::default();
         let start = Instant::from_micros(1_000_000);
         (0..1000).for_each(|at| _ = load.count(start + Duration::from_millis(at), true, false, 0));
-        assert_eq!((load.room(start, true), load.room(start, false)), (Some(2), Some(3)));
+        assert_eq!((load.max_children(start, true), load.max_children(start, false)), (Some(2), Some(3)));
     }
 
     /// Creates a hub with fast links to all other nodes, which also form a ring of slower links.
-    fn wheel() -> Lab {
-        let mut lab = Lab::new(11);
-        let hub = lab.lowest();
+    fn wheel() -> Harness {
+        let mut harness = Harness::new(11);
+        let hub = harness.lowest();
         let rim: Vec<_> = (0..11).filter(|at| *at != hub).collect();
-        for (place, at) in rim.iter().enumerate() {
-            lab.link(hub, *at, Duration::from_millis(4));
-            lab.link(*at, rim[(place + 1) % rim.len()], Duration::from_millis(30));
+        for (position, at) in rim.iter().enumerate() {
+            harness.link(hub, *at, Duration::from_millis(4));
+            harness.link(*at, rim[(position + 1) % rim.len()], Duration::from_millis(30));
         }
-        lab
+        harness
     }
 
-    fn most_children(lab: &mut Lab) -> usize {
-        let children = |at| lab.parts(at).0.links.iter().filter(|(_, link)| link.child).count();
+    fn most_children(harness: &mut Harness) -> usize {
+        let children = |at| harness.parts(at).0.links.iter().filter(|(_, link)| link.child).count();
         (0..11).map(children).max().unwrap_or(0)
     }
 
     /// Lets each node relay a message per millisecond.
-    fn run_loaded(lab: &mut Lab, time: Duration) {
-        let end = lab.now + time;
-        while lab.now < end {
-            for at in 0..lab.nodes.len() {
-                let (broadcast, cx) = lab.parts(at);
+    fn run_loaded(harness: &mut Harness, time: Duration) {
+        let end = harness.now + time;
+        while harness.now < end {
+            for at in 0..harness.nodes.len() {
+                let (broadcast, cx) = harness.parts(at);
                 (0..5).for_each(|_| broadcast.tree.dirty |= broadcast.tree.load.count(cx.now, false, false, 0));
             }
-            lab.run(STEP, || true);
+            harness.run(STEP, || true);
         }
     }
 
     #[test]
     fn under_load_children_leave_a_crowded_parent_and_come_back_after_it() {
-        let mut lab = wheel();
-        lab.run(Duration::from_secs(12), || true);
-        assert_eq!(most_children(&mut lab), 10);
-        run_loaded(&mut lab, Duration::from_secs(3));
-        assert!(most_children(&mut lab) <= 1 + COPIES, "{}", most_children(&mut lab));
-        let has_way = |lab: &mut Lab, at| lab.parts(at).0.tree.has_parent();
-        assert_eq!((0..11).filter(|at| has_way(&mut lab, *at)).count(), 10, "all but the root have a parent");
-        lab.run(LOAD_COOLDOWN + Duration::from_secs(1), || true);
-        assert_eq!(most_children(&mut lab), 10);
+        let mut harness = wheel();
+        harness.run(Duration::from_secs(12), || true);
+        assert_eq!(most_children(&mut harness), 10);
+        run_loaded(&mut harness, Duration::from_secs(3));
+        assert!(most_children(&mut harness) <= 1 + COPIES, "{}", most_children(&mut harness));
+        let has_parent = |harness: &mut Harness, at| harness.parts(at).0.tree.has_parent();
+        assert_eq!((0..11).filter(|at| has_parent(&mut harness, *at)).count(), 10, "all but the root have a parent");
+        harness.run(LOAD_COOLDOWN + Duration::from_secs(1), || true);
+        assert_eq!(most_children(&mut harness), 10);
     }
 
     #[test]
     fn children_without_another_parent_stay() {
-        let mut lab = Lab::new(11);
-        let hub = lab.lowest();
-        (0..11).filter(|at| *at != hub).for_each(|at| lab.link(hub, at, Duration::from_millis(4)));
-        lab.run(Duration::from_secs(3), || true);
-        run_loaded(&mut lab, Duration::from_secs(5));
-        assert_eq!(most_children(&mut lab), 10);
+        let mut harness = Harness::new(11);
+        let hub = harness.lowest();
+        (0..11).filter(|at| *at != hub).for_each(|at| harness.link(hub, at, Duration::from_millis(4)));
+        harness.run(Duration::from_secs(3), || true);
+        run_loaded(&mut harness, Duration::from_secs(5));
+        assert_eq!(most_children(&mut harness), 10);
     }
 }

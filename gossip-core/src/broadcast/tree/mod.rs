@@ -9,9 +9,9 @@
 //! advertises greater distances (see `load`).
 //!
 //! One advert can trigger updates to all of its receiver's neighbours, so adverts could multiply without bound.
-//! [`Spacing`] prevents such storms for any input and packet order: the interval between adverts on a link doubles each
-//! time, and only the latest state is sent. Only rounds reach all members. The root rate-limits them in the same way,
-//! and load penalties change only with a new round.
+//! [`RateLimit`] prevents such storms for any input and packet order: the interval between adverts on a link doubles
+//! each time, and only the latest state is sent. Only rounds reach all members. The root rate-limits them in the same
+//! way, and load penalties change only with a new round.
 //!
 //! The advert to a new parent bypasses the limit, because the parent pushes nothing until it arrives. Each received
 //! advert triggers at most one of these, so they cannot multiply.
@@ -23,11 +23,11 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use self::load::Load;
+use super::overlay::idle::IdleTimer;
 use super::overlay::links::{Link, Links};
-use super::overlay::rest::Rest;
+use super::overlay::maintenance::NO_ROUTE_TIMEOUTS;
+use super::overlay::rate_limit::RateLimit;
 use super::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
-use super::overlay::spacing::Spacing;
-use super::overlay::upkeep::LOST;
 use super::{Broadcast, Intent};
 use crate::membership::{MemberIndex, Table};
 use crate::peer::Peer;
@@ -81,19 +81,19 @@ pub(crate) struct Tree {
     /// When the route to the root was lost.
     lost_since: Option<Instant>,
     /// Rate-limits requests for a new round or, at the root, the rounds started on request.
-    hurries: Spacing,
+    round_requests: RateLimit,
     /// When to retry a rate-limited request for a round.
-    hurry_at: Option<Instant>,
+    request_round_at: Option<Instant>,
     /// When to resend the advert to a new parent that has not confirmed this node as its child.
     adopt_at: Option<(LinkSlot, Instant)>,
     /// Whether a request for a new round still has to be forwarded to the parent.
-    hurry: bool,
+    needs_round: bool,
     /// When the next rate-limited advert may be sent.
-    tell_at: Option<Instant>,
+    advertise_at: Option<Instant>,
     /// Time from which this node may claim to be the root. `None` while it has no neighbours.
     claim_at: Option<Instant>,
     /// Timeout of the slowest link at the last tree update.
-    patience: Duration,
+    slowest_timeout: Duration,
     pub(crate) load: Load,
     /// Whether the route needs to be recomputed.
     pub(crate) dirty: bool,
@@ -108,13 +108,13 @@ fn is_ahead(a: u16, b: u16) -> bool {
 }
 
 /// Returns the cost of a link. It is doubled between zones, because cross-zone traffic is often billed.
-fn length<P: Peer>(table: &Table<P>, link: &Link<P>) -> u32 {
+fn link_cost<P: Peer>(table: &Table<P>, link: &Link<P>) -> u32 {
     // Jitter delays a message at every hop, so weight it as in a retransmission timeout (RFC 6298 §2). Ignore it in
     // small clusters, where there are few hops to save and every change of parent delays messages.
     let jitter = if table.live().len() >= MANY_MEMBERS { table.variation() } else { Duration::ZERO };
     let round_trip = link.path.shortest + jitter * 4;
-    let way = u32::try_from(round_trip.as_micros() / 2 / UNIT).unwrap_or(u32::MAX / 4).saturating_add(HOP_COST);
-    if table.is_abroad(link.row) { way * 2 } else { way }
+    let cost = u32::try_from(round_trip.as_micros() / 2 / UNIT).unwrap_or(u32::MAX / 4).saturating_add(HOP_COST);
+    if table.is_abroad(link.row) { cost * 2 } else { cost }
 }
 
 impl Tree {
@@ -127,21 +127,21 @@ impl Tree {
             next_round: now,
             stale_since: None,
             lost_since: None,
-            hurries: Spacing::default(),
-            hurry_at: None,
+            round_requests: RateLimit::default(),
+            request_round_at: None,
             adopt_at: None,
-            hurry: false,
-            tell_at: None,
+            needs_round: false,
+            advertise_at: None,
             claim_at: None,
-            patience: Duration::ZERO,
+            slowest_timeout: Duration::ZERO,
             load: Load::default(),
             dirty: false,
         }
     }
 
     /// Brings the next round forward if the cluster is no longer idle.
-    pub(crate) fn schedule_round(&mut self, now: Instant, rest: &Rest) {
-        self.next_round = self.next_round.min(rest.next_after(self.last_round).max(now));
+    pub(crate) fn schedule_round(&mut self, now: Instant, idle: &IdleTimer) {
+        self.next_round = self.next_round.min(idle.next_after(self.last_round).max(now));
     }
 
     /// Whether this node has a path to the root.
@@ -182,7 +182,7 @@ impl Tree {
 
     #[inline]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let stale = self.stale_since.map(|since| since + self.patience * STALE_PARENT_TIMEOUT);
+        let stale = self.stale_since.map(|since| since + self.slowest_timeout * STALE_PARENT_TIMEOUT);
         let lost = self.lost_since.map(|since| since + ROOT_TIMEOUT);
         let round = match self.route {
             Some(route) if route.parent.is_some() || route.distance.is_none() => None,
@@ -191,7 +191,15 @@ impl Tree {
             None => self.claim_at,
         };
         let adopt = self.adopt_at.map(|(_, at)| at);
-        crate::time::earliest([stale, lost, round, adopt, self.hurry_at, self.tell_at, self.load.poll_timeout()])
+        crate::time::earliest([
+            stale,
+            lost,
+            round,
+            adopt,
+            self.request_round_at,
+            self.advertise_at,
+            self.load.poll_timeout(),
+        ])
     }
 
     /// Returns the distance to the root through a neighbour, unless its path might lead through this node.
@@ -206,7 +214,7 @@ impl Tree {
         let stays = self.route.is_some_and(|route| route.parent == Some(slot));
         let feasible =
             !follows || is_ahead(advert.round, round) || advert.round == round && (stays || distance < shortest);
-        feasible.then(|| distance.saturating_add(length(table, link)))
+        feasible.then(|| distance.saturating_add(link_cost(table, link)))
     }
 
     /// Elects the root: the lowest short name among the current root, the live roots that neighbours can reach, and
@@ -245,7 +253,8 @@ impl Tree {
         // A parent that has not heard of the newest round may be cut off from the root.
         let behind = current.zip(newest).is_some_and(|((_, slot), newest)| is_newer(newest, round(slot)));
         self.stale_since = behind.then(|| since.unwrap_or(now));
-        let stale = self.stale_since.take_if(|since| now >= *since + self.patience * STALE_PARENT_TIMEOUT).is_some();
+        let stale =
+            self.stale_since.take_if(|since| now >= *since + self.slowest_timeout * STALE_PARENT_TIMEOUT).is_some();
         let (distance, slot) = match current {
             // Switch parents only for an improvement of more than 5 %.
             Some((distance, slot)) if !stale && best >= distance - distance / 20 => (distance, slot),
@@ -256,8 +265,8 @@ impl Tree {
 
     /// Returns this root's next round number, which is newer than any that its neighbours know of, even a forged one.
     fn next_round<P: Eq>(&self, me: u32, links: &Links<P>) -> u16 {
-        let told = links.iter().filter_map(|(_, link)| link.advert).filter(|advert| advert.root == me);
-        let newest = told.fold(self.own_round, |round, advert| {
+        let last_sent = links.iter().filter_map(|(_, link)| link.advert).filter(|advert| advert.root == me);
+        let newest = last_sent.fold(self.own_round, |round, advert| {
             if is_ahead(advert.round, self.own_round) && is_newer(advert.round, round) { advert.round } else { round }
         });
         newest.wrapping_add(1)
@@ -280,7 +289,7 @@ impl Tree {
         self.lost_since = if route.distance.is_some() { None } else { self.lost_since.or(Some(now)) };
         if self.route.is_some_and(|before| before.round != route.round) {
             // The requested round has arrived.
-            self.hurry_at = None;
+            self.request_round_at = None;
         }
         if let Some(distance) = route.distance {
             let (round, shortest) = self.feasible;
@@ -302,11 +311,11 @@ impl<P: Peer> Broadcast<P> {
         let adopted = advert.parent && !link.child;
         if link.child && !advert.parent {
             // This advert may be stale because of reordering, so tell the neighbour that it is no longer a child.
-            link.told = None;
+            link.last_sent = None;
         }
         if link.advert.replace(advert) == Some(advert) && advert.parent {
             // The child repeats its advert to ask whether this node knows it as a child.
-            link.told = None;
+            link.last_sent = None;
         }
         let left = link.child && !advert.parent;
         link.child = advert.parent;
@@ -316,13 +325,13 @@ impl<P: Peer> Broadcast<P> {
         let parent = route.and_then(|route| route.parent) == Some(slot);
         let behind = route.is_some_and(|route| route.root == advert.root && is_newer(route.round, advert.round));
         if advert.child != parent || (behind && advert.parent) {
-            link.told = None;
+            link.last_sent = None;
         }
         // A round that this root never started must be forged. Supersede it at a limited rate, or rounds could start
         // faster than they propagate.
-        let invented = Some(advert.root) == me && is_ahead(advert.round, self.tree.own_round);
-        if invented || advert.hurry {
-            self.hurry(cx);
+        let is_forged = Some(advert.root) == me && is_ahead(advert.round, self.tree.own_round);
+        if is_forged || advert.hurry {
+            self.request_round(cx);
         }
         self.tree.dirty = true;
         if adopted {
@@ -334,13 +343,13 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Requests a new round, or starts one if this node is the root. Requests over the rate limit are delayed.
-    pub(super) fn hurry(&mut self, cx: &mut Cx<'_, P>) {
-        self.tree.hurry_at = self.tree.hurries.wait(cx.now);
-        if self.tree.hurry_at.is_some() {
+    pub(super) fn request_round(&mut self, cx: &mut Cx<'_, P>) {
+        self.tree.request_round_at = self.tree.round_requests.wait(cx.now);
+        if self.tree.request_round_at.is_some() {
             return;
         }
-        self.tree.hurries.sent(cx.now, self.tree.patience * MIN_ROUND_INTERVAL, true);
-        self.tree.hurry = true;
+        self.tree.round_requests.sent(cx.now, self.tree.slowest_timeout * MIN_ROUND_INTERVAL, true);
+        self.tree.needs_round = true;
         if self.tree.route.is_some_and(|route| route.parent.is_none() && route.distance.is_some()) {
             self.tree.next_round = cx.now;
         }
@@ -348,46 +357,47 @@ impl<P: Peer> Broadcast<P> {
 
     /// Updates the route after a change, and sends adverts to neighbours.
     #[inline(never)]
-    pub(super) fn tend_tree(&mut self, cx: &mut Cx<'_, P>) {
+    pub(super) fn update_tree(&mut self, cx: &mut Cx<'_, P>) {
         let Some(me) = cx.table.local_short_name(*cx.me) else { return };
         let due = self.tree.poll_timeout().is_some_and(|due| due <= cx.now);
         if !due && !core::mem::take(&mut self.tree.dirty) {
             return;
         }
-        self.tree.patience = self.links.patience();
-        let claim_at = || cx.now + self.tree.patience * ROOT_CLAIM_DELAY;
+        self.tree.slowest_timeout = self.links.slowest_timeout();
+        let claim_at = || cx.now + self.tree.slowest_timeout * ROOT_CLAIM_DELAY;
         self.tree.claim_at = (self.links.len() > 0).then(|| self.tree.claim_at.unwrap_or_else(claim_at));
         self.tree.dirty = false;
         self.tree.forget_lost(cx.now);
-        if self.tree.hurry_at.is_some_and(|at| at <= cx.now) {
-            self.hurry(cx);
+        if self.tree.request_round_at.is_some_and(|at| at <= cx.now) {
+            self.request_round(cx);
         }
-        self.shift_children(cx);
+        self.rebalance_children(cx);
         let is_root = |tree: &Tree| tree.route.is_some_and(|route| route.root == me);
         let Some(mut route) = self.tree.choose(cx.table, me, &self.links, cx.now) else {
             // Without neighbours no root is known. This node may have been the root under an old short name.
-            (self.tree.route, self.tree.adopt_at, self.tree.tell_at) = (None, None, None);
+            (self.tree.route, self.tree.adopt_at, self.tree.advertise_at) = (None, None, None);
             return;
         };
         if route.root == me && (cx.now >= self.tree.next_round || !is_root(&self.tree)) {
             self.tree.own_round = self.tree.next_round(me, &self.links);
             route.round = self.tree.own_round;
             self.tree.last_round = cx.now;
-            self.tree.next_round = self.overlay.rest.next_after(cx.now);
-            self.tree.hurry = false;
+            self.tree.next_round = self.overlay.idle.next_after(cx.now);
+            self.tree.needs_round = false;
         }
         if route.distance.is_none() {
-            self.hurry(cx);
-            if self.links.len() > 0 && self.overlay.restraint() == 1 {
-                self.overlay.next_upkeep = self.overlay.next_upkeep.min(cx.now + self.tree.patience * LOST);
+            self.request_round(cx);
+            if self.links.len() > 0 && self.overlay.timeout_backoff() == 1 {
+                self.overlay.next_maintenance =
+                    self.overlay.next_maintenance.min(cx.now + self.tree.slowest_timeout * NO_ROUTE_TIMEOUTS);
             }
         }
         let renewed = self.tree.route.is_none_or(|before| (before.root, before.round) != (route.root, route.round));
         let has_new_parent = self.tree.route.is_none_or(|before| before.parent != route.parent);
         self.tree.follow(cx.now, route);
-        self.burden_children(cx.now, renewed);
+        self.update_penalties(cx.now, renewed);
         self.adopt_parent(cx.now, route);
-        self.tell_neighbours(cx, route, has_new_parent);
+        self.send_adverts(cx, route, has_new_parent);
     }
 
     /// Resends the advert to a new parent until it is confirmed. If it were lost, the parent would never push to this
@@ -400,16 +410,16 @@ impl<P: Peer> Broadcast<P> {
         };
         let at = before.filter(|(of, _)| *of == slot).map_or(now + link.path.timeout(), |(_, at)| at);
         if at <= now {
-            link.told = None;
+            link.last_sent = None;
         }
         // Allow for the link's rate limit on adverts.
         let next = link.adverts.wait(now).unwrap_or(now) + link.path.timeout();
         self.tree.adopt_at = Some((slot, if at <= now { next } else { at }));
     }
 
-    fn tell_neighbours(&mut self, cx: &mut Cx<'_, P>, route: Route, has_new_parent: bool) {
-        let hurry = self.tree.hurry;
-        self.tree.tell_at = None;
+    fn send_adverts(&mut self, cx: &mut Cx<'_, P>, route: Route, has_new_parent: bool) {
+        let hurry = self.tree.needs_round;
+        self.tree.advertise_at = None;
         for (slot, link) in self.links.iter_mut() {
             let parent = route.parent == Some(slot);
             let advert = Advert {
@@ -419,21 +429,21 @@ impl<P: Peer> Broadcast<P> {
                 hurry: hurry && (parent || route.distance.is_none()),
                 root: route.root,
                 round: route.round,
-                distance: route.distance.map(|way| way.saturating_add(link.burden.way)),
+                distance: route.distance.map(|cost| cost.saturating_add(link.penalty.cost)),
             };
-            if link.told.is_some_and(|told| !is_news(told, advert)) {
+            if link.last_sent.is_some_and(|last_sent| !needs_advert(last_sent, advert)) {
                 continue;
             }
             let is_adoption = parent && has_new_parent;
             if let Some(at) = link.adverts.wait(cx.now).filter(|_| !is_adoption) {
-                self.tree.tell_at = Some(self.tree.tell_at.map_or(at, |first| first.min(at)));
+                self.tree.advertise_at = Some(self.tree.advertise_at.map_or(at, |first| first.min(at)));
                 continue;
             }
             // Do not back off for a lower root, since that can happen only once per member until the root is lost.
-            let lower = link.told.is_some_and(|told| advert.root < told.root);
+            let lower = link.last_sent.is_some_and(|last_sent| advert.root < last_sent.root);
             link.adverts.sent(cx.now, link.path.timeout(), !lower);
-            self.tree.hurry &= !advert.hurry;
-            link.told = Some(advert);
+            self.tree.needs_round &= !advert.hurry;
+            link.last_sent = Some(advert);
             self.intents.push(
                 cx.stats,
                 Target { row: Some(link.row), ..Target::to(link.addr.clone()) },
@@ -451,16 +461,16 @@ fn is_overtaken<P>(link: &Link<P>, advert: Advert, now: Instant) -> bool {
 
 /// Whether an advert differs enough from the last one to be sent promptly. A former child already knows that it has
 /// left, and a distance change of up to 5 % can wait for the next round.
-fn is_news(told: Advert, advert: Advert) -> bool {
-    let apart = match (told.distance, advert.distance) {
-        (Some(told), Some(now)) => told.abs_diff(now) > told / 20,
+fn needs_advert(last_sent: Advert, advert: Advert) -> bool {
+    let apart = match (last_sent.distance, advert.distance) {
+        (Some(last_sent), Some(now)) => last_sent.abs_diff(now) > last_sent / 20,
         (None, None) => false,
         _ => true,
     };
     apart
         || advert.hurry
-        || (advert.child && !told.child)
-        || (told.root, told.round, told.parent) != (advert.root, advert.round, advert.parent)
+        || (advert.child && !last_sent.child)
+        || (last_sent.root, last_sent.round, last_sent.parent) != (advert.root, advert.round, advert.parent)
 }
 
 #[cfg(test)]
@@ -468,7 +478,7 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
-    use crate::broadcast::lab::Lab;
+    use crate::broadcast::harness::Harness;
     use crate::random::Rng;
 
     const SECOND: Duration = Duration::from_secs(1);
@@ -489,56 +499,58 @@ mod tests {
         links
     }
 
-    fn linked(links: &[(usize, usize, Duration)], count: usize) -> Lab {
-        let mut lab = Lab::new(count);
-        links.iter().for_each(|(a, b, length)| lab.link(*a, *b, *length));
-        lab
+    fn linked(links: &[(usize, usize, Duration)], count: usize) -> Harness {
+        let mut harness = Harness::new(count);
+        links.iter().for_each(|(a, b, length)| harness.link(*a, *b, *length));
+        harness
     }
 
-    fn route(lab: &mut Lab, at: usize) -> Option<Route> {
-        lab.parts(at).0.tree.route
+    fn route(harness: &mut Harness, at: usize) -> Option<Route> {
+        harness.parts(at).0.tree.route
     }
 
-    fn branches(lab: &mut Lab, at: usize) -> Slots {
-        let (broadcast, _) = lab.parts(at);
+    fn branches(harness: &mut Harness, at: usize) -> Slots {
+        let (broadcast, _) = harness.parts(at);
         broadcast.tree.branches(&broadcast.links)
     }
 
     /// Returns the path from a node up to one without a parent.
-    fn way_up(lab: &mut Lab, from: usize) -> Vec<usize> {
-        let (mut way, mut at) = (alloc::vec![from], from);
-        while let Some(slot) = route(lab, at).and_then(|route| route.parent) {
-            at = lab.other(at, slot);
-            assert!(!way.contains(&at), "a loop: {way:?} to {at}");
-            way.push(at);
+    fn path_to_root(harness: &mut Harness, from: usize) -> Vec<usize> {
+        let (mut cost, mut at) = (alloc::vec![from], from);
+        while let Some(slot) = route(harness, at).and_then(|route| route.parent) {
+            at = harness.other(at, slot);
+            assert!(!cost.contains(&at), "a loop: {cost:?} to {at}");
+            cost.push(at);
         }
-        way
+        cost
     }
 
     /// Checks that all nodes have a path to the same root, and that both ends of each link agree about it.
-    fn check_tree(lab: &mut Lab) {
-        let root = lab.lowest();
-        for at in (0..lab.nodes.len()).filter(|at| !lab.dead[*at]).collect::<Vec<_>>() {
-            assert_eq!(way_up(lab, at).last(), Some(&root), "the root of {at}");
-            let own = route(lab, at).expect("a route");
-            assert_eq!(own.root, Lab::short(root));
-            let own_branches = branches(lab, at);
-            for slot in lab.parts(at).0.links.all().iter() {
-                let other = lab.other(at, slot);
-                let back = lab.slot(other, at).expect("a link has two ends");
+    fn check_tree(harness: &mut Harness) {
+        let root = harness.lowest();
+        for at in (0..harness.nodes.len()).filter(|at| !harness.dead[*at]).collect::<Vec<_>>() {
+            assert_eq!(path_to_root(harness, at).last(), Some(&root), "the root of {at}");
+            let own = route(harness, at).expect("a route");
+            assert_eq!(own.root, Harness::short(root));
+            let own_branches = branches(harness, at);
+            for slot in harness.parts(at).0.links.all().iter() {
+                let other = harness.other(at, slot);
+                let back = harness.slot(other, at).expect("a link has two ends");
                 let parent = own.parent == Some(slot);
-                assert_eq!(own_branches.contains(slot), branches(lab, other).contains(back));
+                assert_eq!(own_branches.contains(slot), branches(harness, other).contains(back));
                 assert_eq!(
-                    lab.parts(other).0.links.get(back).expect("a link").child,
+                    harness.parts(other).0.links.get(back).expect("a link").child,
                     parent,
                     "{other} is the parent of {at}"
                 );
                 if parent {
-                    let (parts, cx) = lab.parts(at);
-                    let way = length(cx.table, parts.links.get(slot).expect("a link"));
-                    let (own, above) =
-                        (own.distance.expect("a way"), route(lab, other).expect("a route").distance.expect("a way"));
-                    assert!(own.abs_diff(above + way) <= above / 20, "{at}: {own}, {above} + {way}");
+                    let (parts, cx) = harness.parts(at);
+                    let cost = link_cost(cx.table, parts.links.get(slot).expect("a link"));
+                    let (own, above) = (
+                        own.distance.expect("a way"),
+                        route(harness, other).expect("a route").distance.expect("a way"),
+                    );
+                    assert!(own.abs_diff(above + cost) <= above / 20, "{at}: {own}, {above} + {cost}");
                 }
             }
         }
@@ -548,15 +560,15 @@ mod tests {
     fn the_lowest_short_name_becomes_the_root_and_all_find_the_way_to_it() {
         for count in [2, 3, 10, 40] {
             let links: Vec<_> = (1..count).map(|at| (at - 1, at, Duration::from_millis(20))).collect();
-            let mut lab = linked(&links, count);
-            lab.run(10 * SECOND, || true);
-            check_tree(&mut lab);
+            let mut harness = linked(&links, count);
+            harness.run(10 * SECOND, || true);
+            check_tree(&mut harness);
         }
     }
 
     /// Relays enough messages through a node to put it under load.
-    fn relay(lab: &mut Lab, at: usize) {
-        let (broadcast, cx) = lab.parts(at);
+    fn relay(harness: &mut Harness, at: usize) {
+        let (broadcast, cx) = harness.parts(at);
         let start = cx.now;
         (0..300).for_each(|ms| {
             broadcast.tree.dirty |= broadcast.tree.load.count(start + Duration::from_millis(ms), false, false, 0);
@@ -568,24 +580,24 @@ mod tests {
         for seed in 0..40 {
             let mut rng = Rng::new([seed; 32]);
             let count = 3 + rng.below(25);
-            let mut lab = linked(&graph(&mut rng, count), count);
+            let mut harness = linked(&graph(&mut rng, count), count);
             for _ in 0..2000 {
-                lab.now = lab.now + Duration::from_millis(5);
+                harness.now = harness.now + Duration::from_millis(5);
                 if seed % 2 == 1 {
-                    relay(&mut lab, rng.below(count));
+                    relay(&mut harness, rng.below(count));
                 }
-                lab.tend(rng.below(count));
-                for _ in 0..rng.below(6).min(lab.on_the_way.len()) {
-                    let place = rng.below(lab.on_the_way.len());
+                harness.update(rng.below(count));
+                for _ in 0..rng.below(6).min(harness.in_flight.len()) {
+                    let position = rng.below(harness.in_flight.len());
                     match rng.below(4) {
-                        0 => _ = lab.on_the_way.remove(place),
-                        _ => lab.deliver(place),
+                        0 => _ = harness.in_flight.remove(position),
+                        _ => harness.deliver(position),
                     }
                 }
-                (0..count).for_each(|at| _ = way_up(&mut lab, at));
+                (0..count).for_each(|at| _ = path_to_root(&mut harness, at));
             }
-            lab.run(30 * SECOND, || true);
-            check_tree(&mut lab);
+            harness.run(30 * SECOND, || true);
+            check_tree(&mut harness);
         }
     }
 
@@ -594,17 +606,17 @@ mod tests {
         for seed in 0..20 {
             let mut rng = Rng::new([seed; 32]);
             let links = graph(&mut rng, 24);
-            let mut lab = linked(&links, 24);
-            lab.run(25 * SECOND, || true);
+            let mut harness = linked(&links, 24);
+            harness.run(25 * SECOND, || true);
             let mut shortest = [u32::MAX; 24];
-            shortest[lab.lowest()] = 0;
-            for (a, b, way) in links.iter().cycle().take(links.len() * 24) {
-                let way = (way.as_micros() / 2 / UNIT) as u32 + HOP_COST;
-                shortest[*a] = shortest[*a].min(shortest[*b].saturating_add(way));
-                shortest[*b] = shortest[*b].min(shortest[*a].saturating_add(way));
+            shortest[harness.lowest()] = 0;
+            for (a, b, cost) in links.iter().cycle().take(links.len() * 24) {
+                let cost = (cost.as_micros() / 2 / UNIT) as u32 + HOP_COST;
+                shortest[*a] = shortest[*a].min(shortest[*b].saturating_add(cost));
+                shortest[*b] = shortest[*b].min(shortest[*a].saturating_add(cost));
             }
             for (at, shortest) in shortest.into_iter().enumerate() {
-                let distance = route(&mut lab, at).and_then(|route| route.distance).expect("a way");
+                let distance = route(&mut harness, at).and_then(|route| route.distance).expect("a way");
                 assert!(
                     distance >= shortest * 19 / 20 && distance <= shortest * 5 / 4,
                     "seed {seed}, {at}: {distance}, {shortest}"
@@ -623,13 +635,13 @@ mod tests {
             links.extend(
                 (2..11).flat_map(|at| [(0, at, Duration::from_millis(40)), (1, at, Duration::from_millis(30))]),
             );
-            let mut lab = linked(&links, 11);
-            lab.run(3 * SECOND, || true);
-            let root = lab.lowest();
-            lab.kill(root);
+            let mut harness = linked(&links, 11);
+            harness.run(3 * SECOND, || true);
+            let root = harness.lowest();
+            harness.kill(root);
             // All nodes change at once, so the spacing of adverts reaches its maximum.
-            lab.run(6 * SECOND, || true);
-            check_tree(&mut lab);
+            harness.run(6 * SECOND, || true);
+            check_tree(&mut harness);
         }
     }
 
@@ -638,37 +650,37 @@ mod tests {
         // In a ring, the node's remaining neighbour is farther from the root than the node itself was.
         let count = 8;
         let links: Vec<_> = (0..count).map(|at| (at, (at + 1) % count, Duration::from_millis(10))).collect();
-        let mut lab = linked(&links, count);
-        lab.run(12 * SECOND, || true);
-        let child = (0..count).find(|at| way_up(&mut lab, *at).len() == 2).expect("a neighbour of the root");
-        let parent = way_up(&mut lab, child)[1];
+        let mut harness = linked(&links, count);
+        harness.run(12 * SECOND, || true);
+        let child = (0..count).find(|at| path_to_root(&mut harness, *at).len() == 2).expect("a neighbour of the root");
+        let parent = path_to_root(&mut harness, child)[1];
         for (at, other) in [(child, parent), (parent, child)] {
-            let slot = lab.slot(at, other).expect("a link");
-            lab.parts(at).0.remove_link(slot);
+            let slot = harness.slot(at, other).expect("a link");
+            harness.parts(at).0.remove_link(slot);
         }
-        lab.run(SECOND, || true);
-        assert_eq!(way_up(&mut lab, child).len(), count);
+        harness.run(SECOND, || true);
+        assert_eq!(path_to_root(&mut harness, child).len(), count);
     }
 
     #[test]
     fn a_child_that_its_parent_has_not_heard_tells_it_again() {
-        let mut lab = linked(&[(0, 1, SECOND / 50)], 2);
-        let child = 1 - lab.lowest();
+        let mut harness = linked(&[(0, 1, SECOND / 50)], 2);
+        let child = 1 - harness.lowest();
         let mut lost = 0;
         for _ in 0..600 {
-            lab.now = lab.now + SECOND / 200;
-            (0..2).for_each(|at| lab.tend(at));
-            while let Some((from, _, advert)) = lab.on_the_way.front() {
+            harness.now = harness.now + SECOND / 200;
+            (0..2).for_each(|at| harness.update(at));
+            while let Some((from, _, advert)) = harness.in_flight.front() {
                 if *from == child && advert.parent && lost < 3 {
-                    lab.on_the_way.pop_front();
+                    harness.in_flight.pop_front();
                     lost += 1;
                 } else {
-                    lab.deliver(0);
+                    harness.deliver(0);
                 }
             }
         }
         assert_eq!(lost, 3);
-        check_tree(&mut lab);
+        check_tree(&mut harness);
     }
 
     #[test]
@@ -678,57 +690,57 @@ mod tests {
         {
             for victim in 0..10 {
                 let mut rng = Rng::new([7; 32]);
-                let mut lab = linked(&graph(&mut rng, 10), 10);
-                lab.run(3 * SECOND, || true);
-                let root = lab.lowest();
-                let slot = lab.parts(victim).0.links.all().iter().next().expect("a link");
-                let forger = lab.other(victim, slot);
+                let mut harness = linked(&graph(&mut rng, 10), 10);
+                harness.run(3 * SECOND, || true);
+                let root = harness.lowest();
+                let slot = harness.parts(victim).0.links.all().iter().next().expect("a link");
+                let forger = harness.other(victim, slot);
                 for step in 1..5 {
-                    let round = route(&mut lab, victim).expect("a route").round.wrapping_add(leap);
+                    let round = route(&mut harness, victim).expect("a route").round.wrapping_add(leap);
                     let forged = Advert {
                         parent: false,
                         child: false,
                         hurry: step == 3,
-                        root: Lab::short(root),
+                        root: Harness::short(root),
                         round,
                         distance: Some(0),
                     };
-                    lab.hand_over(forger, victim, forged);
+                    harness.deliver_advert(forger, victim, forged);
                 }
-                lab.run(2 * ROOT_TIMEOUT + SECOND, || true);
-                check_tree(&mut lab);
+                harness.run(2 * ROOT_TIMEOUT + SECOND, || true);
+                check_tree(&mut harness);
             }
         }
     }
 
     #[test]
     fn endless_changes_at_a_neighbour_cause_few_adverts() {
-        let mut lab = linked(&[(0, 1, SECOND / 50), (1, 2, SECOND / 50), (2, 0, SECOND / 50)], 3);
-        lab.run(10 * SECOND, || true);
-        let root = lab.lowest();
+        let mut harness = linked(&[(0, 1, SECOND / 50), (1, 2, SECOND / 50), (2, 0, SECOND / 50)], 3);
+        harness.run(10 * SECOND, || true);
+        let root = harness.lowest();
         let (victim, forger) = ((root + 1) % 3, (root + 2) % 3);
-        let round = route(&mut lab, victim).expect("a route").round;
-        lab.on_the_way.clear();
+        let round = route(&mut harness, victim).expect("a route").round;
+        harness.in_flight.clear();
         for step in 0..2000_u16 {
-            lab.now = lab.now + SECOND / 200;
+            harness.now = harness.now + SECOND / 200;
             let (parent, distance) = (step % 2 == 0, Some(u32::from(step % 7) * 1000));
             let round = round.wrapping_add(step / 3);
-            let forged = Advert { parent, child: !parent, hurry: true, root: Lab::short(root), round, distance };
-            lab.hand_over(forger, victim, forged);
+            let forged = Advert { parent, child: !parent, hurry: true, root: Harness::short(root), round, distance };
+            harness.deliver_advert(forger, victim, forged);
         }
-        let answers = lab.on_the_way.iter().filter(|(from, ..)| *from == victim).count();
+        let answers = harness.in_flight.iter().filter(|(from, ..)| *from == victim).count();
         assert!((4..=2 * 13).contains(&answers), "{answers} in 10 s on two links");
     }
 
     #[test]
     fn rounds_go_on_beyond_the_highest_number() {
-        let mut lab = linked(&[(0, 1, SECOND / 50), (1, 2, SECOND / 50)], 3);
-        let root = lab.lowest();
-        lab.parts(root).0.tree.own_round = u16::MAX - 1;
-        lab.run(45 * SECOND, || true);
-        assert!(lab.parts(root).0.tree.own_round < 10);
-        let round = lab.parts(root).0.tree.own_round;
-        check_tree(&mut lab);
-        assert!((0..3).all(|at| route(&mut lab, at).is_some_and(|route| route.round == round)));
+        let mut harness = linked(&[(0, 1, SECOND / 50), (1, 2, SECOND / 50)], 3);
+        let root = harness.lowest();
+        harness.parts(root).0.tree.own_round = u16::MAX - 1;
+        harness.run(45 * SECOND, || true);
+        assert!(harness.parts(root).0.tree.own_round < 10);
+        let round = harness.parts(root).0.tree.own_round;
+        check_tree(&mut harness);
+        assert!((0..3).all(|at| route(&mut harness, at).is_some_and(|route| route.round == round)));
     }
 }

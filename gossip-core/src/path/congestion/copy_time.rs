@@ -15,11 +15,11 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Estimates the transmission time per copy and the message rate.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Uplink {
+pub(crate) struct CopyTime {
     /// Running sums for a linear regression of delay (in microseconds) on send position (in half steps from the
     /// middle).
     late: i64,
-    places: i64,
+    position_squares: i64,
     /// Start of the current interval. `count` and `before` are the message counts of this interval and the previous
     /// one.
     since: Instant,
@@ -27,21 +27,21 @@ pub(crate) struct Uplink {
     before: u32,
 }
 
-impl Uplink {
-    /// Records that the ack for copy `place` of `copies` arrived `late` microseconds later than usual.
-    pub(crate) fn sample(&mut self, place: usize, copies: usize, late: i64) {
-        let from_middle = 2 * place as i64 + 1 - copies as i64;
+impl CopyTime {
+    /// Records that the ack for copy `position` of `copies` arrived `late` microseconds later than usual.
+    pub(crate) fn sample(&mut self, position: usize, copies: usize, late: i64) {
+        let from_middle = 2 * position as i64 + 1 - copies as i64;
         // Clamp outliers, so that one message delayed for another reason cannot dominate the estimate.
         let late = late.clamp(-1_000_000, 1_000_000);
         self.late += late * from_middle - self.late / AVERAGED_SAMPLES;
-        self.places += from_middle * from_middle - self.places / AVERAGED_SAMPLES;
+        self.position_squares += from_middle * from_middle - self.position_squares / AVERAGED_SAMPLES;
     }
 
     /// Returns the estimated transmission time of one copy.
-    pub(crate) fn copy(&self) -> Duration {
+    pub(crate) fn per_copy(&self) -> Duration {
         // The estimate stays low until there are enough samples.
-        let places = self.places.max(AVERAGED_SAMPLES);
-        Duration::from_micros((2 * self.late / places).max(0).unsigned_abs())
+        let position_squares = self.position_squares.max(AVERAGED_SAMPLES);
+        Duration::from_micros((2 * self.late / position_squares).max(0).unsigned_abs())
     }
 
     /// Counts a forwarded message.
@@ -54,9 +54,9 @@ impl Uplink {
     }
 
     /// Whether the uplink would be busy for more than half of the time if it sent `copies` of each message.
-    pub(crate) fn is_tight(&self, copies: usize) -> bool {
+    pub(crate) fn is_saturated(&self, copies: usize) -> bool {
         let messages = self.count.max(self.before);
-        self.copy() * messages * copies as u32 > COUNT_INTERVAL / 2
+        self.per_copy() * messages * copies as u32 > COUNT_INTERVAL / 2
     }
 }
 
@@ -66,14 +66,14 @@ mod tests {
     use crate::random::Rng;
 
     /// Simulates ten messages a second to eight neighbours, where a copy takes `copy` microseconds, and adds jitter.
-    fn learn(copy: i64, jitter: usize) -> Uplink {
-        let (mut uplink, mut rng) = (Uplink::default(), Rng::new([3; 32]));
+    fn learn(copy: i64, jitter: usize) -> CopyTime {
+        let (mut uplink, mut rng) = (CopyTime::default(), Rng::new([3; 32]));
         for message in 0..200_u64 {
             uplink.count(Instant::from_micros(1_000_000 + message * 100_000));
-            for place in 0..8 {
+            for position in 0..8 {
                 // The smoothed RTT already includes the delay of the middle position.
-                let late = (2 * place as i64 - 7) * copy / 2 + rng.below(jitter + 1) as i64 - jitter as i64 / 2;
-                uplink.sample(place, 8, late);
+                let late = (2 * position as i64 - 7) * copy / 2 + rng.below(jitter + 1) as i64 - jitter as i64 / 2;
+                uplink.sample(position, 8, late);
             }
         }
         uplink
@@ -82,14 +82,14 @@ mod tests {
     #[test]
     fn the_time_of_a_copy_is_learnt_from_its_place_in_the_order() {
         let uplink = learn(9_000, 0);
-        assert!((8_500..9_500).contains(&uplink.copy().as_micros()), "{uplink:?}");
-        assert!(uplink.is_tight(8) && !uplink.is_tight(4));
+        assert!((8_500..9_500).contains(&uplink.per_copy().as_micros()), "{uplink:?}");
+        assert!(uplink.is_saturated(8) && !uplink.is_saturated(4));
     }
 
     #[test]
     fn jitter_does_not_look_like_a_slow_uplink() {
         let uplink = learn(0, 100_000);
-        assert!(uplink.copy() < Duration::from_millis(4), "{uplink:?}");
-        assert!(!uplink.is_tight(12));
+        assert!(uplink.per_copy() < Duration::from_millis(4), "{uplink:?}");
+        assert!(!uplink.is_saturated(12));
     }
 }

@@ -7,34 +7,34 @@
 
 use core::time::Duration;
 
-use super::tally::Tally;
+use super::delivery_rate::DeliveryRate;
 use crate::time::Instant;
 
 /// Minimum target queueing delay: 10 ms, in units of 64 microseconds. RFC 6817 §2.5 allows 100 ms, but delays add up
 /// over several hops. The target is raised on paths whose RTT varies by more than this.
 const MIN_TARGET_DELAY: i32 = 10_000 / 64;
 /// Maximum target delay: 200 ms. Timestamps wrap around after four seconds.
-const MOST_TARGET: i32 = 20 * MIN_TARGET_DELAY;
+const MAX_TARGET_DELAY: i32 = 20 * MIN_TARGET_DELAY;
 /// The target is at least the round trip divided by this.
 const TARGETS_PER_ROUND_TRIP: u32 = 10;
 /// Fixed-point scale of window sizes, in units per part.
-const PIECES: u32 = 64;
-const INITIAL_WINDOW: u32 = 4 * PIECES;
-const MIN_WINDOW: u32 = PIECES;
+const SCALE: u32 = 64;
+const INITIAL_WINDOW: u32 = 4 * SCALE;
+const MIN_WINDOW: u32 = SCALE;
 /// The window grows beyond this size only while the delivery rate justifies it and loss is low.
-const UNPROVEN_WINDOW: u32 = 128 * PIECES;
+const UNPROVEN_WINDOW: u32 = 128 * SCALE;
 /// Above [`UNPROVEN_WINDOW`], the window is limited to this multiple of the parts delivered per round trip.
 const HEADROOM: u32 = 3;
 /// Slow start ends at this size. Doubling a larger window could overrun a short queue by megabytes.
-const MAX_DOUBLED_WINDOW: u32 = 1024 * PIECES;
+const MAX_DOUBLED_WINDOW: u32 = 1024 * SCALE;
 /// Enough for 600 Mbit/s over 250 ms.
-const MAX_WINDOW: u32 = 16_384 * PIECES;
+const MAX_WINDOW: u32 = 16_384 * SCALE;
 /// Maximum number of parts requested in a burst. A window above this size is *large*, and is paced.
 const BURST: u32 = 32;
 /// Additional burst allowance that compensates for late timers.
 const PACING_SLACK: Duration = Duration::from_millis(4);
 /// Number of round trips without queueing after which a large window reaches its maximum growth of 50 % per round trip.
-const MAX_CALM_ROUNDS: u8 = 5;
+const MAX_UNCONGESTED_ROUNDS: u8 = 5;
 /// The base delay is the minimum over the current and previous periods of this length.
 const BASE_DELAY_PERIOD: Duration = Duration::from_secs(10);
 /// Minimum number of samples in the filter that separates queueing delay from jitter (`CURRENT_FILTER` in RFC 6817
@@ -44,7 +44,7 @@ const FILTER: u8 = 16;
 const LOSS_SAMPLE: u32 = 32;
 
 #[derive(Debug)]
-pub(crate) struct Window {
+pub(crate) struct FetchWindow {
     size: u32,
     target: i32,
     /// Smoothed difference between the delays of consecutive parts (RFC 3550 §6.4.1). `last` is the previous delay.
@@ -55,10 +55,10 @@ pub(crate) struct Window {
     /// When the current run of parts with queueing delay started.
     queued_since: Option<Instant>,
     /// Number of round trips since the last persistent queue or high loss.
-    calm_rounds: u8,
+    uncongested_rounds: u8,
     /// The minimum time from requesting a part to receiving it.
     round_trip: Option<Duration>,
-    delivered: Tally,
+    delivered: DeliveryRate,
     /// When all requests so far would have been sent if perfectly paced.
     paced_until: Instant,
     /// The first one-way delay. Later delays are relative to it, which cancels the clock offset.
@@ -70,10 +70,10 @@ pub(crate) struct Window {
     recent: [i32; 2],
     samples: u8,
     /// Number of parts received since the loss rate was last evaluated. `lost` counts the lost ones.
-    came: u32,
+    received: u32,
     lost: u32,
     /// Time of the last multiplicative decrease.
-    cut: Instant,
+    decreased_at: Instant,
 }
 
 /// Resolution of part timestamps, in microseconds.
@@ -84,44 +84,44 @@ pub(crate) fn stamp(now: Instant) -> u16 {
     (now.as_micros() / STAMP_MICROS as u64) as u16
 }
 
-impl Window {
+impl FetchWindow {
     /// Creates the window of a path whose round trips vary by `variation` even without a queue.
     pub(crate) fn new(now: Instant, variation: Duration) -> Self {
         let variation = variation.as_micros().min(1_000_000) as i32 / STAMP_MICROS as i32;
         Self {
             size: INITIAL_WINDOW,
-            target: (variation * 4).clamp(MIN_TARGET_DELAY, MOST_TARGET),
+            target: (variation * 4).clamp(MIN_TARGET_DELAY, MAX_TARGET_DELAY),
             jitter: variation * 4,
             last: 0,
             slow_start: true,
             queued_since: None,
-            calm_rounds: 0,
+            uncongested_rounds: 0,
             round_trip: None,
-            delivered: Tally::default(),
+            delivered: DeliveryRate::default(),
             paced_until: now,
             reference: None,
             base: [i32::MAX; 2],
             base_since: now,
             recent: [i32::MAX; 2],
             samples: 0,
-            came: 0,
+            received: 0,
             lost: 0,
-            cut: now,
+            decreased_at: now,
         }
     }
 
     /// Returns the size of the window in parts.
     pub(crate) fn parts(&self) -> usize {
-        (self.size / PIECES) as usize
+        (self.size / SCALE) as usize
     }
 
     fn is_large(&self) -> bool {
-        self.size > BURST * PIECES
+        self.size > BURST * SCALE
     }
 
     /// Records the RTT of a part that was requested only once, and returns its delay in excess of the target. `pings`
     /// is the RTT measured by pings.
-    pub(crate) fn note_round_trip(&mut self, took: Duration, pings: Duration) -> Duration {
+    pub(crate) fn record_rtt(&mut self, took: Duration, pings: Duration) -> Duration {
         let shortest = *self.round_trip.insert(self.round_trip.map_or(took, |shortest| shortest.min(took)));
         // If the partner was added mid-transfer, all of its samples include queueing behind other partners' parts.
         let shortest = shortest.min(pings);
@@ -132,7 +132,7 @@ impl Window {
     /// Returns the pacing interval, which spreads a window over four fifths of the RTT (RFC 9002 §7.7).
     fn interval(&self) -> Duration {
         let round_trip = self.round_trip.filter(|_| self.is_large()).unwrap_or_default();
-        round_trip * 4 / (5 * self.size / PIECES)
+        round_trip * 4 / (5 * self.size / SCALE)
     }
 
     /// Returns when to resume if pacing delays the next request.
@@ -146,21 +146,22 @@ impl Window {
     }
 
     /// Updates the window for a received part. `sent` is its timestamp on the partner's clock.
-    pub(crate) fn came(&mut self, now: Instant, sent: u16, rtt: Duration) {
+    pub(crate) fn on_part(&mut self, now: Instant, sent: u16, rtt: Duration) {
         self.count(now, false);
         let round_trip = self.round_trip.unwrap_or_default();
         if self.delivered.count(now, round_trip) {
-            self.calm_rounds = (self.calm_rounds + 1).min(MAX_CALM_ROUNDS);
+            self.uncongested_rounds = (self.uncongested_rounds + 1).min(MAX_UNCONGESTED_ROUNDS);
         }
 
         let queue = self.measure_queue(now, sent);
         let share = (round_trip / TARGETS_PER_ROUND_TRIP).as_micros() as i64 / STAMP_MICROS;
-        let target = self.target.max(share.min(MOST_TARGET.into()) as i32);
+        let target = self.target.max(share.min(MAX_TARGET_DELAY.into()) as i32);
         if queue < target / 2 {
             self.queued_since = None;
-            let least = if self.is_large() { (PIECES / 2) >> (MAX_CALM_ROUNDS - self.calm_rounds) } else { 0 };
+            let least =
+                if self.is_large() { (SCALE / 2) >> (MAX_UNCONGESTED_ROUNDS - self.uncongested_rounds) } else { 0 };
             let doubles = self.slow_start && self.size < MAX_DOUBLED_WINDOW;
-            let step = if doubles { PIECES as i32 } else { self.step(queue, target).max(least as i32) };
+            let step = if doubles { SCALE as i32 } else { self.step(queue, target).max(least as i32) };
             return self.resize(step);
         }
 
@@ -170,9 +171,9 @@ impl Window {
             return;
         }
         self.slow_start = false;
-        self.calm_rounds = 0;
-        if queue > 2 * target && now > self.cut + rtt {
-            self.cut = now;
+        self.uncongested_rounds = 0;
+        if queue > 2 * target && now > self.decreased_at + rtt {
+            self.decreased_at = now;
             self.size = (self.size * 3 / 4).max(MIN_WINDOW);
         } else {
             self.resize(self.step(queue, target));
@@ -181,12 +182,12 @@ impl Window {
 
     /// Returns LEDBAT's window adjustment for one part. Over a full window, the adjustments total at most one part.
     fn step(&self, queue: i32, target: i32) -> i32 {
-        let off = ((target - queue) * PIECES as i32 / target).max(-(PIECES as i32));
-        off * PIECES as i32 / self.size as i32
+        let off = ((target - queue) * SCALE as i32 / target).max(-(SCALE as i32));
+        off * SCALE as i32 / self.size as i32
     }
 
     fn resize(&mut self, step: i32) {
-        let proven = self.delivered.parts().saturating_mul(HEADROOM * PIECES).clamp(UNPROVEN_WINDOW, MAX_WINDOW);
+        let proven = self.delivered.parts().saturating_mul(HEADROOM * SCALE).clamp(UNPROVEN_WINDOW, MAX_WINDOW);
         self.size = self.size.saturating_add_signed(step).clamp(MIN_WINDOW, proven.max(self.size));
     }
 
@@ -217,11 +218,11 @@ impl Window {
     }
 
     fn count(&mut self, now: Instant, lost: bool) {
-        self.came += u32::from(!lost);
+        self.received += u32::from(!lost);
         self.lost += u32::from(lost);
         let is_proven = self.size > UNPROVEN_WINDOW;
-        let sample = self.came + self.lost;
-        if sample < if is_proven { self.size / PIECES / 4 } else { LOSS_SAMPLE } {
+        let sample = self.received + self.lost;
+        if sample < if is_proven { self.size / SCALE / 4 } else { LOSS_SAMPLE } {
             return;
         }
 
@@ -229,17 +230,20 @@ impl Window {
         let is_severe = self.lost > if self.queued_since.is_some() { sample / 4 } else { sample / 2 };
         if !is_proven && is_severe {
             self.back_off(now, (self.size / 2).max(MIN_WINDOW));
-        } else if is_proven && self.lost > sample / 8 && now > self.cut + self.round_trip.unwrap_or_default() * 2 {
+        } else if is_proven
+            && self.lost > sample / 8
+            && now > self.decreased_at + self.round_trip.unwrap_or_default() * 2
+        {
             let size = if is_severe { self.size / 2 } else { self.size * 3 / 4 };
             self.back_off(now, size.max(UNPROVEN_WINDOW));
         }
-        (self.came, self.lost) = (0, 0);
+        (self.received, self.lost) = (0, 0);
     }
 
     fn back_off(&mut self, now: Instant, size: u32) {
         self.slow_start = false;
-        self.calm_rounds = 0;
-        self.cut = now;
+        self.uncongested_rounds = 0;
+        self.decreased_at = now;
         self.size = size;
     }
 }
@@ -251,13 +255,13 @@ mod tests {
     const RTT: Duration = Duration::from_millis(50);
 
     /// Simulates a path whose queue grows with the window and drains at `rate` parts per round trip. Returns the delay.
-    fn settle(window: &mut Window, rate: usize, rounds: u64) -> i32 {
+    fn settle(window: &mut FetchWindow, rate: usize, rounds: u64) -> i32 {
         let mut queue = 0;
         for round in 0..rounds {
             for _ in 0..window.parts() {
                 let now = Instant::from_micros(100_000 * (round + 1));
                 let late = 1000 + queue as u64 * 50_000 / rate as u64;
-                window.came(now, stamp(Instant::from_micros(now.as_micros() - late)), RTT);
+                window.on_part(now, stamp(Instant::from_micros(now.as_micros() - late)), RTT);
             }
             queue = (queue + window.parts()).saturating_sub(rate).min(window.parts());
         }
@@ -267,7 +271,7 @@ mod tests {
     #[test]
     fn the_window_follows_what_the_way_carries_and_its_queue_stays_short() {
         for rate in [8, 40] {
-            let mut window = Window::new(Instant::ZERO, Duration::ZERO);
+            let mut window = FetchWindow::new(Instant::ZERO, Duration::ZERO);
             let queue = settle(&mut window, rate, 300);
             assert!((rate * 3 / 4..rate * 2).contains(&window.parts()), "{} of {rate}", window.parts());
             assert!(queue <= 45, "{queue} ms");
@@ -279,10 +283,10 @@ mod tests {
         // A node that has just started knows nothing of the jitter yet.
         for (known, most) in [(RTT / 3, 60_000), (Duration::ZERO, 30_000)] {
             let mut rng = crate::random::Rng::new([1; 32]);
-            let mut window = Window::new(Instant::ZERO, known);
+            let mut window = FetchWindow::new(Instant::ZERO, known);
             for at in 0..3000 {
                 let (sent, late) = (100_000 + 1000 * at, rng.below(most) as u64);
-                window.came(Instant::from_micros(sent + late), stamp(Instant::from_micros(sent)), RTT);
+                window.on_part(Instant::from_micros(sent + late), stamp(Instant::from_micros(sent)), RTT);
             }
             assert!(window.parts() > 50, "{} after {known:?}", window.parts());
         }
@@ -291,13 +295,13 @@ mod tests {
     #[test]
     fn loss_counts_if_it_is_high_beside_a_queue_or_very_high() {
         for (tenths, queue, shrinks) in [(1, 6000, false), (4, 0, false), (4, 6000, true), (6, 0, true)] {
-            let mut window = Window::new(Instant::ZERO, Duration::ZERO);
+            let mut window = FetchWindow::new(Instant::ZERO, Duration::ZERO);
             for at in 0..400 {
                 let now = Instant::from_micros(1000 * at + if at < 100 { 100_000 } else { 100_000 + queue });
                 if at >= 100 && at % 10 < tenths {
                     window.lost(now);
                 } else {
-                    window.came(now, stamp(Instant::from_micros(1000 * at)), RTT);
+                    window.on_part(now, stamp(Instant::from_micros(1000 * at)), RTT);
                 }
             }
             assert_eq!(window.parts() < 16, shrinks, "{tenths} tenths, {queue} µs: {}", window.parts());

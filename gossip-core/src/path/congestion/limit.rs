@@ -31,15 +31,15 @@ impl QueueSensor {
     pub(crate) const NEW: Self = Self { shortest: 0, smoothed: 0, last: 0, jitter: 0 };
 
     /// Adds an RTT sample from a packet that was not retransmitted.
-    pub(crate) fn sample(&mut self, took: Duration) {
-        let took = took.as_micros().clamp(1, 1 << 26) as u32;
+    pub(crate) fn sample(&mut self, rtt: Duration) {
+        let rtt = rtt.as_micros().clamp(1, 1 << 26) as u32;
         if self.shortest == 0 {
-            *self = Self { shortest: took, smoothed: took, last: took, jitter: 0 };
+            *self = Self { shortest: rtt, smoothed: rtt, last: rtt, jitter: 0 };
         }
-        self.shortest = self.shortest.min(took);
-        self.smoothed = (self.smoothed * 3 + took) / 4;
-        self.jitter = (self.jitter * 7 + took.abs_diff(self.last)) / 8;
-        self.last = took;
+        self.shortest = self.shortest.min(rtt);
+        self.smoothed = (self.smoothed * 3 + rtt) / 4;
+        self.jitter = (self.jitter * 7 + rtt.abs_diff(self.last)) / 8;
+        self.last = rtt;
     }
 
     pub(crate) fn has_queue(&self) -> bool {
@@ -52,7 +52,7 @@ impl QueueSensor {
 pub(crate) struct Limit {
     bytes: usize,
     /// Time of the last multiplicative decrease. Losses of packets sent before it do not trigger another.
-    cut_at: Option<Instant>,
+    decreased_at: Option<Instant>,
 }
 
 impl Limit {
@@ -61,7 +61,7 @@ impl Limit {
     pub(crate) const NONE: Self = Self::new(usize::MAX);
 
     pub(crate) const fn new(bytes: usize) -> Self {
-        Self { bytes, cut_at: None }
+        Self { bytes, decreased_at: None }
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -74,7 +74,7 @@ impl Limit {
         if in_flight < self.bytes / 2 {
             return;
         }
-        let share = match self.cut_at {
+        let share = match self.decreased_at {
             _ if has_queue => 0,
             None => len,
             Some(_) => len / 8,
@@ -88,8 +88,8 @@ impl Limit {
         if !has_queue {
             return;
         }
-        let bytes = if self.cut_at < Some(sent_at) {
-            self.cut_at = Some(now);
+        let bytes = if self.decreased_at < Some(sent_at) {
+            self.decreased_at = Some(now);
             self.bytes.min(in_flight) / 10 * 7
         } else {
             self.bytes.saturating_sub(len / 10 * 7)

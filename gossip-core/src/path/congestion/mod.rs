@@ -43,10 +43,10 @@
 #[cfg(feature = "broadcast")]
 pub(crate) mod copy_time;
 #[cfg(feature = "broadcast")]
+pub(crate) mod delivery_rate;
+#[cfg(feature = "broadcast")]
 pub(crate) mod fetch_window;
 #[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
 pub(crate) mod limit;
 pub(crate) mod pacing;
-#[cfg(feature = "broadcast")]
-pub(crate) mod tally;
 pub(crate) mod uplink;

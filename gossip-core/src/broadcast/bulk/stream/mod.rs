@@ -29,6 +29,6 @@ fn streams(config: &Config) -> bool {
 }
 
 /// Returns the capability that this node advertises to its neighbours.
-pub(super) fn greeting(config: &Config) -> Status {
+pub(super) fn capability(config: &Config) -> Status {
     if streams(config) { Status::Supplies } else { Status::Confirms }
 }

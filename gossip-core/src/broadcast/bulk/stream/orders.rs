@@ -9,8 +9,8 @@ use super::{MAX_ORDERS, STREAMING_FOR, streams};
 use crate::broadcast::bulk::Bulk;
 use crate::broadcast::bulk::backlog::Deferred;
 use crate::broadcast::bulk::body::Body;
+use crate::broadcast::bulk::capacity::{IDLE, MAX_FETCHING, base_timeout};
 use crate::broadcast::bulk::pushed::is_pushed;
-use crate::broadcast::bulk::room::{IDLE, MAX_FETCHING, patience};
 use crate::broadcast::overlay::slots::LinkSlot;
 use crate::lane::Lane;
 use crate::path::Stream;
@@ -22,23 +22,23 @@ use crate::wire::streamed::{Order, Span};
 use crate::wire::{Item as _, Writer, tag};
 
 /// Maximum RTT for streaming. On longer paths, downloading from partners is faster and TCP suffers more from loss.
-const NEAR: Duration = Duration::from_millis(10);
+const MAX_STREAM_RTT: Duration = Duration::from_millis(10);
 /// Initial limit on outstanding bytes. `MAX_WINDOW` stays below the 1 MiB that transports queue per peer.
 const INITIAL_WINDOW: usize = 16 << 10;
 const MAX_WINDOW: usize = 768 << 10;
 /// If an order completes within this time, the window grows to `GROWTH` times the bytes that were outstanding. A link
 /// that reaches the maximum window has therefore carried about 4 MB/s, and is considered fast.
-const PROMPT: Duration = Duration::from_millis(50);
+const FAST_ORDER_TIME: Duration = Duration::from_millis(50);
 const GROWTH: usize = 4;
 /// A link below the maximum window is considered slow after this many late orders without window growth.
 const MAX_LATE: u8 = 4;
-/// Timeout for the first frame, in multiples of [`patience`]. `STALL_WAITS` applies to subsequent frames.
-const FIRST_WAITS: u32 = 5;
-const STALL_WAITS: u32 = 20;
+/// Timeout for the first frame, in multiples of [`base_timeout`]. `STALL_TIMEOUTS` applies to subsequent frames.
+const FIRST_FRAME_TIMEOUTS: u32 = 5;
+const STALL_TIMEOUTS: u32 = 20;
 
 /// An outstanding order.
 #[derive(Clone, Copy, Debug)]
-struct Open {
+struct PendingOrder {
     /// The remaining parts, whose total size is `bytes`.
     rest: Order,
     bytes: usize,
@@ -51,25 +51,25 @@ struct Open {
 #[derive(Debug)]
 pub(in crate::broadcast::bulk) struct Orders {
     /// Whether the neighbour accepts orders.
-    pub(in crate::broadcast::bulk) are_taken: bool,
+    pub(in crate::broadcast::bulk) are_accepted: bool,
     /// Whether a short RTT was ever measured. This is never reset, because later samples may include queueing delay.
     is_near: bool,
     /// Payloads to order, each with its next part.
     wanted: VecDeque<(ShortId, u32)>,
-    open: VecDeque<Open>,
+    open: VecDeque<PendingOrder>,
     open_bytes: usize,
     window: usize,
     late: u8,
     last: Option<Instant>,
     /// Whether any frame has arrived. The timeout for the next one runs from `waits_since`.
-    has_flowed: bool,
+    has_received: bool,
     waits_since: Instant,
 }
 
 impl Orders {
     pub(in crate::broadcast::bulk) fn new() -> Self {
         Self {
-            are_taken: false,
+            are_accepted: false,
             is_near: false,
             wanted: VecDeque::new(),
             open: VecDeque::new(),
@@ -77,7 +77,7 @@ impl Orders {
             window: INITIAL_WINDOW,
             late: 0,
             last: None,
-            has_flowed: false,
+            has_received: false,
             waits_since: Instant::ZERO,
         }
     }
@@ -88,12 +88,12 @@ impl Orders {
     }
 
     /// Records that a frame arrived from the neighbour.
-    pub(in crate::broadcast::bulk) fn hear(&mut self, now: Instant, stream: &mut Stream) {
-        if !self.has_flowed || self.window == MAX_WINDOW {
+    pub(in crate::broadcast::bulk) fn on_frame(&mut self, now: Instant, stream: &mut Stream) {
+        if !self.has_received || self.window == MAX_WINDOW {
             // Any earlier silence was due to a slow connection setup or a paused process.
             stream.handle_heard();
         }
-        self.has_flowed = true;
+        self.has_received = true;
         self.waits_since = now;
     }
 
@@ -103,9 +103,9 @@ impl Orders {
     }
 
     /// Updates the window after an order completes. Returns whether the link is too slow for large payloads.
-    fn judge(&mut self, now: Instant, filled: &Open) -> bool {
+    fn update_window(&mut self, now: Instant, filled: &PendingOrder) -> bool {
         let grown = (filled.depth * GROWTH).min(MAX_WINDOW);
-        if now > filled.at + PROMPT {
+        if now > filled.at + FAST_ORDER_TIME {
             self.late = self.late.saturating_add(1);
             return self.late >= MAX_LATE && self.window < MAX_WINDOW;
         }
@@ -127,17 +127,17 @@ impl<P: Peer> Bulk<P> {
         is_pushed: bool,
     ) -> bool {
         let Some(orders) = self.neighbours.get_mut(slot).map(|neighbour| &mut neighbour.orders) else { return false };
-        orders.is_near |= round_trip <= NEAR;
+        orders.is_near |= round_trip <= MAX_STREAM_RTT;
         (!is_pushed || orders.last.is_some_and(|at| cx.now < at + STREAMING_FOR)) && self.may_order(cx, slot)
     }
 
     pub(in crate::broadcast::bulk) fn may_order(&self, cx: &Cx<'_, P>, slot: LinkSlot) -> bool {
         self.neighbours.get(slot).is_some_and(|neighbour| {
-            let Orders { are_taken, is_near, .. } = neighbour.orders;
+            let Orders { are_accepted, is_near, .. } = neighbour.orders;
             let has_lane = streams(cx.config) && cx.table.takes_frames(neighbour.row, cx.now);
             let is_fit = cx.table.stream(neighbour.row).is_none_or(|stream| stream.is_fit_for_payloads(cx.now));
             // Avoid lossy paths, where TCP mistakes random loss for congestion and downloads from partners do not.
-            are_taken && is_near && has_lane && is_fit && !cx.table.loss.is_high()
+            are_accepted && is_near && has_lane && is_fit && !cx.table.loss.is_high()
         })
     }
 
@@ -160,7 +160,7 @@ impl<P: Peer> Bulk<P> {
         if orders.are_due() {
             self.flush(cx, slot, Lane::Stream);
         }
-        self.neighbours.review_by(cx.now + patience(cx));
+        self.neighbours.review_by(cx.now + base_timeout(cx));
     }
 
     /// Writes as many orders as the window allows. Returns whether some did not fit into the frame.
@@ -185,7 +185,7 @@ impl<P: Peer> Bulk<P> {
                 rest.write(w)?;
                 let bytes = body.range(first, rest.count).len();
                 orders.open_bytes += bytes;
-                orders.open.push_back(Open { rest, bytes, at: cx.now, depth: orders.open_bytes });
+                orders.open.push_back(PendingOrder { rest, bytes, at: cx.now, depth: orders.open_bytes });
                 orders.last = Some(cx.now);
                 orders.wanted.pop_front();
                 if first + rest.count < body.parts() {
@@ -219,20 +219,20 @@ impl<P: Peer> Bulk<P> {
         open.rest.first += count.unwrap_or(0);
         orders.open_bytes -= filled;
         let ended = if open.bytes == 0 { orders.open.remove(at) } else { None };
-        let is_slow = ended.is_some_and(|ended| count.is_some() && orders.judge(cx.now, &ended));
+        let is_slow = ended.is_some_and(|ended| count.is_some() && orders.update_window(cx.now, &ended));
         let is_due = orders.are_due();
         match body.zip(count) {
             Some((body, count)) => {
                 cx.stats.bulk_parts += u64::from(count);
                 let completion = body.put(cx.now, cx.hashes, first..first + count, bytes);
-                self.took(cx, short, first..first + count, completion);
+                self.on_parts_stored(cx, short, first..first + count, completion);
             }
-            None => self.orphans.push(short),
+            None => self.abandoned_orders.push(short),
         }
         if is_slow {
             let wanted = self.neighbours.get(slot).into_iter().flat_map(|neighbour| neighbour.orders.wanted.iter());
             let is_large = |short: &ShortId| self.bodies.get(*short).is_some_and(|body| !is_pushed(&body.manifest));
-            self.orphans.extend(wanted.map(|(short, _)| *short).filter(is_large));
+            self.abandoned_orders.extend(wanted.map(|(short, _)| *short).filter(is_large));
         }
         if is_due {
             self.flush(cx, slot, Lane::Stream);
@@ -246,9 +246,9 @@ impl<P: Peer> Bulk<P> {
         if orders.open.is_empty() && orders.wanted.is_empty() {
             return false;
         }
-        let waits = if orders.has_flowed { STALL_WAITS } else { FIRST_WAITS };
-        if !has_lane || cx.now >= orders.waits_since + patience(cx) * waits {
-            self.orphans.extend(orders.bodies());
+        let waits = if orders.has_received { STALL_TIMEOUTS } else { FIRST_FRAME_TIMEOUTS };
+        if !has_lane || cx.now >= orders.waits_since + base_timeout(cx) * waits {
+            self.abandoned_orders.extend(orders.bodies());
             orders.open.clear();
             orders.wanted.clear();
             orders.open_bytes = 0;
@@ -259,7 +259,7 @@ impl<P: Peer> Bulk<P> {
         while let Some(lost) = orders.open.front().copied().filter(|open| cx.now >= open.at + IDLE) {
             orders.open.pop_front();
             orders.open_bytes -= lost.bytes;
-            self.orphans.push(lost.rest.body);
+            self.abandoned_orders.push(lost.rest.body);
         }
         if orders.are_due() {
             self.flush(cx, slot, Lane::Stream);
@@ -268,21 +268,21 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Falls back to downloading from partners for payloads whose orders were abandoned.
-    pub(in crate::broadcast::bulk) fn adopt_orphans(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::broadcast::bulk) fn fall_back_to_partners(&mut self, cx: &mut Cx<'_, P>) {
         let mut origin = None;
-        for short in core::mem::take(&mut self.orphans) {
+        for short in core::mem::take(&mut self.abandoned_orders) {
             let Some(body) = self.bodies.get(short).filter(|body| body.is_ordered) else { continue };
-            origin = Some(body.head.id.origin);
+            origin = Some(body.message.id.origin);
             if !body.have.is_empty() || self.bodies.fetching() < MAX_FETCHING {
                 self.bodies.cancel_order(cx.now, short);
-            } else if let Some(Body { head, manifest, progress, .. }) = self.forget(short) {
-                self.defer(cx, Deferred { short, head, manifest, progress, supplier: None }, false);
+            } else if let Some(Body { message, manifest, progress, .. }) = self.forget(short) {
+                self.defer(cx, Deferred { short, message, manifest, progress, supplier: None }, false);
             }
         }
         let Some(origin) = origin else { return };
-        self.engage_origin(cx, origin, patience(cx));
+        self.add_origin_as_source(cx, origin, base_timeout(cx));
         for slot in self.neighbours.all().iter() {
-            self.neighbours.get(slot).map(|one| one.row).into_iter().for_each(|row| self.engage(cx, row));
+            self.neighbours.get(slot).map(|one| one.row).into_iter().for_each(|row| self.try_add_source(cx, row));
         }
         self.partners.iter_mut().for_each(|(_, partner)| partner.ask_at = cx.now);
         self.tick_soon(cx);

@@ -4,11 +4,11 @@ use core::time::Duration;
 
 use gossip_collections::VecDeque;
 
-use super::{MAX_ORDERS, STREAMING_FOR, greeting, streams};
+use super::{MAX_ORDERS, STREAMING_FOR, capability, streams};
 use crate::broadcast::bulk::Bulk;
 use crate::broadcast::bulk::body::Body;
+use crate::broadcast::bulk::capacity::{IDLE, base_timeout};
 use crate::broadcast::bulk::pushed::is_pushed;
-use crate::broadcast::bulk::room::{IDLE, patience};
 use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
 use crate::lane::Lane;
 use crate::peer::Peer;
@@ -19,11 +19,11 @@ use crate::wire::{List, Writer};
 
 /// At high message rates, a neighbour is expected to keep streaming for this long after its last order.
 const REMEMBERED: Duration = Duration::from_secs(30);
-/// Keepalive interval for a neighbour with pending orders, in multiples of [`patience`].
-const KEEP_ALIVE_WAITS: u32 = 2;
-/// Orders for deferred payloads are rejected if no part arrives for this long, in multiples of [`patience`]. Neighbours
-/// with full stores could otherwise deadlock.
-const BACKLOG_WAITS: u32 = 5;
+/// Keepalive interval for a neighbour with pending orders, in multiples of [`base_timeout`].
+const KEEP_ALIVE_TIMEOUTS: u32 = 2;
+/// Orders for deferred payloads are rejected if no part arrives for this long, in multiples of [`base_timeout`].
+/// Neighbours with full stores could otherwise deadlock.
+const BACKLOG_TIMEOUTS: u32 = 5;
 /// Maximum number of streamed copies of a payload, so that peers cannot make this node upload indefinitely.
 const MAX_COPIES: u32 = 2 * MAX_LINKS as u32;
 
@@ -88,7 +88,7 @@ impl<P: Peer> Bulk<P> {
             }
         }
         self.flush(cx, slot, Lane::Stream);
-        self.neighbours.review_by(cx.now + patience(cx));
+        self.neighbours.review_by(cx.now + base_timeout(cx));
     }
 
     /// Resumes the orders that were waiting for parts.
@@ -120,7 +120,7 @@ impl<P: Peer> Bulk<P> {
         let Some(supply) = self.neighbours.get_mut(slot).map(|neighbour| &mut neighbour.supply) else { return false };
         let mut at = 0;
         while let Some((order, ordered_at)) = supply.open.get_mut(at) {
-            let is_moving = cx.now < self.received_at.max(*ordered_at) + patience(cx) * BACKLOG_WAITS;
+            let is_moving = cx.now < self.received_at.max(*ordered_at) + base_timeout(cx) * BACKLOG_TIMEOUTS;
             let (short, body) = (order.body, self.bodies.get_mut(order.body));
             let next = match &body {
                 Some(body) => step(body, order, packet.room().saturating_sub(Span::OVERHEAD)),
@@ -150,9 +150,9 @@ impl<P: Peer> Bulk<P> {
                 supply.open.remove(at);
             }
         }
-        let is_due = !supply.open.is_empty() && cx.now >= supply.last_frame + patience(cx) * KEEP_ALIVE_WAITS;
+        let is_due = !supply.open.is_empty() && cx.now >= supply.last_frame + base_timeout(cx) * KEEP_ALIVE_TIMEOUTS;
         if packet.len() == header && is_due {
-            greeting(cx.config).write(&[], packet);
+            capability(cx.config).write(&[], packet);
         }
         if packet.len() > header {
             supply.last_frame = cx.now;

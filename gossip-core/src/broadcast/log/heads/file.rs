@@ -30,11 +30,11 @@ impl Heads {
 
     /// Serialises the heads. Writes nothing if this node has never seen another member.
     pub(crate) fn put(&self, wall: (Instant, u64), records: &BTreeMap<NodeId, Box<Origin>>, out: &mut Vec<u8>) {
-        if self.owed_since == Millis::MAX {
+        if self.expected_since == Millis::MAX {
             return;
         }
         let date = |time: Millis| time.saturating_add(epoch(wall)).to_be_bytes();
-        out.extend(date(self.owed_since));
+        out.extend(date(self.expected_since));
         list(out, self.heads.iter(), |out, (origin, head)| {
             out.extend(origin.id.as_bytes());
             out.extend(origin.generation.to_be_bytes());
@@ -50,12 +50,12 @@ impl Heads {
 
     /// Returns the sequence number up to which every expected message has been received or reported as lost.
     fn accounted_through(&self, head: &Head, record: Option<&Origin>) -> u64 {
-        let owed_after = head.owed_after(self.owed_since).unwrap_or(head.first.number);
-        let Some((_, high)) = head.covered.filter(|_| head.missing_start(self.owed_since).is_none()) else {
-            return owed_after;
+        let expected_after = head.expected_after(self.expected_since).unwrap_or(head.first.number);
+        let Some((_, high)) = head.covered.filter(|_| head.missing_start(self.expected_since).is_none()) else {
+            return expected_after;
         };
-        let first_missing = record.and_then(|record| record.first_unreported(owed_after));
-        first_missing.map_or(high, |first| first - 1).max(owed_after)
+        let first_missing = record.and_then(|record| record.first_unreported(expected_after));
+        first_missing.map_or(high, |first| first - 1).max(expected_after)
     }
 
     /// Replaces the heads with those written by [`Self::put`]. Returns `None` if the data is corrupt.
@@ -67,7 +67,7 @@ impl Heads {
         // Clamp to the present, because the wall clock may have moved backwards.
         let time = |date| Millis::from_be_bytes(date).saturating_sub(epoch(wall)).min(clock(wall.0));
         let number = |reader: &mut Reader<'_>| reader.array().map(u64::from_be_bytes);
-        self.owed_since = time(reader.array()?);
+        self.expected_since = time(reader.array()?);
         let heads = reader.list(|reader| {
             let origin = Identity::new(NodeId::from_bytes(reader.array()?), number(reader)?);
             let first = Published { number: number(reader)?, at: time(reader.array()?) };

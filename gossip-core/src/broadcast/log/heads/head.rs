@@ -53,8 +53,8 @@ impl Head {
         }
     }
 
-    /// Merges the latest message known to some source. This node expects the messages published since `owed_since`.
-    pub(super) fn add(&mut self, message: Published, quiet_through: u64, owed_since: Millis) {
+    /// Merges the latest message known to some source. This node expects the messages published since `expected_since`.
+    pub(super) fn add(&mut self, message: Published, quiet_through: u64, expected_since: Millis) {
         self.add_first(message);
         if message.number > self.last.number {
             self.last = message;
@@ -62,7 +62,7 @@ impl Head {
         } else if message.number == self.last.number {
             self.quiet_through = self.quiet_through.max(quiet_through);
         }
-        if message.at < owed_since || self.baseline >= Some(message.number) {
+        if message.at < expected_since || self.baseline >= Some(message.number) {
             self.baseline = self.baseline.max(Some(quiet_through));
         }
     }
@@ -80,21 +80,21 @@ impl Head {
 
     /// Returns the sequence number after which messages are expected, or `None` if this node joined at an unknown point
     /// in the sequence.
-    pub(super) fn owed_after(&self, owed_since: Millis) -> Option<u64> {
-        self.baseline.or((self.first.at >= owed_since).then(|| self.first.number - 1))
+    pub(super) fn expected_after(&self, expected_since: Millis) -> Option<u64> {
+        self.baseline.or((self.first.at >= expected_since).then(|| self.first.number - 1))
     }
 
     /// Returns the expected range below the covered one.
-    pub(super) fn missing_start(&self, owed_since: Millis) -> Option<(u64, u64)> {
-        let after = self.owed_after(owed_since)?;
+    pub(super) fn missing_start(&self, expected_since: Millis) -> Option<(u64, u64)> {
+        let after = self.expected_after(expected_since)?;
         let last = self.covered?.0.saturating_sub(1);
         (after < last.min(self.last.number)).then(|| (after + 1, last))
     }
 
     /// Returns the expected range above the covered one, up to `last`.
-    pub(super) fn missing_end(&self, owed_since: Millis, last: u64) -> Option<(u64, u64)> {
-        let owed_after = self.owed_after(owed_since).unwrap_or(self.first.number);
-        let after = owed_after.max(self.covered.map_or(0, |(_, high)| high));
+    pub(super) fn missing_end(&self, expected_since: Millis, last: u64) -> Option<(u64, u64)> {
+        let expected_after = self.expected_after(expected_since).unwrap_or(self.first.number);
+        let after = expected_after.max(self.covered.map_or(0, |(_, high)| high));
         (after < last).then(|| (after + 1, last))
     }
 }

@@ -28,13 +28,13 @@ pub(crate) struct Heads {
     /// Maximum number of members, whose heads do not count against the capacity.
     pub(crate) members: usize,
     /// This member expects all messages published since this time. It is `Millis::MAX` until the member joins.
-    pub(super) owed_since: Millis,
+    pub(super) expected_since: Millis,
     /// Incremented on every change that needs to be persisted.
     pub(super) revision: u64,
 }
 
 /// A message that this node has received or published.
-pub(crate) struct Sighting {
+pub(crate) struct SeenMessage {
     pub(crate) origin: Identity,
     pub(crate) short_name: u32,
     pub(crate) number: u64,
@@ -44,7 +44,7 @@ pub(crate) struct Sighting {
 
 impl Heads {
     pub(crate) fn new() -> Self {
-        Self { heads: BTreeMap::new(), capacity: MAX_ENDED, members: 0, owed_since: Millis::MAX, revision: 0 }
+        Self { heads: BTreeMap::new(), capacity: MAX_ENDED, members: 0, expected_since: Millis::MAX, revision: 0 }
     }
 
     pub(crate) fn keep_at_most(&mut self, capacity: usize) {
@@ -55,14 +55,14 @@ impl Heads {
         self.heads.is_empty()
     }
 
-    pub(crate) fn note_join(&mut self, now: Instant) {
-        self.owed_since = self.owed_since.min(clock(now) + AGE_TOLERANCE);
+    pub(crate) fn record_join(&mut self, now: Instant) {
+        self.expected_since = self.expected_since.min(clock(now) + AGE_TOLERANCE);
         self.revision += 1;
     }
 
     /// Updates the origin's head with a message that was just added to `record`.
-    pub(crate) fn note_message(&mut self, now: Instant, seen: &Sighting, record: &Origin) {
-        let owed_since = self.owed_since;
+    pub(crate) fn record_message(&mut self, now: Instant, seen: &SeenMessage, record: &Origin) {
+        let expected_since = self.expected_since;
         let message = Published { number: seen.number, at: clock(now) - millis(seen.age) };
         let head = match self.heads.get_mut(&seen.origin) {
             None if seen.is_for_subscribers => self.insert(seen.origin, seen.short_name, message, Some(record)),
@@ -72,28 +72,28 @@ impl Heads {
 
         head.cover(seen.number, seen.number);
         if seen.is_for_subscribers {
-            head.add(message, seen.number, owed_since);
+            head.add(message, seen.number, expected_since);
         }
         if seen.number < record.top || !seen.is_for_subscribers {
             // Any message received after `head.last` cannot be an application message.
-            head.add(head.last, record.complete_through(head.quiet_through), owed_since);
+            head.add(head.last, record.complete_through(head.quiet_through), expected_since);
         }
         self.revision += 1;
     }
 
     /// Merges another member's head.
-    pub(crate) fn merge(&mut self, now: Instant, told: &WireHead, short_name: u32, record: Option<&Origin>) {
-        let owed_since = self.owed_since;
-        let last = Published { number: told.last, at: clock(now).saturating_sub_unsigned(told.last_age) };
-        let head = match self.heads.get_mut(&told.origin) {
-            None => self.insert(told.origin, short_name, last, record),
+    pub(crate) fn merge(&mut self, now: Instant, remote: &WireHead, short_name: u32, record: Option<&Origin>) {
+        let expected_since = self.expected_since;
+        let last = Published { number: remote.last, at: clock(now).saturating_sub_unsigned(remote.last_age) };
+        let head = match self.heads.get_mut(&remote.origin) {
+            None => self.insert(remote.origin, short_name, last, record),
             known => known,
         };
         let Some(head) = head else { return };
 
         let before = hash(head);
-        head.add(last, told.quiet_through, owed_since);
-        head.add_first(Published { number: told.first, at: clock(now).saturating_sub_unsigned(told.first_age) });
+        head.add(last, remote.quiet_through, expected_since);
+        head.add_first(Published { number: remote.first, at: clock(now).saturating_sub_unsigned(remote.first_age) });
         let has_changed = hash(head) != before;
         self.revision += u64::from(has_changed);
     }
@@ -108,7 +108,7 @@ impl Heads {
     ) -> Option<&mut Head> {
         self.revision += 1;
         if self.heads.len() >= self.members.saturating_add(2 * self.capacity) {
-            self.waive_until(last.at);
+            self.stop_expecting_until(last.at);
             return None;
         }
         let covered = record.and_then(Origin::received_range);
@@ -117,12 +117,12 @@ impl Heads {
 
     /// Stops expecting messages published up to `time`. Otherwise, if another member sent a discarded head again, its
     /// messages would appear to be lost.
-    fn waive_until(&mut self, time: Millis) {
-        self.owed_since = self.owed_since.max(time.saturating_add(AGE_TOLERANCE));
+    fn stop_expecting_until(&mut self, time: Millis) {
+        self.expected_since = self.expected_since.max(time.saturating_add(AGE_TOLERANCE));
     }
 
     /// Records a range that was reported as lost.
-    pub(crate) fn note_gap(&mut self, origin: Identity, first: u64, last: u64) {
+    pub(crate) fn record_gap(&mut self, origin: Identity, first: u64, last: u64) {
         if let Some(head) = self.heads.get_mut(&origin) {
             head.cover(first, last);
             self.revision += 1;
@@ -139,8 +139,11 @@ impl Heads {
     }
 
     /// Whether this member is known to expect a message, and did not already receive it before a restart.
-    pub(crate) fn is_owed(&self, origin: Identity, number: u64) -> bool {
-        self.heads.get(&origin).and_then(|head| head.owed_after(self.owed_since)).is_some_and(|after| number > after)
+    pub(crate) fn is_expected(&self, origin: Identity, number: u64) -> bool {
+        self.heads
+            .get(&origin)
+            .and_then(|head| head.expected_after(self.expected_since))
+            .is_some_and(|after| number > after)
     }
 
     /// Reports missing messages that have expired from every history, as `(first, last, count)`. Returns whether any
@@ -159,9 +162,13 @@ impl Heads {
             if let Some((low, high)) = record.as_deref().and_then(Origin::received_range) {
                 head.cover(low, high);
             }
-            let start = head.missing_start(self.owed_since);
-            let unwatched = record.as_deref().and_then(|it| it.first_unwatched(head.owed_after(self.owed_since)?));
-            if start.is_none() && unwatched.is_none() && head.missing_end(self.owed_since, head.last.number).is_none() {
+            let start = head.missing_start(self.expected_since);
+            let unwatched =
+                record.as_deref().and_then(|it| it.first_unwatched(head.expected_after(self.expected_since)?));
+            if start.is_none()
+                && unwatched.is_none()
+                && head.missing_end(self.expected_since, head.last.number).is_none()
+            {
                 head.deadline = None;
                 continue;
             }
@@ -169,7 +176,7 @@ impl Heads {
             let gone_at = head.last.at.saturating_add(millis(history)).max(clock(now));
             head.deadline.get_or_insert((gone_at.saturating_add(ARRIVAL_TIME), head.last.number));
             let Some((_, last)) = head.deadline.take_if(|(at, _)| *at <= clock(now)) else { continue };
-            let end = head.missing_end(self.owed_since, last);
+            let end = head.missing_end(self.expected_since, last);
             for (first, last) in start.into_iter().chain(end) {
                 head.cover(first, last);
                 report(*origin, (first, last, last - first + 1));
@@ -181,7 +188,7 @@ impl Heads {
                 has_new_holes |= unwatched.is_some();
             }
             if end.is_some() {
-                record.give_up(record.top).into_iter().for_each(|holes| report(*origin, holes));
+                record.declare_lost(record.top).into_iter().for_each(|holes| report(*origin, holes));
                 record.watch_from(last.saturating_add(1));
             }
         }
@@ -200,7 +207,7 @@ impl Heads {
         for (at, origin) in by_age.into_iter().take(excess) {
             if self.heads[&origin].deadline.is_none() {
                 self.heads.remove(&origin);
-                self.waive_until(at);
+                self.stop_expecting_until(at);
             }
         }
     }
@@ -264,7 +271,7 @@ mod tests {
     fn endless_origins_fill_no_table_and_each_loss_is_reported_once() {
         let mut heads = Heads::new();
         heads.keep_at_most(8);
-        heads.note_join(Instant::ZERO);
+        heads.record_join(Instant::ZERO);
         let mut reported = Vec::new();
         for minute in 1..=100 {
             let now = Instant::ZERO + Duration::from_secs(60 * minute);

@@ -9,20 +9,20 @@ use crate::random::Rng;
 use crate::time::Instant;
 
 /// Microseconds per byte on the slowest supported uplink (200 kbit/s). This is the initial estimate.
-const SLOWEST: u64 = 40;
+const MAX_MICROS_PER_BYTE: u64 = 40;
 /// Weight of the initial estimate, in bytes.
-const ASSUMED: u64 = 100;
+const INITIAL_WEIGHT: u64 = 100;
 /// Averaging window in bytes. Weighting by size keeps many small samples from outweighing a large one.
-const MEMORY: u64 = 64 << 10;
-/// Above this queueing delay, the node sends only failure detection traffic. `FIRST_ROOM` applies while the uplink's
-/// speed is unknown, and equals 32 kB on the slowest uplink.
-const ROOM: Duration = Duration::from_millis(300);
-const FIRST_ROOM: Duration = Duration::from_millis(1300);
+const AVERAGING_BYTES: u64 = 64 << 10;
+/// Above this queueing delay, the node sends only failure detection traffic. `INITIAL_QUEUE_LIMIT` applies while the
+/// uplink's speed is unknown, and equals 32 kB on the slowest uplink.
+const QUEUE_LIMIT: Duration = Duration::from_millis(300);
+const INITIAL_QUEUE_LIMIT: Duration = Duration::from_millis(1300);
 /// Both queue limits scale down with the suspicion timeout, until the timeout reaches this value.
-const LEAST_PATIENCE: Duration = Duration::from_secs(1);
+const MIN_SUSPICION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The queue limit is extended by this multiple of the jitter. A shorter queue cannot be measured, so a fast uplink
 /// would be considered slow indefinitely.
-const CLEAR: u32 = 8;
+const JITTER_MULTIPLIER: u32 = 8;
 /// Minimum backlog for a probe. Smaller backlogs do not reveal the uplink's speed.
 const MIN_SAMPLE_BYTES: u64 = 1000;
 /// How long a speed estimate stays valid. This is also the timeout for a probe.
@@ -37,9 +37,9 @@ const MAX_LOAD_TIME: Duration = Duration::from_secs(1);
 /// Queueing delays below this are indistinguishable from zero.
 const MIN_QUEUE_TIME: Duration = Duration::from_millis(5);
 /// Number of bytes between probes while the queue is short and the estimate is stable.
-const QUESTION_SPACING: u64 = 8000;
+const PROBE_SPACING: u64 = 8000;
 /// Maximum number of outstanding probes.
-const MAX_QUESTIONS: usize = 4;
+const MAX_PROBES: usize = 4;
 /// Caps on the modelled queue, which could otherwise grow without bound while there are no samples.
 const MAX_QUEUE_TIME: Duration = Duration::from_secs(4);
 const MAX_QUEUE_BYTES: u64 = 1 << 20;
@@ -66,22 +66,23 @@ pub(crate) struct Backlog {
     /// When the last acked probe left the uplink, and the total bytes sent before it.
     left: (Instant, u64),
     /// Outstanding probes, oldest first.
-    questions: SmallVec<[Question; MAX_QUESTIONS]>,
+    probes: SmallVec<[QueueProbe; MAX_PROBES]>,
     /// The earliest time for the next probe.
     ask_at: Instant,
     /// How long this node may be silent before other members declare it down.
-    patience: Duration,
-    /// Cached result of [`rooms`], which is needed for every packet.
-    rooms: [u64; 2],
+    suspicion_timeout: Duration,
+    /// Cached result of [`queue_limits`], which is needed for every packet.
+    queue_limits: [u64; 2],
 }
 
 /// Returns the maximum queueing delay in microseconds, first for an unknown and then for a known uplink speed.
-fn rooms(patience: Duration, jitter: Duration) -> [u64; 2] {
-    [patience * 8 / 15, ROOM.min(patience / 8)].map(|room| (room + jitter * CLEAR).min(FIRST_ROOM).as_micros() as u64)
+fn queue_limits(suspicion_timeout: Duration, jitter: Duration) -> [u64; 2] {
+    [suspicion_timeout * 8 / 15, QUEUE_LIMIT.min(suspicion_timeout / 8)]
+        .map(|room| (room + jitter * JITTER_MULTIPLIER).min(INITIAL_QUEUE_LIMIT).as_micros() as u64)
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Question {
+pub(super) struct QueueProbe {
     number: u32,
     pub(super) sent: Instant,
     /// Estimated number of bytes queued ahead of the probe.
@@ -94,31 +95,31 @@ pub(super) struct Question {
     overtaken: Option<Instant>,
 }
 
-impl Question {
-    /// Returns when to declare the probe lost. `patience` is the response timeout without queueing.
-    fn lost_at(&self, patience: Duration) -> Instant {
-        self.overtaken.map_or(self.sent + SPEED_LIFETIME, |at| at + patience)
+impl QueueProbe {
+    /// Returns when to declare the probe lost. `timeout` is the response timeout without queueing.
+    fn lost_at(&self, timeout: Duration) -> Instant {
+        self.overtaken.map_or(self.sent + SPEED_LIFETIME, |at| at + timeout)
     }
 }
 
 impl Backlog {
-    pub(crate) fn new(now: Instant, patience: Duration) -> Self {
-        let patience = patience.max(LEAST_PATIENCE);
+    pub(crate) fn new(now: Instant, suspicion_timeout: Duration) -> Self {
+        let suspicion_timeout = suspicion_timeout.max(MIN_SUSPICION_TIMEOUT);
         Self {
             until: now,
             busy: now,
             long_until: now,
             jitter: Duration::ZERO,
-            late: SLOWEST * ASSUMED,
-            carried: ASSUMED,
+            late: MAX_MICROS_PER_BYTE * INITIAL_WEIGHT,
+            carried: INITIAL_WEIGHT,
             known_until: now,
             is_steady: false,
             total: 0,
             left: (now, 0),
-            questions: SmallVec::new(),
+            probes: SmallVec::new(),
             ask_at: now,
-            patience,
-            rooms: rooms(patience, Duration::ZERO),
+            suspicion_timeout,
+            queue_limits: queue_limits(suspicion_timeout, Duration::ZERO),
         }
     }
 
@@ -141,7 +142,7 @@ impl Backlog {
     /// Updates the jitter after an ack, unless there has been a significant backlog since its packet was `sent`.
     pub(crate) fn note_jitter(&mut self, sent: Instant, jitter: Duration) {
         if self.long_until <= sent {
-            (self.jitter, self.rooms) = (jitter, rooms(self.patience, jitter));
+            (self.jitter, self.queue_limits) = (jitter, queue_limits(self.suspicion_timeout, jitter));
         }
     }
 
@@ -172,14 +173,14 @@ impl Backlog {
     /// Returns when traffic other than failure detection may be sent.
     #[inline]
     pub(crate) fn has_room_at(&self) -> Instant {
-        let room = self.rooms[usize::from(self.until <= self.known_until)];
+        let room = self.queue_limits[usize::from(self.until <= self.known_until)];
         Instant::from_micros(self.until.as_micros().saturating_sub(room))
     }
 
     /// Returns the maximum queueing delay allowed at a given time. A ping and its ack may each be delayed this long.
     #[cfg(feature = "broadcast")]
     pub(crate) fn room(&self, at: Instant) -> Duration {
-        Duration::from_micros(self.rooms[usize::from(at <= self.known_until)])
+        Duration::from_micros(self.queue_limits[usize::from(at <= self.known_until)])
     }
 
     /// Whether the queue has reached three quarters of its limit.
@@ -201,30 +202,35 @@ impl Backlog {
     /// Whether a probe is needed. While the queue is well below its limit, one probe every few packets is enough. More
     /// would use much of the capacity of a socket with a low packet rate.
     pub(crate) fn needs_measuring(&self, now: Instant) -> bool {
-        let is_fresh = self.is_steady && self.until <= self.known_until && self.total - self.left.1 < QUESTION_SPACING;
-        self.is_long(now) && !(is_fresh && self.until.since(now) < ROOM / 4)
+        let is_fresh = self.is_steady && self.until <= self.known_until && self.total - self.left.1 < PROBE_SPACING;
+        self.is_long(now) && !(is_fresh && self.until.since(now) < QUEUE_LIMIT / 4)
     }
 
     /// Whether any probe is outstanding.
     pub(crate) fn is_asking(&self) -> bool {
-        !self.questions.is_empty()
+        !self.probes.is_empty()
     }
 
-    /// Starts a probe if one is allowed, and returns its ping number. `patience` is the response timeout without
+    /// Starts a probe if one is allowed, and returns its ping number. `timeout` is the response timeout without
     /// queueing.
-    pub(crate) fn ask(&mut self, now: Instant, patience: Duration, rng: &mut Rng) -> Option<u32> {
-        self.questions.retain(|question| now < question.lost_at(patience));
-        self.plan_question(patience);
+    pub(crate) fn ask(&mut self, now: Instant, timeout: Duration, rng: &mut Rng) -> Option<u32> {
+        self.probes.retain(|probe| now < probe.lost_at(timeout));
+        self.schedule_probe(timeout);
         if now < self.ask_at {
             return None;
         }
-        if self.questions.len() == MAX_QUESTIONS - 1 && self.questions[0].overtaken.is_none() {
+        if self.probes.len() == MAX_PROBES - 1 && self.probes[0].overtaken.is_none() {
             // Nothing has been acked, so either the first probe is still queued or all of them were lost.
-            let first = self.questions[0];
-            self.waited(now, first, now.since(first.sent).saturating_sub(patience).min(MAX_QUEUE_TIME), MAX_QUEUE_TIME);
+            let first = self.probes[0];
+            self.record_queue_delay(
+                now,
+                first,
+                now.since(first.sent).saturating_sub(timeout).min(MAX_QUEUE_TIME),
+                MAX_QUEUE_TIME,
+            );
         }
         let number = rng.u32();
-        self.questions.push(Question {
+        self.probes.push(QueueProbe {
             number,
             sent: now,
             queued: self.bytes(now),
@@ -232,34 +238,34 @@ impl Backlog {
             busy: self.busy,
             overtaken: None,
         });
-        self.plan_question(patience);
+        self.schedule_probe(timeout);
         Some(number)
     }
 
     /// Schedules the next probe. The interval doubles with each outstanding probe.
-    fn plan_question(&mut self, patience: Duration) {
-        self.ask_at = match self.questions.as_slice() {
+    fn schedule_probe(&mut self, timeout: Duration) {
+        self.ask_at = match self.probes.as_slice() {
             [] => Instant::ZERO,
-            open @ [first, ..] if open.len() == MAX_QUESTIONS => first.lost_at(patience),
-            open @ [.., last] => last.sent + patience * (1 << open.len()) / 2,
+            open @ [first, ..] if open.len() == MAX_PROBES => first.lost_at(timeout),
+            open @ [.., last] => last.sent + timeout * (1 << open.len()) / 2,
         };
     }
 
     /// Records an ack for any packet sent at `sent`, which proves that earlier probes are no longer queued.
-    pub(super) fn passed(&mut self, now: Instant, sent: Instant) {
-        for question in self.questions.iter_mut().filter(|question| question.sent < sent) {
-            question.overtaken.get_or_insert(now);
+    pub(super) fn on_ack(&mut self, now: Instant, sent: Instant) {
+        for probe in self.probes.iter_mut().filter(|probe| probe.sent < sent) {
+            probe.overtaken.get_or_insert(now);
             self.ask_at = Instant::ZERO;
         }
     }
 
     /// Removes and returns the probe with this number. Earlier probes are discarded as lost.
-    pub(super) fn take(&mut self, number: u32) -> Option<Question> {
-        let at = self.questions.iter().position(|question| question.number == number)?;
-        let question = self.questions[at];
-        self.questions.drain(..=at);
+    pub(super) fn take(&mut self, number: u32) -> Option<QueueProbe> {
+        let at = self.probes.iter().position(|probe| probe.number == number)?;
+        let probe = self.probes[at];
+        self.probes.drain(..=at);
         self.ask_at = Instant::ZERO;
-        Some(question)
+        Some(probe)
     }
 
     /// Whether the queue had drained by `at`.
@@ -268,48 +274,53 @@ impl Backlog {
     }
 
     /// Whether the queue stayed non-empty between the last acked probe and this one.
-    pub(super) fn is_continued(&self, question: &Question) -> bool {
-        question.busy <= self.left.0
+    pub(super) fn is_continued(&self, probe: &QueueProbe) -> bool {
+        probe.busy <= self.left.0
     }
 
     /// Records that a probe's queueing delay was between `least` and `most`. The estimate changes only if it predicted
     /// a delay outside that range. Returns the corrected delay.
-    pub(super) fn waited(&mut self, now: Instant, question: Question, least: Duration, most: Duration) -> Duration {
+    pub(super) fn record_queue_delay(
+        &mut self,
+        now: Instant,
+        probe: QueueProbe,
+        least: Duration,
+        most: Duration,
+    ) -> Duration {
         let most = most.max(MIN_QUEUE_TIME);
-        let former_estimate = self.time_for(MEMORY);
-        let time = self.time_for(question.queued).max(least).min(most);
-        let ((last, carried), left) = (self.left, question.sent + time);
+        let former_estimate = self.time_for(AVERAGING_BYTES);
+        let time = self.time_for(probe.queued).max(least).min(most);
+        let ((last, carried), left) = (self.left, probe.sent + time);
         // If the queue was actually empty, the interval between probes reflects the offered load, not the capacity.
         let was_empty = time.max(self.jitter) <= MIN_QUEUE_TIME;
-        if was_empty || !self.is_continued(&question) {
-            self.measure(now, question.queued, time);
+        if was_empty || !self.is_continued(&probe) {
+            self.measure(now, probe.queued, time);
         } else {
-            let (bytes, apart, spread) = (question.total - carried, left.since(last), most.saturating_sub(least));
+            let (bytes, apart, spread) = (probe.total - carried, left.since(last), most.saturating_sub(least));
             self.measure(now, bytes, self.time_for(bytes).max(apart.saturating_sub(spread)).min(apart + spread));
         }
         // On a low-latency path, acks arrive often enough to raise the estimate in time.
-        let is_long_path = now.since(question.sent) > ROOM / 4;
+        let is_long_path = now.since(probe.sent) > QUEUE_LIMIT / 4;
         if cfg!(feature = "broadcast") && is_long_path && most <= MIN_QUEUE_TIME + self.jitter * 2 {
-            self.carried_without_queue(now, question.total.saturating_sub(carried), left.since(last), former_estimate);
+            self.carried_without_queue(now, probe.total.saturating_sub(carried), left.since(last), former_estimate);
         }
-        self.is_steady = !was_empty && self.time_for(MEMORY) >= former_estimate * 7 / 8;
-        self.left = (left, question.total);
-        self.until =
-            (left + self.time_for((self.total - question.total).min(MAX_QUEUE_BYTES))).min(now + MAX_QUEUE_TIME);
+        self.is_steady = !was_empty && self.time_for(AVERAGING_BYTES) >= former_estimate * 7 / 8;
+        self.left = (left, probe.total);
+        self.until = (left + self.time_for((self.total - probe.total).min(MAX_QUEUE_BYTES))).min(now + MAX_QUEUE_TIME);
         time
     }
 
     /// Records that the uplink sent `bytes` in `time` without building a queue, and keeps the estimate above that load.
     /// Otherwise it would throttle a transfer in slow start on a high-latency path.
     ///
-    /// `former` is the estimated time for [`MEMORY`] bytes before the current sample was applied.
+    /// `former` is the estimated time for [`AVERAGING_BYTES`] bytes before the current sample was applied.
     fn carried_without_queue(&mut self, now: Instant, bytes: u64, time: Duration, former: Duration) {
-        if bytes < MEMORY || time > MAX_LOAD_TIME {
+        if bytes < AVERAGING_BYTES || time > MAX_LOAD_TIME {
             return;
         }
         let counted = bytes.min(MAX_QUEUE_BYTES);
         let by_load = time.as_micros() as u64 * counted / bytes / LOAD_HEADROOM;
-        let least = former.as_micros() as u64 * counted / MEMORY / u64::from(MAX_SPEEDUP);
+        let least = former.as_micros() as u64 * counted / AVERAGING_BYTES / u64::from(MAX_SPEEDUP);
         let time = Duration::from_micros(by_load.max(least));
         if time < self.time_for(counted) {
             self.measure(now, counted, time);
@@ -319,7 +330,7 @@ impl Backlog {
     /// Adds a sample: a packet queued behind `bytes` was delayed by `late`.
     pub(crate) fn measure(&mut self, now: Instant, bytes: u64, late: Duration) {
         let bytes = bytes.clamp(1, MAX_QUEUE_BYTES);
-        let (most, queued) = (SLOWEST * bytes, self.bytes(now));
+        let (most, queued) = (MAX_MICROS_PER_BYTE * bytes, self.bytes(now));
         if late.saturating_add(self.jitter) < self.time_for(bytes) / MAX_SPEEDUP {
             // Queueing cannot make an ack early, so this sample disproves the estimate. Give earlier samples less
             // weight.
@@ -328,8 +339,8 @@ impl Backlog {
         }
         let late = late.max(self.time_for(bytes) / MAX_SPEEDUP);
         (self.late, self.carried) = (self.late + (late.as_micros() as u64).min(most), self.carried + bytes);
-        if self.carried > MEMORY {
-            (self.late, self.carried) = (self.late * MEMORY / self.carried, MEMORY);
+        if self.carried > AVERAGING_BYTES {
+            (self.late, self.carried) = (self.late * AVERAGING_BYTES / self.carried, AVERAGING_BYTES);
         }
         if bytes >= MIN_SAMPLE_BYTES {
             self.known_until = now + SPEED_LIFETIME;
@@ -346,12 +357,12 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_millis(2500);
+    const SUSPICION_TIMEOUT: Duration = Duration::from_millis(2500);
 
     /// Sends 600-byte packets in groups of three and samples their acks. Returns the estimated transmission time of the
     /// next packet.
     fn learn(bytes_per_second: u64, rounds: u64) -> Duration {
-        let mut backlog = Backlog::new(Instant::ZERO, PATIENCE);
+        let mut backlog = Backlog::new(Instant::ZERO, SUSPICION_TIMEOUT);
         for now in (1..=rounds).map(|second| Instant::from_micros(second * 1_000_000)) {
             for place in 1..=3 {
                 let queued = backlog.bytes(now) + 600;
@@ -366,7 +377,7 @@ mod tests {
 
     #[test]
     fn neither_empty_messages_nor_hours_without_an_answer_upset_it() {
-        let (mut backlog, now) = (Backlog::new(Instant::ZERO, PATIENCE), Instant::from_micros(1_000_000));
+        let (mut backlog, now) = (Backlog::new(Instant::ZERO, SUSPICION_TIMEOUT), Instant::from_micros(1_000_000));
         (0..100).for_each(|_| backlog.measure(now, 0, Duration::ZERO));
         (0..100).for_each(|_| backlog.measure(now, u64::MAX, Duration::MAX));
         (0..1_000_000).for_each(|_| backlog.sent(now, 1 << 16));
@@ -378,14 +389,14 @@ mod tests {
     /// Sends as fast as the backlog allows for ten seconds. Returns the bytes sent, and the highest queueing delay in
     /// milliseconds after the first second.
     fn fill(bytes_per_second: u64) -> (u64, u64) {
-        let (mut backlog, mut rng) = (Backlog::new(Instant::ZERO, PATIENCE), Rng::new([5; 32]));
+        let (mut backlog, mut rng) = (Backlog::new(Instant::ZERO, SUSPICION_TIMEOUT), Rng::new([5; 32]));
         let (mut free, mut sent, mut longest, mut answers) = (0, 0, 0, Vec::new());
         for micros in (0..10_000_000).step_by(1000) {
             let now = Instant::from_micros(micros);
             answers.retain(|(at, number)| {
-                let question = if *at <= micros { backlog.take(*number) } else { None };
-                let wait = |question: Question| now.since(question.sent).saturating_sub(Duration::from_millis(20));
-                question.map(|it| backlog.waited(now, it, wait(it), wait(it)));
+                let probe = if *at <= micros { backlog.take(*number) } else { None };
+                let wait = |probe: QueueProbe| now.since(probe.sent).saturating_sub(Duration::from_millis(20));
+                probe.map(|it| backlog.record_queue_delay(now, it, wait(it), wait(it)));
                 *at > micros
             });
             while backlog.has_room_at() <= now {
@@ -413,35 +424,35 @@ mod tests {
     #[test]
     fn lost_questions_are_no_queue_if_later_packets_were_answered() {
         let time_after_losses = |is_answered| {
-            let (mut backlog, mut rng) = (Backlog::new(Instant::ZERO, PATIENCE), Rng::new([5; 32]));
+            let (mut backlog, mut rng) = (Backlog::new(Instant::ZERO, SUSPICION_TIMEOUT), Rng::new([5; 32]));
             (0..100).for_each(|_| backlog.measure(Instant::ZERO, 30_000, MIN_QUEUE_TIME / 5));
             for now in (1..=6).map(|second| Instant::ZERO + Duration::from_secs(second)) {
                 backlog.sent(now, 30_000);
                 let is_asked = backlog.ask(now, Duration::from_millis(20), &mut rng).is_some();
                 if is_answered {
                     assert!(is_asked, "lost questions make room");
-                    backlog.passed(now + MIN_QUEUE_TIME * 2, now + MIN_QUEUE_TIME);
+                    backlog.on_ack(now + MIN_QUEUE_TIME * 2, now + MIN_QUEUE_TIME);
                 }
             }
             backlog.time_for(30_000)
         };
         assert!(time_after_losses(true) < MIN_QUEUE_TIME);
-        assert!(time_after_losses(false) > ROOM / 2);
+        assert!(time_after_losses(false) > QUEUE_LIMIT / 2);
     }
 
     #[test]
     #[cfg(feature = "broadcast")]
     fn the_queue_is_shorter_where_members_have_little_patience() {
-        let rooms = |millis| {
+        let queue_limits = |millis| {
             let backlog = Backlog::new(Instant::ZERO, Duration::from_millis(millis));
             [Instant::ZERO, Instant::ZERO + SPEED_LIFETIME].map(|at| backlog.room(at).as_millis())
         };
-        assert_eq!([10, 1000, 2500, 60_000].map(rooms), [[125, 533], [125, 533], [300, 1300], [300, 1300]]);
+        assert_eq!([10, 1000, 2500, 60_000].map(queue_limits), [[125, 533], [125, 533], [300, 1300], [300, 1300]]);
     }
 
     #[test]
     fn a_few_early_answers_outweigh_many_late_ones() {
-        let (mut backlog, now) = (Backlog::new(Instant::ZERO, PATIENCE), Instant::ZERO);
+        let (mut backlog, now) = (Backlog::new(Instant::ZERO, SUSPICION_TIMEOUT), Instant::ZERO);
         (0..100).for_each(|_| backlog.measure(now, 1000, Duration::from_millis(30)));
         (0..20).for_each(|_| backlog.measure(now, 300, Duration::ZERO));
         assert!(backlog.time_for(1000) < Duration::from_millis(3), "{backlog:?}");

@@ -15,32 +15,33 @@ use crate::time::{Instant, micros};
 /// Queueing delay up to this value is tolerated, as RFC 6817 §2.5 allows.
 const TOLERATED_DELAY: Duration = Duration::from_millis(100);
 /// Number of RTT samples per evaluation. Their minimum delay is attributed to queueing, and the rest to jitter.
-const ANSWERS: u8 = 8;
+const SAMPLES_PER_EVALUATION: u8 = 8;
 /// Above this queueing delay, half as many samples are enough.
-const LONG: Duration = Duration::from_millis(300);
+const LONG_DELAY: Duration = Duration::from_millis(300);
 /// Minimum interval between evaluations.
 const MIN_ADJUST_INTERVAL: Duration = Duration::from_millis(250);
 /// A rate limit expires if there is no evaluation for this long, plus twice the queueing delay.
-const UNCONFIRMED: Duration = Duration::from_secs(2);
+const LIMIT_LIFETIME: Duration = Duration::from_secs(2);
 /// A peer's base RTT is the minimum over the current and previous periods of this length.
-const PERIOD: Duration = Duration::from_secs(20);
+const BASE_RTT_PERIOD: Duration = Duration::from_secs(20);
 /// The lowest limit, in bytes per second: an uplink of 32 kbit/s.
 const MIN_RATE: u64 = 4096;
 /// Number of peers whose base RTT is tracked.
 const PEERS: usize = 16;
-/// Number of checkpoints of the total bytes sent. They are at least `MOMENT` apart.
-const MOMENTS: usize = 64;
-const MOMENT: Duration = Duration::from_millis(250);
-/// The suspicion timeout is extended to this multiple of the highest recent queueing delay, up to [`MOST_PATIENCE`].
-const SILENCE: u32 = 8;
+/// Number of checkpoints of the total bytes sent. They are at least `CHECKPOINT_INTERVAL` apart.
+const CHECKPOINTS: usize = 64;
+const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(250);
+/// The suspicion timeout is extended to this multiple of the highest recent queueing delay, up to
+/// [`MAX_EXTENDED_TIMEOUT`].
+const DELAY_MULTIPLIER: u32 = 8;
 /// A member that keeps its queue short responds within this time, even on the slowest uplink.
-const MOST_PATIENCE: Duration = Duration::from_millis(2500);
+const MAX_EXTENDED_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Time for which a delay counts as recent.
 const RECENT: Duration = Duration::from_secs(5);
 
 /// A peer's minimum RTT in the current and previous periods.
 #[derive(Clone, Copy, Debug)]
-struct Idle {
+struct BaseRtt {
     peer: usize,
     heard: Instant,
     since: Instant,
@@ -49,7 +50,7 @@ struct Idle {
     without_queue: bool,
 }
 
-impl Idle {
+impl BaseRtt {
     fn shortest(&self) -> Duration {
         self.shortest[0].min(self.shortest[1])
     }
@@ -57,7 +58,7 @@ impl Idle {
     /// Adds an RTT sample, and returns how far it exceeds the base RTT.
     fn delay(&mut self, now: Instant, rtt: Duration) -> Duration {
         self.heard = now;
-        if now >= self.since + PERIOD {
+        if now >= self.since + BASE_RTT_PERIOD {
             (self.since, self.shortest) = (now, [rtt, self.shortest[0]]);
         }
         self.shortest[0] = self.shortest[0].min(rtt);
@@ -67,21 +68,21 @@ impl Idle {
 
 /// A packet's send time and queueing delay.
 #[derive(Clone, Copy, Debug)]
-struct Queue {
+struct QueueSample {
     sent: Instant,
     delay: Duration,
 }
 
 /// A limit on the sending rate.
 #[derive(Clone, Copy, Debug)]
-struct Limit {
+struct UplinkLimit {
     bytes_per_second: u64,
     since: Instant,
-    /// Smoothed uplink capacity in bytes per second. `believed` is the first measurement.
-    carried: u64,
-    believed: u64,
+    /// Smoothed uplink capacity in bytes per second. `initial_capacity` is the first measurement.
+    capacity: u64,
+    initial_capacity: u64,
     /// The first sample taken after this node slowed to well below that capacity.
-    first: Option<Queue>,
+    first: Option<QueueSample>,
 }
 
 /// The peer used for queue probes, and its estimated RTT without queueing.
@@ -95,14 +96,14 @@ pub(crate) struct ProbedPeer {
 /// The state of the uplink that all packets of this node share.
 #[derive(Debug)]
 pub(crate) struct Uplink {
-    peers: [Option<Idle>; PEERS],
+    peers: [Option<BaseRtt>; PEERS],
     /// Number of samples since the last evaluation. The next three fields hold their total delay, a bit mask of their
     /// peers, and the sample with the lowest delay.
     answers: u8,
     delays: Duration,
     answered: u16,
-    shortest: Option<Queue>,
-    judged: Instant,
+    shortest: Option<QueueSample>,
+    evaluated_at: Instant,
     /// The typical minimum delay per evaluation that is due to jitter alone.
     usual: Duration,
     /// The mean delay in excess of the queueing delay.
@@ -110,35 +111,36 @@ pub(crate) struct Uplink {
     /// The highest recent delay, and when it expires.
     longest: (Duration, Instant),
     /// The queueing delay found by the last evaluation, if any.
-    queue: Option<Queue>,
+    queue: Option<QueueSample>,
     /// A ring buffer of checkpoints of the total bytes sent. `newest` is the index of the latest.
-    sent: [(Instant, u64); MOMENTS],
+    sent: [(Instant, u64); CHECKPOINTS],
     newest: usize,
     total: u64,
-    limit: Option<Limit>,
+    limit: Option<UplinkLimit>,
     pub(crate) backlog: Backlog,
     pub(crate) probed_peer: Option<ProbedPeer>,
 }
 
 impl Uplink {
-    /// Creates the state of an idle uplink. Other members declare this node down if it is silent for `patience`.
-    pub(crate) fn new(now: Instant, patience: Duration) -> Self {
+    /// Creates the state of an idle uplink. Other members declare this node down if it is silent for
+    /// `suspicion_timeout`.
+    pub(crate) fn new(now: Instant, suspicion_timeout: Duration) -> Self {
         Self {
             peers: [None; PEERS],
             answers: 0,
             delays: Duration::ZERO,
             answered: 0,
             shortest: None,
-            judged: now,
+            evaluated_at: now,
             usual: Duration::ZERO,
             jitter: Duration::ZERO,
             longest: (Duration::ZERO, now),
             queue: None,
-            sent: [(now, 0); MOMENTS],
+            sent: [(now, 0); CHECKPOINTS],
             newest: 0,
             total: 0,
             limit: None,
-            backlog: Backlog::new(now, patience),
+            backlog: Backlog::new(now, suspicion_timeout),
             probed_peer: None,
         }
     }
@@ -149,7 +151,7 @@ impl Uplink {
     pub(crate) fn limit(&mut self, now: Instant) -> Option<u64> {
         self.limit?;
         let queue = self.queue.map_or(Duration::ZERO, |queue| queue.delay);
-        self.limit.take_if(|_| now > self.judged + UNCONFIRMED + queue * 2);
+        self.limit.take_if(|_| now > self.evaluated_at + LIMIT_LIFETIME + queue * 2);
         self.limit.map(|limit| limit.bytes_per_second)
     }
 
@@ -157,16 +159,16 @@ impl Uplink {
     /// may have longer queues.
     pub(crate) fn least_patience(&self, now: Instant) -> Duration {
         let (delay, until) = self.longest;
-        if now < until { delay.saturating_mul(SILENCE).min(MOST_PATIENCE) } else { Duration::ZERO }
+        if now < until { delay.saturating_mul(DELAY_MULTIPLIER).min(MAX_EXTENDED_TIMEOUT) } else { Duration::ZERO }
     }
 
     /// Whether there was heavy queueing recently, in which case missing acks do not imply packet loss.
     #[cfg(feature = "broadcast")]
     pub(crate) fn shows_queues(&self, now: Instant) -> bool {
-        self.limit.is_some() || now < self.longest.1 && self.longest.0 > LONG
+        self.limit.is_some() || now < self.longest.1 && self.longest.0 > LONG_DELAY
     }
 
-    fn note_delay(&mut self, now: Instant, delay: Duration) {
+    fn record_delay(&mut self, now: Instant, delay: Duration) {
         if delay >= self.longest.0 || now >= self.longest.1 {
             self.longest = (delay, now + RECENT);
         }
@@ -175,8 +177,8 @@ impl Uplink {
     /// Counts a sent packet. Frames are excluded from the backlog, because they may be blocked by a receiver that is
     /// not reading.
     pub(crate) fn sent(&mut self, now: Instant, lane: Lane, bytes: usize) {
-        if now >= self.sent[self.newest].0 + MOMENT {
-            self.newest = (self.newest + 1) % MOMENTS;
+        if now >= self.sent[self.newest].0 + CHECKPOINT_INTERVAL {
+            self.newest = (self.newest + 1) % CHECKPOINTS;
             self.sent[self.newest] = (now, self.total);
         }
         self.total += bytes as u64;
@@ -188,62 +190,68 @@ impl Uplink {
     /// Adds an RTT sample from a packet that the peer acked immediately. `alone` indicates that it is the only peer.
     pub(crate) fn answered(&mut self, now: Instant, peer: usize, rtt: Duration, alone: bool) {
         let without_queue = self.backlog.was_empty(now.saturating_sub(rtt));
-        self.backlog.passed(now, now.saturating_sub(rtt));
-        let Some(place) = self.peers.iter().position(|idle| idle.is_some_and(|idle| idle.peer == peer)) else {
+        self.backlog.on_ack(now, now.saturating_sub(rtt));
+        let Some(index) = self.peers.iter().position(|base| base.is_some_and(|base| base.peer == peer)) else {
             // This peer has no base RTT yet. Evict the least recently heard peer to track it.
-            let oldest = self.peers.iter_mut().min_by_key(|idle| idle.map(|idle| idle.heard));
-            oldest.into_iter().for_each(|idle| {
-                *idle = Some(Idle { peer, heard: now, since: now, shortest: [rtt; 2], without_queue });
+            let oldest = self.peers.iter_mut().min_by_key(|base| base.map(|base| base.heard));
+            oldest.into_iter().for_each(|base| {
+                *base = Some(BaseRtt { peer, heard: now, since: now, shortest: [rtt; 2], without_queue });
             });
             return;
         };
-        let Some(idle) = &mut self.peers[place] else { return };
-        let delay = idle.delay(now, rtt);
-        idle.without_queue |= without_queue;
-        self.note_delay(now, delay);
+        let Some(base) = &mut self.peers[index] else { return };
+        let delay = base.delay(now, rtt);
+        base.without_queue |= without_queue;
+        self.record_delay(now, delay);
         if self.answers < u8::MAX {
             (self.answers, self.delays) = (self.answers + 1, self.delays + delay);
         }
-        self.answered |= 1 << place;
+        self.answered |= 1 << index;
         if self.shortest.is_none_or(|shortest| delay < shortest.delay) {
             let sent = Instant::from_micros(now.as_micros().saturating_sub(rtt.as_micros() as u64));
-            self.shortest = Some(Queue { sent, delay });
+            self.shortest = Some(QueueSample { sent, delay });
         }
         // Require samples from several peers, because a single slow peer may be congested itself.
-        let needed = if self.shortest.is_some_and(|queue| queue.delay > LONG) { ANSWERS / 2 } else { ANSWERS };
+        let needed = if self.shortest.is_some_and(|queue| queue.delay > LONG_DELAY) {
+            SAMPLES_PER_EVALUATION / 2
+        } else {
+            SAMPLES_PER_EVALUATION
+        };
         let enough = self.answers >= needed && (alone || self.answered.count_ones() > 1);
-        if enough && now >= self.judged + MIN_ADJUST_INTERVAL {
+        if enough && now >= self.evaluated_at + MIN_ADJUST_INTERVAL {
             let mean = core::mem::take(&mut self.delays) / u32::from(self.answers);
-            (self.judged, self.answers, self.answered) = (now, 0, 0);
+            (self.evaluated_at, self.answers, self.answered) = (now, 0, 0);
             if let Some(queue) = self.shortest.take() {
                 self.jitter = (self.jitter * 7 + mean.saturating_sub(queue.delay)) / 8;
-                self.judge(now, queue);
+                self.evaluate(now, queue);
             }
         }
     }
 
     /// Handles an ack, and returns whether it belongs to a queue probe. `round_trip` is the peer's usual RTT, and
-    /// `patience` is its upper bound without queueing.
+    /// `timeout` is its upper bound without queueing.
     pub(crate) fn handle_probe_ack(
         &mut self,
         now: Instant,
         number: u32,
         peer: Option<usize>,
-        (round_trip, patience): (Duration, Duration),
+        (round_trip, timeout): (Duration, Duration),
     ) -> bool {
-        let Some(question) = self.backlog.take(number) else { return false };
-        let idle = self.peers.iter().flatten().find(|idle| Some(idle.peer) == peer);
-        let same =
-            self.probed_peer.filter(|probed_peer| Some(probed_peer.peer) == peer && now < probed_peer.since + PERIOD);
-        let shortest = idle.map_or(round_trip, |idle| idle.shortest().min(round_trip));
-        let is_known = idle.is_some_and(|idle| idle.without_queue);
+        let Some(probe) = self.backlog.take(number) else { return false };
+        let base = self.peers.iter().flatten().find(|base| Some(base.peer) == peer);
+        let same = self
+            .probed_peer
+            .filter(|probed_peer| Some(probed_peer.peer) == peer && now < probed_peer.since + BASE_RTT_PERIOD);
+        let shortest = base.map_or(round_trip, |base| base.shortest().min(round_trip));
+        let is_known = base.is_some_and(|base| base.without_queue);
         let (shortest, longest) = match same {
             Some(ProbedPeer { path, .. }) => (path.saturating_sub(self.jitter), path + self.jitter),
-            None => (shortest, if is_known { shortest + self.jitter } else { shortest.max(patience) }),
+            None => (shortest, if is_known { shortest + self.jitter } else { shortest.max(timeout) }),
         };
-        let rtt = now.since(question.sent);
-        let waited = self.backlog.waited(now, question, rtt.saturating_sub(longest), rtt.saturating_sub(shortest));
-        self.note_delay(now, rtt.saturating_sub(longest));
+        let rtt = now.since(probe.sent);
+        let waited =
+            self.backlog.record_queue_delay(now, probe, rtt.saturating_sub(longest), rtt.saturating_sub(shortest));
+        self.record_delay(now, rtt.saturating_sub(longest));
         self.probed_peer = match same {
             Some(same) => Some(ProbedPeer { path: same.path.min(rtt), ..same }),
             None => peer.map(|peer| ProbedPeer { peer, path: rtt.saturating_sub(waited), since: now }),
@@ -251,7 +259,7 @@ impl Uplink {
         true
     }
 
-    fn judge(&mut self, now: Instant, queue: Queue) {
+    fn evaluate(&mut self, now: Instant, queue: QueueSample) {
         if queue.delay <= TOLERATED_DELAY + self.usual * 2 + self.jitter {
             self.queue = None;
             return self.relax(now, queue.delay);
@@ -270,20 +278,27 @@ impl Uplink {
             self.queue = None;
             return self.relax(now, queue.delay);
         }
-        let new = Limit { bytes_per_second: 0, since: now, carried: measured, believed: measured, first: None };
+        let new = UplinkLimit {
+            bytes_per_second: 0,
+            since: now,
+            capacity: measured,
+            initial_capacity: measured,
+            first: None,
+        };
         let mut limit = self.limit.unwrap_or(new);
-        limit.carried = limit.carried / 4 * 3 + measured / 4;
+        limit.capacity = limit.capacity / 4 * 3 + measured / 4;
         // If the queue is in this uplink, it shrinks once the node sends less than a third of the rate that caused it.
-        let sends_little = self.rate(before.sent, queue.sent, queue.sent.since(before.sent)) < limit.believed / 3;
+        let sends_little =
+            self.rate(before.sent, queue.sent, queue.sent.since(before.sent)) < limit.initial_capacity / 3;
         limit.first = limit.first.or(Some(before)).filter(|_| sends_little);
-        if limit.first.is_some_and(|first| stays(first, queue)) {
+        if limit.first.is_some_and(|first| is_persistent(first, queue)) {
             // The queue is elsewhere, for example at the peers.
             self.usual = queue.delay;
             self.limit = None;
             return;
         }
-        let share = if queue.delay > LONG { 2 } else { 3 };
-        limit.bytes_per_second = (limit.carried / 4 * share).max(MIN_RATE);
+        let share = if queue.delay > LONG_DELAY { 2 } else { 3 };
+        limit.bytes_per_second = (limit.capacity / 4 * share).max(MIN_RATE);
         self.limit = Some(limit);
     }
 
@@ -306,7 +321,7 @@ impl Uplink {
             return;
         }
         // Increase slowly near the rate that last caused queueing, and quickly beyond it.
-        let part = match allowed * 8 / limit.carried.max(1) {
+        let part = match allowed * 8 / limit.capacity.max(1) {
             ..7 => 16,
             7..9 => 64,
             _ => 8,
@@ -320,9 +335,9 @@ impl Uplink {
 
     /// Returns the total bytes sent by `at`, interpolated between checkpoints and clamped to the oldest one.
     fn sent_until(&self, at: Instant) -> u64 {
-        let mut later = (self.judged.max(at), self.total);
-        for age in 0..MOMENTS {
-            let (moment, bytes) = self.sent[(self.newest + MOMENTS - age) % MOMENTS];
+        let mut later = (self.evaluated_at.max(at), self.total);
+        for age in 0..CHECKPOINTS {
+            let (moment, bytes) = self.sent[(self.newest + CHECKPOINTS - age) % CHECKPOINTS];
             if moment <= at {
                 let whole = micros(later.0.since(moment)).max(1);
                 let part = micros(at.since(moment)).min(whole);
@@ -336,7 +351,7 @@ impl Uplink {
 
 /// Whether the queue is failing to drain: over a sufficiently long interval, the delay fell by less than an eighth of
 /// that interval.
-fn stays(first: Queue, queue: Queue) -> bool {
+fn is_persistent(first: QueueSample, queue: QueueSample) -> bool {
     let time = queue.sent.since(first.sent);
     time > MIN_ADJUST_INTERVAL * 4 + queue.delay / 4 && queue.delay + time / 8 > first.delay
 }
@@ -348,7 +363,7 @@ mod tests {
     use super::*;
     use crate::random::Rng;
 
-    const PATIENCE: Duration = Duration::from_millis(2500);
+    const SUSPICION_TIMEOUT: Duration = Duration::from_millis(2500);
 
     /// A node that sends packets of 500 bytes to four peers over an uplink, for a minute.
     struct Trial {
@@ -371,7 +386,8 @@ mod tests {
     }
 
     fn run(trial: &Trial, rng: &mut Rng) -> Outcome {
-        let (mut uplink, mut answers) = (Uplink::new(Instant::ZERO, PATIENCE), BTreeSet::<(u64, u64, usize)>::new());
+        let (mut uplink, mut answers) =
+            (Uplink::new(Instant::ZERO, SUSPICION_TIMEOUT), BTreeSet::<(u64, u64, usize)>::new());
         let (mut free, mut tokens) = (0_u64, 0_u64);
         let mut outcome = Outcome { mean: 0, longest: 0, sent: 0, limited: 0 };
         for millis in 0..60_000_u64 {
@@ -425,7 +441,7 @@ mod tests {
 
     #[test]
     fn late_answers_to_a_node_that_hardly_sends_set_no_limit() {
-        let mut uplink = Uplink::new(Instant::ZERO, PATIENCE);
+        let mut uplink = Uplink::new(Instant::ZERO, SUSPICION_TIMEOUT);
         for tenth in 0..600_u64 {
             let now = Instant::from_micros(tenth * 100_000);
             uplink.sent(now, Lane::Datagram, 100);
@@ -436,9 +452,10 @@ mod tests {
 
     #[test]
     fn a_limit_far_above_the_rate_that_caused_it_rises_fast() {
-        let mut uplink = Uplink::new(Instant::ZERO, PATIENCE);
+        let mut uplink = Uplink::new(Instant::ZERO, SUSPICION_TIMEOUT);
         let since = Instant::ZERO;
-        uplink.limit = Some(Limit { bytes_per_second: 9000, since, carried: 9000, believed: 9000, first: None });
+        uplink.limit =
+            Some(UplinkLimit { bytes_per_second: 9000, since, capacity: 9000, initial_capacity: 9000, first: None });
         for span in 1..=40 {
             let now = since + MIN_ADJUST_INTERVAL * span;
             uplink.sent(now, Lane::Stream, 1 << 20);
@@ -460,17 +477,22 @@ mod tests {
 
     #[test]
     fn a_limit_that_nothing_confirms_ends() {
-        let judged = Instant::from_micros(1_000_000);
-        let mut uplink = Uplink::new(judged, PATIENCE);
-        uplink.limit =
-            Some(Limit { bytes_per_second: 9000, since: judged, carried: 12_000, believed: 12_000, first: None });
-        assert_eq!(uplink.limit(judged + UNCONFIRMED), Some(9000));
-        assert_eq!(uplink.limit(judged + UNCONFIRMED * 2), None);
+        let evaluated_at = Instant::from_micros(1_000_000);
+        let mut uplink = Uplink::new(evaluated_at, SUSPICION_TIMEOUT);
+        uplink.limit = Some(UplinkLimit {
+            bytes_per_second: 9000,
+            since: evaluated_at,
+            capacity: 12_000,
+            initial_capacity: 12_000,
+            first: None,
+        });
+        assert_eq!(uplink.limit(evaluated_at + LIMIT_LIFETIME), Some(9000));
+        assert_eq!(uplink.limit(evaluated_at + LIMIT_LIFETIME * 2), None);
     }
 
     #[test]
     fn answers_of_one_peer_show_how_slow_the_uplink_is_although_its_path_is_not_known() {
-        let (mut uplink, mut rng, mut longest) = (Uplink::new(Instant::ZERO, PATIENCE), Rng::new([14; 32]), 0);
+        let (mut uplink, mut rng, mut longest) = (Uplink::new(Instant::ZERO, SUSPICION_TIMEOUT), Rng::new([14; 32]), 0);
         let (mut free, mut answers) = (0_u64, BTreeSet::new());
         for millis in 0..10_000_u64 {
             let now = Instant::from_micros(millis * 1000);
@@ -492,12 +514,12 @@ mod tests {
     #[test]
     fn a_late_answer_raises_the_patience_for_a_while() {
         let (mut uplink, at) =
-            (Uplink::new(Instant::ZERO, PATIENCE), |second: u64| Instant::from_micros(second * 1_000_000));
-        let patience = [(1, 30), (2, 30), (3, 230), (4, 40), (5, 930), (10, 40)].map(|(second, millis)| {
+            (Uplink::new(Instant::ZERO, SUSPICION_TIMEOUT), |second: u64| Instant::from_micros(second * 1_000_000));
+        let timeout = [(1, 30), (2, 30), (3, 230), (4, 40), (5, 930), (10, 40)].map(|(second, millis)| {
             uplink.answered(at(second), 0, Duration::from_millis(millis), false);
             uplink.least_patience(at(second)).as_millis()
         });
-        assert_eq!(patience, [0, 0, 1600, 1600, 2500, 80]);
+        assert_eq!(timeout, [0, 0, 1600, 1600, 2500, 80]);
         assert_eq!(uplink.least_patience(at(15)), Duration::ZERO);
     }
 }

@@ -7,7 +7,7 @@ use core::time::Duration;
 use crate::time::Instant;
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Tries {
+pub(crate) struct Attempts {
     /// Token of the latest attempt.
     pub(crate) token: u16,
     pub(crate) count: u8,
@@ -17,13 +17,13 @@ pub(crate) struct Tries {
     pub(crate) due: Instant,
 }
 
-impl Tries {
+impl Attempts {
     pub(crate) fn new(now: Instant, token: u16, wait: Duration) -> Self {
         Self { token, count: 1, first: now, last: now, due: now + wait }
     }
 
     /// Records another attempt and returns its token.
-    pub(crate) fn repeat(&mut self, now: Instant, wait: Duration) -> u16 {
+    pub(crate) fn retry(&mut self, now: Instant, wait: Duration) -> u16 {
         *self = Self { token: self.token.wrapping_add(1), count: self.count + 1, last: now, due: now + wait, ..*self };
         self.token
     }
@@ -43,9 +43,9 @@ mod tests {
     #[test]
     fn an_answer_is_timed_from_its_own_try() {
         let ms = Duration::from_millis;
-        let mut tries = Tries::new(Instant::ZERO, u16::MAX, ms(90));
-        assert_eq!(tries.repeat(Instant::ZERO + ms(90), ms(90)), 0);
-        let took = [u16::MAX - 1, u16::MAX, 0, 1].map(|token| tries.round_trip(Instant::ZERO + ms(100), token));
+        let mut attempts = Attempts::new(Instant::ZERO, u16::MAX, ms(90));
+        assert_eq!(attempts.retry(Instant::ZERO + ms(90), ms(90)), 0);
+        let took = [u16::MAX - 1, u16::MAX, 0, 1].map(|token| attempts.round_trip(Instant::ZERO + ms(100), token));
         assert_eq!(took, [None, Some(ms(100)), Some(ms(10)), None]);
     }
 }

@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use gossip_collections::{BTreeSet, SmallVec};
 
-use super::room::{IDLE, patience};
+use super::capacity::{IDLE, base_timeout};
 use super::{Bulk, Intent};
 use crate::identity::Identity;
 use crate::membership::{MemberIndex, Table};
@@ -20,14 +20,14 @@ use crate::wire::Writer;
 use crate::wire::broadcast::ShortId;
 use crate::wire::streamed::Status;
 
-const MAX_WITNESSES: usize = 16;
+const MAX_CONFIRMERS: usize = 16;
 /// Maximum number of payloads in one query.
 pub(in crate::broadcast) const MAX_ASKED: usize = 256;
 /// Time allowed for the tree to converge after a membership change.
 const SETTLING_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
-struct Witness {
+struct Confirmer {
     row: MemberIndex,
     member: Identity,
     /// This node's payloads that the member has not confirmed, in order of publication.
@@ -36,15 +36,15 @@ struct Witness {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Witnesses {
+pub(super) struct Confirmers {
     /// Oldest first.
-    all: Vec<Witness>,
+    all: Vec<Confirmer>,
     /// The fingerprint of the member table when this node last published a payload.
     fingerprint: Option<u32>,
     settled_at: Instant,
 }
 
-impl Witnesses {
+impl Confirmers {
     /// Starts tracking a payload that this node has published.
     pub(super) fn watch<P: Peer>(&mut self, cx: &Cx<'_, P>, rank: u64, short: ShortId) {
         let fingerprint = Some(cx.table.fingerprint());
@@ -54,75 +54,85 @@ impl Witnesses {
             self.choose(cx.table, cx.now);
         }
         if cx.now < self.settled_at {
-            self.all.iter_mut().for_each(|witness| _ = witness.awaited.insert((rank, short)));
+            self.all.iter_mut().for_each(|confirmer| _ = confirmer.awaited.insert((rank, short)));
         } else {
-            self.all.retain(|witness| !witness.awaited.is_empty());
+            self.all.retain(|confirmer| !confirmer.awaited.is_empty());
         }
     }
 
-    pub(super) fn lack(&self, rank: u64, short: ShortId) -> bool {
-        self.all.iter().any(|witness| witness.awaited.contains(&(rank, short)))
+    pub(super) fn is_unconfirmed(&self, rank: u64, short: ShortId) -> bool {
+        self.all.iter().any(|confirmer| confirmer.awaited.contains(&(rank, short)))
     }
 
     pub(super) fn forget(&mut self, rank: u64, short: ShortId) {
-        self.all.iter_mut().for_each(|witness| _ = witness.awaited.remove(&(rank, short)));
+        self.all.iter_mut().for_each(|confirmer| _ = confirmer.awaited.remove(&(rank, short)));
     }
 
     fn choose<P: Peer>(&mut self, table: &Table<P>, now: Instant) {
-        self.all.retain(|witness| table.is_member(witness.row, witness.member));
-        for row in table.all_or_newest(MAX_WITNESSES) {
+        self.all.retain(|confirmer| table.is_member(confirmer.row, confirmer.member));
+        for row in table.all_or_newest(MAX_CONFIRMERS) {
             if self.find(row).is_some() {
                 continue;
             }
-            if self.all.len() == MAX_WITNESSES {
+            if self.all.len() == MAX_CONFIRMERS {
                 self.all.remove(0);
             }
-            self.all.push(Witness { row, member: table.row(row).member, awaited: BTreeSet::new(), ask_at: now });
+            self.all.push(Confirmer { row, member: table.row(row).member, awaited: BTreeSet::new(), ask_at: now });
         }
     }
 
-    fn find(&mut self, row: MemberIndex) -> Option<&mut Witness> {
-        self.all.iter_mut().find(|witness| witness.row == row)
+    fn find(&mut self, row: MemberIndex) -> Option<&mut Confirmer> {
+        self.all.iter_mut().find(|confirmer| confirmer.row == row)
     }
 }
 
 impl<P: Peer> Bulk<P> {
     /// Whether the confirmers need to be queried. Their responses matter only when eviction is imminent.
-    pub(super) fn awaits_witnesses(&self, cx: &Cx<'_, P>) -> bool {
+    pub(super) fn awaits_confirmers(&self, cx: &Cx<'_, P>) -> bool {
         self.bodies.is_half_full(cx.config.broadcast.bulk_bytes)
-            && self.witnesses.all.iter().any(|witness| !witness.awaited.is_empty())
+            && self.confirmers.all.iter().any(|confirmer| !confirmer.awaited.is_empty())
     }
 
     /// Queues the queries that are due. They stop after [`IDLE`], by which time a member sends its own reminders.
-    pub(super) fn ask_witnesses(&mut self, cx: &mut Cx<'_, P>) {
-        self.witnesses.all.retain(|witness| cx.table.is_member(witness.row, witness.member));
-        if !self.awaits_witnesses(cx) {
+    pub(super) fn query_confirmers(&mut self, cx: &mut Cx<'_, P>) {
+        self.confirmers.all.retain(|confirmer| cx.table.is_member(confirmer.row, confirmer.member));
+        if !self.awaits_confirmers(cx) {
             return;
         }
-        for witness in &mut self.witnesses.all {
+        for confirmer in &mut self.confirmers.all {
             let is_old = |short| self.bodies.get(short).is_none_or(|body| cx.now >= body.progress + IDLE);
-            while let Some(old) = witness.awaited.first().copied().filter(|(_, short)| is_old(*short)) {
-                witness.awaited.remove(&old);
+            while let Some(old) = confirmer.awaited.first().copied().filter(|(_, short)| is_old(*short)) {
+                confirmer.awaited.remove(&old);
             }
-            if !witness.awaited.is_empty() && cx.now >= witness.ask_at {
-                witness.ask_at = cx.now + patience(cx);
-                self.intents.push(cx.stats, Target::member(cx.table, witness.row), Intent::Witness(witness.row));
+            if !confirmer.awaited.is_empty() && cx.now >= confirmer.ask_at {
+                confirmer.ask_at = cx.now + base_timeout(cx);
+                self.intents.push(cx.stats, Target::member(cx.table, confirmer.row), Intent::Confirmer(confirmer.row));
             }
         }
     }
 
-    pub(super) fn write_to_witness(&mut self, row: MemberIndex, packet: &mut Writer<'_>) {
-        let Some(witness) = self.witnesses.find(row).filter(|witness| !witness.awaited.is_empty()) else { return };
-        let oldest: SmallVec<[ShortId; 1]> = witness.awaited.iter().take(MAX_ASKED).map(|(_, short)| *short).collect();
+    pub(super) fn write_confirmer_query(&mut self, row: MemberIndex, packet: &mut Writer<'_>) {
+        let Some(confirmer) = self.confirmers.find(row).filter(|confirmer| !confirmer.awaited.is_empty()) else {
+            return;
+        };
+        let oldest: SmallVec<[ShortId; 1]> =
+            confirmer.awaited.iter().take(MAX_ASKED).map(|(_, short)| *short).collect();
         Status::Question.write(&oldest, packet);
     }
 
     /// Records that a member no longer needs these payloads.
-    pub(super) fn hear_witness(&mut self, now: Instant, row: MemberIndex, payloads: impl Iterator<Item = ShortId>) {
-        let Some(witness) = self.witnesses.find(row).filter(|witness| !witness.awaited.is_empty()) else { return };
+    pub(super) fn handle_direct_confirmation(
+        &mut self,
+        now: Instant,
+        row: MemberIndex,
+        payloads: impl Iterator<Item = ShortId>,
+    ) {
+        let Some(confirmer) = self.confirmers.find(row).filter(|confirmer| !confirmer.awaited.is_empty()) else {
+            return;
+        };
         for short in payloads {
-            if self.bodies.get(short).is_some_and(|body| witness.awaited.remove(&(body.rank, short))) {
-                witness.ask_at = now;
+            if self.bodies.get(short).is_some_and(|body| confirmer.awaited.remove(&(body.rank, short))) {
+                confirmer.ask_at = now;
             }
         }
     }

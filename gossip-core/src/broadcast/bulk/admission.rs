@@ -3,8 +3,8 @@
 use super::Bulk;
 use super::backlog::Deferred;
 use super::body::Body;
+use super::capacity::{IDLE, MAX_FETCHING};
 use super::pushed::is_pushed;
-use super::room::{IDLE, MAX_FETCHING};
 use crate::broadcast::message::Message;
 use crate::broadcast::overlay::estimate::Path;
 use crate::broadcast::overlay::slots::LinkSlot;
@@ -16,15 +16,15 @@ use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::Manifest;
 
 /// How and when a manifest arrived.
-pub(super) struct Circumstances {
+pub(super) struct ManifestContext {
     /// The neighbour that sent it.
-    pub(super) bearer: Option<(LinkSlot, MemberIndex, Path)>,
+    pub(super) upstream: Option<(LinkSlot, MemberIndex, Path)>,
     /// Whether topic filtering is active, in which case the neighbour may not have the payload.
     pub(super) is_filtered: bool,
     /// Whether the message rate is high.
     pub(super) is_busy: bool,
     /// When the message was sent.
-    pub(super) born: Instant,
+    pub(super) published_at: Instant,
     /// Whether the application must be notified of a gap if the download fails.
     pub(super) awaited: bool,
 }
@@ -35,58 +35,58 @@ impl<P: Peer> Bulk<P> {
     pub(super) fn begin(
         &mut self,
         cx: &mut Cx<'_, P>,
-        head: Message,
-        Circumstances { bearer, is_filtered, is_busy, born, awaited }: Circumstances,
+        message: Message,
+        ManifestContext { upstream, is_filtered, is_busy, published_at, awaited }: ManifestContext,
         near: impl Iterator<Item = MemberIndex>,
     ) {
-        let short = ShortId::of(cx.hashes.short(head.id.origin()), head.id.sequence);
+        let short = ShortId::of(cx.hashes.short(message.id.origin()), message.id.sequence);
         if awaited {
-            self.awaited.insert(head.id, (short, cx.now));
+            self.awaited.insert(message.id, (short, cx.now));
         }
         // Publishers apply the same limit: half of their payload store.
         let max = cx.config.broadcast.bulk_bytes / 2;
-        if self.bodies.get(short).is_some_and(|other| other.is_confirmed && other.head.id != head.id) {
+        if self.bodies.get(short).is_some_and(|other| other.is_confirmed && other.message.id != message.id) {
             // Two messages may share a short id.
             self.forget(short);
         }
         let is_free = !self.knows(short);
-        let manifest = Manifest::decode(head.payload()).ok();
+        let manifest = Manifest::decode(message.payload()).ok();
         let Some(manifest) = manifest.filter(|manifest| is_free && manifest.len as usize <= max) else {
             cx.stats.bulk_refused += 1;
-            return self.lose(cx, head.id);
+            return self.abandon(cx, message.id);
         };
-        if super::has_bulk_writes(&head, &manifest) {
+        if super::has_bulk_writes(&message, &manifest) {
             self.writes_at = Some(cx.now);
         }
         self.review_zone(cx, is_filtered);
-        let stale = cx.now >= born + IDLE;
-        let supplier = bearer.filter(|(slot, _, path)| {
+        let stale = cx.now >= published_at + IDLE;
+        let supplier = upstream.filter(|(slot, _, path)| {
             !stale && self.prefers_stream(cx, (*slot, path.round_trip), is_pushed(&manifest) && !is_busy)
         });
         let supplier = supplier.map(|(slot, ..)| slot);
-        let bearer = bearer.filter(|_| is_pushed(&manifest) && !is_filtered && supplier.is_none());
-        let bearer = bearer.map(|(_, row, path)| (row, path));
+        let upstream = upstream.filter(|_| is_pushed(&manifest) && !is_filtered && supplier.is_none());
+        let upstream = upstream.map(|(_, row, path)| (row, path));
         // Pushed parts are already in flight, so they bypass the backlog.
-        let is_next = if stale { self.backlog.is_empty() } else { bearer.is_some() || !self.backlog.has_fresh() };
+        let is_next = if stale { self.backlog.is_empty() } else { upstream.is_some() || !self.backlog.has_fresh() };
         let most = if stale { MAX_FETCHING } else { 2 * MAX_FETCHING };
         let has_turn = is_next && (supplier.is_some() || self.bodies.fetching() < most);
-        if !(has_turn && self.make_room(cx, manifest.len as usize)) {
+        if !(has_turn && self.reserve(cx, manifest.len as usize)) {
             cx.stats.bulk_refused += 1;
-            return self.defer(cx, Deferred { short, head, manifest, progress: cx.now, supplier }, stale);
+            return self.defer(cx, Deferred { short, message, manifest, progress: cx.now, supplier }, stale);
         }
         if let Some(supplier) = supplier {
-            self.order(cx, supplier, short, Body::wanted(cx.now, head, manifest));
+            self.order(cx, supplier, short, Body::wanted(cx.now, message, manifest));
             return self.tick_soon(cx);
         }
-        self.bodies.insert(short, Body::wanted(cx.now, head, manifest));
-        if let Some(bearer) = bearer {
-            self.expect(cx, short, bearer);
+        self.bodies.insert(short, Body::wanted(cx.now, message, manifest));
+        if let Some(upstream) = upstream {
+            self.expect(cx, short, upstream);
             self.take_early(cx, short);
             self.tick_soon(cx);
             return;
         }
         for row in near {
-            self.engage(cx, row);
+            self.try_add_source(cx, row);
         }
         self.partners.iter_mut().for_each(|(_, partner)| partner.ask_at = cx.now);
         self.tick(cx);

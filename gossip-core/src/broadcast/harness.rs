@@ -6,7 +6,7 @@ use core::time::Duration;
 use gossip_collections::VecDeque;
 
 use super::overlay::estimate::PathEstimate;
-use super::overlay::links::{Choice, Link};
+use super::overlay::links::{Link, LinkReason};
 use super::overlay::slots::LinkSlot;
 use super::{Broadcast, Intent};
 use crate::config::Config;
@@ -19,11 +19,11 @@ use crate::wire::ClusterKey;
 use crate::wire::broadcast::Section;
 use crate::wire::overlay::Advert;
 
-pub(super) struct Lab {
+pub(super) struct Harness {
     pub(super) now: Instant,
     pub(super) nodes: Vec<Node<u64>>,
     /// Adverts in flight, with their sender and receiver.
-    pub(super) on_the_way: VecDeque<(usize, usize, Advert)>,
+    pub(super) in_flight: VecDeque<(usize, usize, Advert)>,
     pub(super) dead: Vec<bool>,
 }
 
@@ -33,7 +33,7 @@ fn identity(at: usize) -> Identity {
     Identity::new(NodeId::from_bytes(id), 1)
 }
 
-impl Lab {
+impl Harness {
     /// Creates `count` nodes. The address of each is its index.
     pub(super) fn new(count: usize) -> Self {
         let now = Instant::from_micros(1_000_000);
@@ -44,12 +44,7 @@ impl Lab {
             node.assume(now, others.into_iter());
             node
         };
-        Self {
-            now,
-            nodes: (0..count).map(node).collect(),
-            on_the_way: VecDeque::new(),
-            dead: alloc::vec![false; count],
-        }
+        Self { now, nodes: (0..count).map(node).collect(), in_flight: VecDeque::new(), dead: alloc::vec![false; count] }
     }
 
     pub(super) fn short(at: usize) -> u32 {
@@ -71,7 +66,7 @@ impl Lab {
             let (broadcast, cx) = self.parts(at);
             let row = cx.table.find(identity(other).id).expect("a member");
             let link = Link::new(cx.now, row, identity(other), other as u64, PathEstimate::new(rtt));
-            let link = Link { mine: Some(Choice::Near), theirs: true, ..link };
+            let link = Link { local_reason: Some(LinkReason::Near), is_wanted_by_peer: true, ..link };
             broadcast.links.insert(link).expect("room for a link");
             broadcast.tree.dirty = true;
         }
@@ -89,19 +84,19 @@ impl Lab {
     }
 
     /// Lets a node update its tree.
-    pub(super) fn tend(&mut self, at: usize) {
+    pub(super) fn update(&mut self, at: usize) {
         let (broadcast, mut cx) = self.parts(at);
-        broadcast.tend_tree(&mut cx);
+        broadcast.update_tree(&mut cx);
         self.collect(at);
     }
 
     /// Delivers the advert at a position in the queue.
-    pub(super) fn deliver(&mut self, place: usize) {
-        let Some((from, to, advert)) = self.on_the_way.remove(place) else { return };
-        self.hand_over(from, to, advert);
+    pub(super) fn deliver(&mut self, position: usize) {
+        let Some((from, to, advert)) = self.in_flight.remove(position) else { return };
+        self.deliver_advert(from, to, advert);
     }
 
-    pub(super) fn hand_over(&mut self, from: usize, to: usize, advert: Advert) {
+    pub(super) fn deliver_advert(&mut self, from: usize, to: usize, advert: Advert) {
         if self.dead[to] {
             return;
         }
@@ -116,7 +111,7 @@ impl Lab {
     fn collect(&mut self, at: usize) {
         while let Some((to, intent)) = self.parts(at).0.poll_intent(Lane::Datagram) {
             if let Intent::Advert(advert) = intent {
-                self.on_the_way.push_back((at, to.addr as usize, advert));
+                self.in_flight.push_back((at, to.addr as usize, advert));
             }
         }
     }
@@ -128,14 +123,14 @@ impl Lab {
             self.now = self.now + Duration::from_millis(5);
             for at in 0..self.nodes.len() {
                 if !self.dead[at] {
-                    self.tend(at);
+                    self.update(at);
                 }
             }
-            for _ in 0..self.on_the_way.len() {
+            for _ in 0..self.in_flight.len() {
                 if arrives() {
                     self.deliver(0);
                 } else {
-                    self.on_the_way.pop_front();
+                    self.in_flight.pop_front();
                 }
             }
         }

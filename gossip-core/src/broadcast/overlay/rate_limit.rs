@@ -13,13 +13,13 @@ const SUSTAINED: Duration = Duration::from_secs(2);
 
 /// Timer for the next message.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Spacing {
+pub(crate) struct RateLimit {
     next: Instant,
     /// Each message costs [`SUSTAINED`], so the debt counts the recent messages.
     recent: Throttle,
 }
 
-impl Spacing {
+impl RateLimit {
     /// Returns when the next message may be sent, or `None` if it may be sent now.
     pub(crate) fn wait(&self, now: Instant) -> Option<Instant> {
         (self.next > now).then_some(self.next)
@@ -47,11 +47,11 @@ mod tests {
 
     /// Returns the send times, in milliseconds, during one minute of continuous demand.
     fn busy(first: Duration) -> Vec<u64> {
-        let (mut spacing, mut sent) = (Spacing::default(), Vec::new());
+        let (mut limit, mut sent) = (RateLimit::default(), Vec::new());
         for ms in 0..60_000 {
             let now = Instant::from_micros((ms + 1) * 1000);
-            if spacing.wait(now).is_none() {
-                spacing.sent(now, first, true);
+            if limit.wait(now).is_none() {
+                limit.sent(now, first, true);
                 sent.push(ms);
             }
         }
@@ -72,12 +72,12 @@ mod tests {
 
     #[test]
     fn after_a_quiet_while_messages_go_at_once_again() {
-        let mut spacing = Spacing::default();
+        let mut limit = RateLimit::default();
         let start = Instant::from_micros(1);
-        (0..9).for_each(|_| spacing.sent(start, Duration::from_millis(10), true));
+        (0..9).for_each(|_| limit.sent(start, Duration::from_millis(10), true));
         let later = start + SUSTAINED * 9;
-        assert_eq!(spacing.wait(later), None);
-        spacing.sent(later, Duration::from_millis(10), true);
-        assert_eq!(spacing.wait(later), Some(later + Duration::from_millis(10)));
+        assert_eq!(limit.wait(later), None);
+        limit.sent(later, Duration::from_millis(10), true);
+        assert_eq!(limit.wait(later), Some(later + Duration::from_millis(10)));
     }
 }

@@ -8,16 +8,16 @@ use crate::time::Instant;
 /// Interval between tree rounds, and between RTT probes of other members.
 pub(super) const PERIOD: Duration = Duration::from_secs(10);
 /// Replaces [`PERIOD`] while the cluster is idle.
-pub(super) const RESTING_PERIOD: Duration = Duration::from_secs(60);
+pub(super) const IDLE_PERIOD: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
-pub(crate) struct Rest {
+pub(crate) struct IdleTimer {
     /// The fingerprint of the member table.
     members: u32,
     changed_at: Instant,
 }
 
-impl Rest {
+impl IdleTimer {
     pub(super) fn update(&mut self, now: Instant, members: u32, last_message: Option<Instant>) {
         if core::mem::replace(&mut self.members, members) != members {
             self.changed_at = now;
@@ -27,6 +27,6 @@ impl Rest {
 
     /// Returns when a periodic task that last ran at `last` is due again.
     pub(crate) fn next_after(&self, last: Instant) -> Instant {
-        last + if last < self.changed_at + RESTING_PERIOD { PERIOD } else { RESTING_PERIOD }
+        last + if last < self.changed_at + IDLE_PERIOD { PERIOD } else { IDLE_PERIOD }
     }
 }

@@ -5,7 +5,7 @@ use core::time::Duration;
 use gossip_collections::{SmallVec, sort_by_key};
 
 use super::Bulk;
-use super::partners::{Asked, Partner, PartnerSlot};
+use super::partners::{PartRequest, Partner, PartnerSlot};
 use crate::path::congestion::fetch_window::STAMP_MICROS;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -39,7 +39,7 @@ impl Jitter {
 
     /// Returns the reordering window: how long after its successor a part may still arrive. The initial value is a
     /// quarter of the RTT (RFC 8985 §6.2), but at least [`SLOWEST_PART_TIME`].
-    pub(super) fn disorder(&self, rtt: Duration) -> Duration {
+    pub(super) fn reorder_window(&self, rtt: Duration) -> Duration {
         self.0.map_or((rtt / 4).max(SLOWEST_PART_TIME), |jitter| jitter * 4) + TIMER_PRECISION
     }
 }
@@ -48,31 +48,32 @@ impl Jitter {
 /// parts for several receivers. Like RACK's reordering window (RFC 8985 §6.2), it grows after each spurious request and
 /// shrinks again over time.
 #[derive(Debug, Default)]
-pub(super) struct Lenience {
-    doublings: u8,
+pub(super) struct PushBackoff {
+    backoff_exponent: u8,
     payloads: u8,
 }
 
-impl Lenience {
-    const MOST: u8 = 8;
+impl PushBackoff {
+    const MAX: u8 = 8;
     /// The timeout is halved after this many payloads without a spurious request.
     const PAYLOADS: u8 = 16;
 
-    pub(super) fn was_hasty(&mut self) {
-        *self = Self { doublings: (self.doublings + 1).min(Self::MOST), payloads: 0 };
+    pub(super) fn on_spurious_request(&mut self) {
+        *self = Self { backoff_exponent: (self.backoff_exponent + 1).min(Self::MAX), payloads: 0 };
     }
 
-    pub(super) fn was_complete(&mut self) {
+    pub(super) fn on_complete(&mut self) {
         self.payloads += 1;
         if self.payloads == Self::PAYLOADS {
-            *self = Self { doublings: self.doublings.saturating_sub(1), payloads: 0 };
+            *self = Self { backoff_exponent: self.backoff_exponent.saturating_sub(1), payloads: 0 };
         }
     }
 
-    /// Returns the timeout for a part that would arrive within `disorder` on a fast path. It exceeds `patience` only
-    /// after several spurious requests.
-    pub(super) fn wait(&self, disorder: Duration, patience: Duration) -> Duration {
-        (disorder * (1 << self.doublings)).min(patience.max(disorder) * (1 << (self.doublings / 2)))
+    /// Returns the timeout for a part that would arrive within `reorder_window` on a fast path. It exceeds `timeout`
+    /// only after several spurious requests.
+    pub(super) fn wait(&self, reorder_window: Duration, timeout: Duration) -> Duration {
+        (reorder_window * (1 << self.backoff_exponent))
+            .min(timeout.max(reorder_window) * (1 << (self.backoff_exponent / 2)))
     }
 }
 
@@ -80,42 +81,42 @@ impl Lenience {
 /// members in turn, and repeated requests yield no RTT samples, so each spurious request raises the bound for all
 /// partners.
 #[derive(Debug, Default)]
-pub(super) struct Slack(Duration);
+pub(super) struct MinTimeout(Duration);
 
-impl Slack {
-    const MOST: Duration = Duration::from_secs(1);
+impl MinTimeout {
+    const MAX: Duration = Duration::from_secs(1);
     /// Each new part lowers the bound by `1 / WAIT_DECAY`.
     const WAIT_DECAY: u32 = 32;
 
-    pub(super) fn was_hasty(&mut self, patience: Duration) {
-        self.0 = (self.0 * 2 + patience).min(patience * (1 << MAX_DOUBLINGS)).min(Self::MOST);
+    pub(super) fn on_spurious_request(&mut self, timeout: Duration) {
+        self.0 = (self.0 * 2 + timeout).min(timeout * (1 << MAX_DOUBLINGS)).min(Self::MAX);
     }
 
-    pub(super) fn was_needed(&mut self) {
+    pub(super) fn on_new_part(&mut self) {
         self.0 -= self.0 / Self::WAIT_DECAY;
     }
 }
 
-impl Asked {
+impl PartRequest {
     /// Returns when to declare the part lost. Parts normally arrive in request order, so an overtaken part is lost once
     /// the reordering window has passed. For other parts, each arrival restarts the timer.
-    fn lost_at(&self, flowed: Instant, disorder: Duration, slack: &Slack) -> Instant {
-        let wait = if self.pushed { self.wait } else { self.wait.max(slack.0) };
-        self.overtaken.map_or(self.at.max(flowed) + wait, |at| at + disorder)
+    fn lost_at(&self, last_part_at: Instant, reorder_window: Duration, min_timeout: &MinTimeout) -> Instant {
+        let wait = if self.pushed { self.wait } else { self.wait.max(min_timeout.0) };
+        self.overtaken.map_or(self.at.max(last_part_at) + wait, |at| at + reorder_window)
     }
 }
 
 impl<P: Peer> Bulk<P> {
     /// Returns the reordering window for a partner.
-    pub(super) fn disorder(&self, cx: &Cx<'_, P>, partner: &Partner<P>) -> Duration {
+    pub(super) fn reorder_window(&self, cx: &Cx<'_, P>, partner: &Partner<P>) -> Duration {
         // Parts that are delayed together arrive close together, so interarrival jitter alone is an underestimate.
-        self.jitter.disorder(cx.table.round_trip(partner.row)).max(cx.table.variation() * 4)
+        self.jitter.reorder_window(cx.table.round_trip(partner.row)).max(cx.table.variation() * 4)
     }
 
     /// Returns when a partner's oldest outstanding request times out.
     fn next_loss(&self, cx: &Cx<'_, P>, partner: &Partner<P>) -> Option<Instant> {
-        let disorder = self.disorder(cx, partner);
-        partner.asked.front().map(|asked| asked.lost_at(partner.flowed, disorder, &self.slack))
+        let reorder_window = self.reorder_window(cx, partner);
+        partner.asked.front().map(|asked| asked.lost_at(partner.last_part_at, reorder_window, &self.min_timeout))
     }
 
     /// Recomputes the loss timer. Call this after requesting or receiving parts.
@@ -124,7 +125,7 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Requests lost parts again, from the same partner or from others.
-    pub(super) fn replace_lost(&mut self, cx: &mut Cx<'_, P>) {
+    pub(super) fn retry_lost(&mut self, cx: &mut Cx<'_, P>) {
         if self.lost_at.is_none_or(|at| at > cx.now) {
             return;
         }
@@ -134,8 +135,8 @@ impl<P: Peer> Bulk<P> {
         }
         // Try partners in backoff last, because their long timeouts would delay parts that others can supply.
         cx.rng.shuffle(&mut slots);
-        sort_by_key(&mut slots, |slot| self.partners.get(*slot).map(|partner| partner.doublings));
-        slots.iter().for_each(|slot| self.ask_more(cx, *slot, true));
+        sort_by_key(&mut slots, |slot| self.partners.get(*slot).map(|partner| partner.backoff_exponent));
+        slots.iter().for_each(|slot| self.request_parts(cx, *slot, true));
     }
 
     /// Releases a partner's oldest request for retry if it has timed out, and returns whether it had.
@@ -146,16 +147,16 @@ impl<P: Peer> Bulk<P> {
         }
         let in_flight = self.parts_in_flight();
         let Some(partner) = self.partners.get_mut(slot) else { return false };
-        let Some(asked) = partner.take_asked(0) else { return false };
+        let Some(asked) = partner.take_request(0) else { return false };
         partner.window.lost(cx.now);
         // A first timeout does not imply loss (RFC 9002 §6.2).
         if !asked.pushed && (asked.overtaken.is_some() || asked.again) {
             self.downlink.on_loss(cx.now, asked.at, in_flight);
         }
         // Back off only once for all the parts of a lost request.
-        if asked.overtaken.is_none() && !asked.pushed && asked.at >= partner.doubled {
-            partner.doublings = (partner.doublings + 1).min(MAX_DOUBLINGS);
-            partner.doubled = cx.now;
+        if asked.overtaken.is_none() && !asked.pushed && asked.at >= partner.backed_off_at {
+            partner.backoff_exponent = (partner.backoff_exponent + 1).min(MAX_DOUBLINGS);
+            partner.backed_off_at = cx.now;
         }
         if let Some(body) = self.bodies.get_mut(asked.body) {
             body.asked.remove(asked.part);
@@ -184,35 +185,35 @@ mod tests {
         for sent in parts {
             let at = arrival(sent);
             let overtaken = (sent + 1..delays.len()).map(arrival).min();
-            too_late += usize::from(overtaken.is_some_and(|by| by + jitter.disorder(RTT) < at));
+            too_late += usize::from(overtaken.is_some_and(|by| by + jitter.reorder_window(RTT) < at));
             let stamp = (sent as i64 * 1000 / STAMP_MICROS) as u16;
             if let Some((before, earlier)) = last.replace((at, stamp)) {
                 jitter.sample(at - before, stamp, earlier);
             }
         }
-        (jitter.disorder(RTT), too_late)
+        (jitter.reorder_window(RTT), too_late)
     }
 
     #[test]
     fn the_wait_for_pushed_parts_follows_needless_requests_and_comes_back() {
-        let (mut lenience, disorder) = (Lenience::default(), Duration::from_millis(5));
-        let wait = |lenience: &Lenience| lenience.wait(disorder, RTT).as_millis();
-        let waits = [(); 5].map(|()| (wait(&lenience), lenience.was_hasty()).0);
+        let (mut push_backoff, reorder_window) = (PushBackoff::default(), Duration::from_millis(5));
+        let wait = |push_backoff: &PushBackoff| push_backoff.wait(reorder_window, RTT).as_millis();
+        let waits = [(); 5].map(|()| (wait(&push_backoff), push_backoff.on_spurious_request()).0);
         assert_eq!(waits, [5, 10, 20, 40, 80]);
-        (0..5 * Lenience::PAYLOADS).for_each(|_| lenience.was_complete());
-        assert_eq!(wait(&lenience), 5);
+        (0..5 * PushBackoff::PAYLOADS).for_each(|_| push_backoff.on_complete());
+        assert_eq!(wait(&push_backoff), 5);
     }
 
     #[test]
     fn a_part_may_come_as_much_later_as_the_path_makes_it() {
-        assert_eq!(Jitter::default().disorder(RTT), SLOWEST_PART_TIME + TIMER_PRECISION, "the link may be slow");
-        assert_eq!(Jitter::default().disorder(SLOWEST_PART_TIME * 8), SLOWEST_PART_TIME * 2 + TIMER_PRECISION);
+        assert_eq!(Jitter::default().reorder_window(RTT), SLOWEST_PART_TIME + TIMER_PRECISION, "the link may be slow");
+        assert_eq!(Jitter::default().reorder_window(SLOWEST_PART_TIME * 8), SLOWEST_PART_TIME * 2 + TIMER_PRECISION);
         assert!(after(&[30; 100]).0 < Duration::from_millis(2), "a steady path needs no patience");
         for seed in 0..8 {
             let mut rng = Rng::new([seed; 32]);
             let uneven: Vec<u64> = (0..1000).map(|_| 10 + rng.below(41) as u64).collect();
-            let (disorder, too_late) = after(&uneven);
-            assert!(disorder < Duration::from_millis(100), "seed {seed}: {disorder:?}");
+            let (reorder_window, too_late) = after(&uneven);
+            assert!(reorder_window < Duration::from_millis(100), "seed {seed}: {reorder_window:?}");
             assert!(too_late <= 5, "seed {seed}: {too_late} parts count as lost and come");
         }
     }

@@ -30,11 +30,12 @@ impl<P: Peer> Broadcast<P> {
         }
 
         let outboxes = self.links.iter().map(|(_, link)| &link.outbox);
-        let full = outboxes
-            .filter(|outbox| outbox.weight() > max_bytes || outbox.waiting(class) > cx.budget.cap(MAX_WAITING) / 2);
+        let full = outboxes.filter(|outbox| {
+            outbox.queued_bytes() > max_bytes || outbox.waiting(class) > cx.budget.cap(MAX_WAITING) / 2
+        });
         let waited = full.map(|outbox| {
             let first = Class::ALL.iter().filter_map(|class| outbox.first(*class)).min();
-            let since = first.and_then(|place| self.log.history.since(place));
+            let since = first.and_then(|index| self.log.history.since(index));
             since.map_or(MIN_RETRY_AFTER, |since| cx.now.since(since))
         });
         waited.max().map(|waited| waited.clamp(MIN_RETRY_AFTER, MAX_RETRY_AFTER))

@@ -5,13 +5,13 @@ use core::time::Duration;
 use crate::time::Instant;
 
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
+pub(crate) struct DeliveryRate {
     since: Instant,
     current: u32,
     previous: u32,
 }
 
-impl Tally {
+impl DeliveryRate {
     /// Counts a part. Returns whether it begins a new round trip.
     pub(crate) fn count(&mut self, now: Instant, round_trip: Duration) -> bool {
         let elapsed = now.since(self.since);

@@ -16,7 +16,7 @@ use crate::path::link::Link;
 use crate::time::Instant;
 
 #[derive(Debug)]
-pub(super) struct LaneWatch {
+pub(super) struct StallDetector {
     /// When the wait for an ack started. `ahead` is the transfer time of other protocols' frames that were queued
     /// first.
     since: Instant,
@@ -28,7 +28,7 @@ pub(super) struct LaneWatch {
     pings: u8,
 }
 
-impl LaneWatch {
+impl StallDetector {
     pub(super) fn new(since: Instant, busy_until: Instant) -> Self {
         let never = Instant::FAR_FUTURE;
         Self { since, ahead: busy_until.since(since), stalls_at: never, report_at: never, ping_at: never, pings: 0 }

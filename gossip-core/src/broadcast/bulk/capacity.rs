@@ -11,7 +11,7 @@ use core::time::Duration;
 
 use super::backlog::Deferred;
 use super::body::Body;
-use super::{Bulk, Intent, SHORTEST_TICK, STALL, USELESS};
+use super::{Bulk, DOWNLOAD_STALL_TIMEOUTS, Intent, PARTNER_IDLE_TIMEOUTS, SHORTEST_TICK};
 use crate::broadcast::MessageId;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
@@ -23,36 +23,36 @@ pub(super) const IDLE: Duration = Duration::from_secs(10);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum number of concurrent downloads when admitting from the backlog. New payloads may use twice this limit.
 pub(super) const MAX_FETCHING: usize = 256;
-/// How long a cached payload must go unrequested before it may be evicted, in multiples of [`patience`].
-const CACHED_IDLE_WAITS: u32 = 4;
-/// Replaces [`CACHED_IDLE_WAITS`] for a payload that a neighbour has not confirmed yet.
-const AWAITED_IDLE_WAITS: u32 = 20;
+/// How long a cached payload must go unrequested before it may be evicted, in multiples of [`base_timeout`].
+const CACHED_IDLE_TIMEOUTS: u32 = 4;
+/// Replaces [`CACHED_IDLE_TIMEOUTS`] for a payload that a neighbour has not confirmed yet.
+const UNCONFIRMED_IDLE_TIMEOUTS: u32 = 20;
 /// Retry delay for a publisher that is blocked on confirmations.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 /// Returns the typical response timeout, with a lower bound that allows for a busy machine.
-pub(super) fn patience<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+pub(super) fn base_timeout<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     cx.table.typical_response_timeout().max(Duration::from_millis(100))
 }
 
 impl<P: Peer> Bulk<P> {
     /// Frees space for a payload that this node publishes. On failure, returns the delay before retrying.
-    pub(in crate::broadcast) fn make_own_room(&mut self, cx: &mut Cx<'_, P>, len: usize) -> Result<(), Duration> {
+    pub(in crate::broadcast) fn reserve_own(&mut self, cx: &mut Cx<'_, P>, len: usize) -> Result<(), Duration> {
         let max = cx.config.broadcast.bulk_bytes;
-        self.ask_witnesses(cx);
+        self.query_confirmers(cx);
         while !self.bodies.has_own_room(max) {
             let oldest = self.unused_own(cx).ok_or_else(|| self.own_retry_after())?;
             self.forget(oldest);
         }
-        if self.is_cramped && self.backlog.has_fresh() && !self.bodies.has_room(len, max) {
+        if self.is_store_full && self.backlog.has_fresh() && !self.bodies.has_room(len, max) {
             // Deferred downloads have waited longer, so they get the next free space.
             return Err(RETRY_AFTER);
         }
         if !self.evict(cx, len) {
             self.review_stalled(cx, true);
-            self.set_hopeless_aside(cx, len);
+            self.defer_unavailable(cx, len);
         }
-        let retry_after = if self.bodies.has_only_own() { self.own_retry_after() } else { patience(cx) };
+        let retry_after = if self.bodies.has_only_own() { self.own_retry_after() } else { base_timeout(cx) };
         if self.bodies.has_room(len, max) { Ok(()) } else { Err(retry_after) }
     }
 
@@ -66,8 +66,8 @@ impl<P: Peer> Bulk<P> {
     /// members that are changing parents in the tree.
     fn unused_own(&self, cx: &Cx<'_, P>) -> Option<ShortId> {
         let (short, body) = self.bodies.oldest_own()?;
-        let is_confirmed = body.is_confirmed && !self.witnesses.lack(body.rank, short);
-        let idle = if is_confirmed { patience(cx) } else { IDLE };
+        let is_confirmed = body.is_confirmed && !self.confirmers.is_unconfirmed(body.rank, short);
+        let idle = if is_confirmed { base_timeout(cx) } else { IDLE };
         (cx.now >= body.touched + idle && !self.confirmations.is_awaited(short)).then_some(short)
     }
 
@@ -77,18 +77,18 @@ impl<P: Peer> Bulk<P> {
             let (short, touched) = self.bodies.oldest_cached(is_confirmed)?;
             let waits = match is_confirmed {
                 true => 1,
-                false if self.confirmations.is_awaited(short) => AWAITED_IDLE_WAITS,
-                false => CACHED_IDLE_WAITS,
+                false if self.confirmations.is_awaited(short) => UNCONFIRMED_IDLE_TIMEOUTS,
+                false => CACHED_IDLE_TIMEOUTS,
             };
-            (cx.now >= touched + patience(cx) * waits).then_some(short)
+            (cx.now >= touched + base_timeout(cx) * waits).then_some(short)
         })
     }
 
     /// Frees space for another member's payload. One is always admitted alongside this node's own payloads, because two
     /// publishers with full stores would otherwise deadlock.
-    pub(super) fn make_room(&mut self, cx: &Cx<'_, P>, len: usize) -> bool {
-        self.is_cramped = !self.evict(cx, len) && !self.bodies.has_only_own();
-        !self.is_cramped
+    pub(super) fn reserve(&mut self, cx: &Cx<'_, P>, len: usize) -> bool {
+        self.is_store_full = !self.evict(cx, len) && !self.bodies.has_only_own();
+        !self.is_store_full
     }
 
     /// Evicts unused payloads until `len` bytes fit, and returns whether it succeeded.
@@ -119,15 +119,15 @@ impl<P: Peer> Bulk<P> {
 
     /// Puts a payload into the backlog. `stale` ones come after all others.
     pub(super) fn defer(&mut self, cx: &mut Cx<'_, P>, deferred: Deferred, stale: bool) {
-        let id = deferred.head.id;
+        let id = deferred.message.id;
         if !self.backlog.push(deferred, stale, cx.budget) {
-            self.lose(cx, id);
+            self.abandon(cx, id);
         }
         self.tick_soon(cx);
     }
 
     /// Abandons a download, and reports a gap if the application was due to receive the message.
-    pub(super) fn lose(&mut self, cx: &mut Cx<'_, P>, id: MessageId) {
+    pub(super) fn abandon(&mut self, cx: &mut Cx<'_, P>, id: MessageId) {
         cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(1);
         if self.awaited.remove(&id).is_some() {
             self.lost.push(id);
@@ -135,9 +135,9 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Does the periodic work for payloads that are incomplete or in the backlog.
-    pub(super) fn tend_backlog(&mut self, cx: &mut Cx<'_, P>) {
+    pub(super) fn process_backlog(&mut self, cx: &mut Cx<'_, P>) {
         if cx.now >= self.review_at {
-            self.review_at = cx.now + patience(cx);
+            self.review_at = cx.now + base_timeout(cx);
             self.review_stalled(cx, !self.backlog.is_empty());
         }
         self.admit(cx);
@@ -153,11 +153,11 @@ impl<P: Peer> Bulk<P> {
         while let Some(first) = self.backlog.first() {
             let (short, len) = (first.short, first.manifest.len as usize);
             let supplier = first.supplier.filter(|slot| self.may_order(cx, *slot));
-            if (supplier.is_none() && self.bodies.fetching() >= MAX_FETCHING) || !self.make_room(cx, len) {
+            if (supplier.is_none() && self.bodies.fetching() >= MAX_FETCHING) || !self.reserve(cx, len) {
                 break;
             }
-            let Some(Deferred { head, manifest, progress, .. }) = self.backlog.remove(short) else { break };
-            let (origin, mut body) = (head.id.origin, Body::wanted(cx.now, head, manifest));
+            let Some(Deferred { message, manifest, progress, .. }) = self.backlog.remove(short) else { break };
+            let (origin, mut body) = (message.id.origin, Body::wanted(cx.now, message, manifest));
             body.progress = progress;
             body.announced = progress;
             if let Some(supplier) = supplier {
@@ -166,7 +166,7 @@ impl<P: Peer> Bulk<P> {
             }
             // Add the origin as a source, since other members may have evicted the payload by now.
             if last.replace(origin) != Some(origin) {
-                self.engage_origin(cx, origin, patience(cx) * STALL);
+                self.add_origin_as_source(cx, origin, base_timeout(cx) * DOWNLOAD_STALL_TIMEOUTS);
             }
             self.bodies.insert(short, body);
         }
@@ -177,52 +177,54 @@ impl<P: Peer> Bulk<P> {
 
     /// Abandons downloads that are permanently unavailable. If space is needed, returns other stalled downloads to the
     /// backlog.
-    fn review_stalled(&mut self, cx: &mut Cx<'_, P>, crowded: bool) {
-        let is_gone = |body: &Body| body.disowned || cx.now >= body.progress + cx.config.broadcast.history;
-        let stalled = self.bodies.unsettled().filter(|(_, body)| self.is_stalled(cx, body, crowded));
+    fn review_stalled(&mut self, cx: &mut Cx<'_, P>, needs_space: bool) {
+        let is_gone = |body: &Body| body.is_evicted_by_origin || cx.now >= body.progress + cx.config.broadcast.history;
+        let stalled = self.bodies.active().filter(|(_, body)| self.is_stalled(cx, body, needs_space));
         let stalled: Vec<(ShortId, bool)> =
-            stalled.map(|(short, body)| (short, is_gone(body))).filter(|(_, gone)| *gone || crowded).collect();
+            stalled.map(|(short, body)| (short, is_gone(body))).filter(|(_, gone)| *gone || needs_space).collect();
         for (short, gone) in stalled {
             if !gone {
                 self.return_to_backlog(cx, short);
             } else if let Some(body) = self.forget(short) {
-                self.lose(cx, body.head.id);
+                self.abandon(cx, body.message.id);
             }
         }
     }
 
     /// Frees space for publishing by deferring downloads whose origin has departed and that nobody has offered for a
     /// long time. They would otherwise cycle between the backlog and the store, keeping it full until they time out.
-    fn set_hopeless_aside(&mut self, cx: &mut Cx<'_, P>, len: usize) {
+    fn defer_unavailable(&mut self, cx: &mut Cx<'_, P>, len: usize) {
         while !self.bodies.has_room(len, cx.config.broadcast.bulk_bytes) {
-            let is_hopeless = |body: &Body| {
-                let origin = body.head.id.origin();
+            let is_unavailable = |body: &Body| {
+                let origin = body.message.id.origin();
                 cx.now >= body.progress + IDLE
                     && body.have.is_empty()
                     && body.is_held_by_nobody()
                     && !cx.table.find(origin.id).is_some_and(|row| cx.table.is_member(row, origin))
             };
-            let Some((short, _)) = self.bodies.unsettled().find(|(_, body)| is_hopeless(body)) else { return };
+            let Some((short, _)) = self.bodies.active().find(|(_, body)| is_unavailable(body)) else { return };
             self.return_to_backlog(cx, short);
         }
     }
 
     fn return_to_backlog(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
-        if let Some(Body { head, manifest, progress, .. }) = self.forget(short) {
-            self.defer(cx, Deferred { short, head, manifest, progress, supplier: None }, true);
+        if let Some(Body { message, manifest, progress, .. }) = self.forget(short) {
+            self.defer(cx, Deferred { short, message, manifest, progress, supplier: None }, true);
         }
     }
 
     /// Whether a download has made no recent progress, and is not just queued behind others at an active partner.
-    fn is_stalled(&self, cx: &Cx<'_, P>, body: &Body, crowded: bool) -> bool {
-        let idle = IDLE.max(patience(cx) * USELESS);
-        let wait = match (body.have.is_empty() && body.is_held_by_nobody(), body.disowned && crowded) {
-            (true, true) => patience(cx) * CACHED_IDLE_WAITS,
-            (true, false) => patience(cx) * STALL,
+    fn is_stalled(&self, cx: &Cx<'_, P>, body: &Body, needs_space: bool) -> bool {
+        let idle = IDLE.max(base_timeout(cx) * PARTNER_IDLE_TIMEOUTS);
+        let wait = match (body.have.is_empty() && body.is_held_by_nobody(), body.is_evicted_by_origin && needs_space) {
+            (true, true) => base_timeout(cx) * CACHED_IDLE_TIMEOUTS,
+            (true, false) => base_timeout(cx) * DOWNLOAD_STALL_TIMEOUTS,
             (false, _) => idle,
         };
         let mut holders = self.partners.iter().filter(|(slot, _)| body.is_held_by(*slot));
-        !body.is_whole() && cx.now >= body.touched + wait && !holders.any(|(_, holder)| cx.now < holder.flowed + idle)
+        !body.is_complete()
+            && cx.now >= body.touched + wait
+            && !holders.any(|(_, holder)| cx.now < holder.last_part_at + idle)
     }
 
     /// Tells each origin the oldest payload that this node still needs, so that it retains that payload and all later
@@ -234,11 +236,11 @@ impl<P: Peer> Bulk<P> {
             let origin = cx.table.find(id.origin).filter(|row| cx.table.is_member(*row, id.origin()));
             let Some(origin) = origin.filter(|row| cx.table.row(*row).status.is_live()) else { continue };
             if cx.now >= since + REMINDER_INTERVAL {
-                self.intents.push(cx.stats, Target::member(cx.table, origin), Intent::Keep(short));
+                self.intents.push(cx.stats, Target::member(cx.table, origin), Intent::Reminder(short));
             }
-            let idle = IDLE.max(patience(cx) * USELESS);
+            let idle = IDLE.max(base_timeout(cx) * PARTNER_IDLE_TIMEOUTS);
             if self.bodies.get(short).is_some_and(|body| cx.now >= body.progress + idle) {
-                self.engage_origin(cx, id.origin, patience(cx) * STALL);
+                self.add_origin_as_source(cx, id.origin, base_timeout(cx) * DOWNLOAD_STALL_TIMEOUTS);
             }
         }
     }

@@ -8,7 +8,7 @@ use gossip_collections::SmallVec;
 use super::body::{BLOCK, Body};
 use super::partners::{MAX_BLOCKS, MAX_SERVED, PartnerSlot};
 use super::pushed::is_pushed;
-use super::{ALL, Bulk, Intent, USELESS};
+use super::{ALL_PARTS, Bulk, Intent, PARTNER_IDLE_TIMEOUTS};
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
 use crate::path::congestion::fetch_window::stamp;
@@ -27,9 +27,9 @@ pub(in crate::broadcast) const MAX_WANTED: usize = 16;
 const MAX_QUEUED: usize = 2048;
 const MAX_BLOCK: u32 = 8192;
 /// Super-seeding ends if no new part is requested for this many typical response timeouts.
-const STALL_WAITS: u32 = 16;
+const STALL_TIMEOUTS: u32 = 16;
 /// Maximum number of parts reported at a time.
-const MAX_TOLD: usize = 64;
+const MAX_ANNOUNCED_PARTS: usize = 64;
 
 impl<P: Peer> Bulk<P> {
     pub(super) fn handle_want(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, bodies: List<'_, ShortId>) {
@@ -44,92 +44,95 @@ impl<P: Peer> Bulk<P> {
                 Some(body) if !body.open => {
                     body.touched = cx.now;
                     // The partner may have missed earlier offers.
-                    partner.to_show = partner.blocks.len();
-                    self.show_more(cx, slot, short);
+                    partner.unsent_offers = partner.blocks.len();
+                    self.offer_more(cx, slot, short);
                 }
                 known => {
-                    known.into_iter().filter(|body| body.is_whole()).for_each(|body| body.touched = cx.now);
-                    partner.tell(short);
+                    known.into_iter().filter(|body| body.is_complete()).for_each(|body| body.touched = cx.now);
+                    partner.queue_report(short);
                 }
             }
         }
         if let Some(partner) = self.partners.get_mut(slot) {
             partner.wanted = Some(cx.now);
         }
-        self.talk(cx, slot);
+        self.queue_control(cx, slot);
     }
 
     /// Offers a partner parts that have not been offered to anyone else (super-seeding).
-    fn show_more(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, short: ShortId) {
+    fn offer_more(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, short: ShortId) {
         let Some(body) = self.bodies.get_mut(short).filter(|body| !body.open) else { return };
         let Some(partner) = self.partners.get_mut(slot) else { return };
-        let count = block_len(partner.uptake.parts());
-        while partner.shown < count * MAX_BLOCKS as u32 {
-            let Some(block) = body.show(count, partner.is_abroad) else { break };
-            partner.show(short, block);
+        let count = block_len(partner.upload_rate.parts());
+        while partner.offered < count * MAX_BLOCKS as u32 {
+            let Some(block) = body.offer(count, partner.is_remote) else { break };
+            partner.offer(short, block);
         }
-        self.talk(cx, slot);
+        self.queue_control(cx, slot);
     }
 
     pub(super) fn handle_get(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, get: &Get<'_>) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
         let Some(body) = self.bodies.get_mut(get.body) else {
-            partner.tell(get.body);
-            self.talk(cx, slot);
+            partner.queue_report(get.body);
+            self.queue_control(cx, slot);
             return;
         };
         let rtt = partner.path.map_or_else(|| cx.table.round_trip(partner.row), |path| path.round_trip);
         let mut opens = false;
-        let max_queued = cx.budget.cap_small(MAX_QUEUED).min(partner.uptake.parts() as usize).max(MAX_SERVED);
+        let max_queued = cx.budget.cap_small(MAX_QUEUED).min(partner.upload_rate.parts() as usize).max(MAX_SERVED);
         for part in get.parts().take(max_queued) {
-            let is_on_way = is_pushed(&body.manifest) && partner.is_on_way(cx.now, rtt, get.body, part);
-            if !body.have.contains(part) || is_on_way || partner.serve.contains(&(get.body, part)) {
+            let is_in_flight = is_pushed(&body.manifest) && partner.is_in_flight(cx.now, rtt, get.body, part);
+            if !body.have.contains(part) || is_in_flight || partner.serve.contains(&(get.body, part)) {
                 continue;
             }
-            if partner.serve.len() >= max_queued || !partner.may_have(get.body, body.parts()) {
+            if partner.serve.len() >= max_queued || !partner.try_spend_quota(get.body, body.parts()) {
                 cx.stats.bulk_unserved += 1;
             } else {
                 partner.serve.push_back((get.body, part));
-                partner.shown = partner.shown.saturating_sub(1);
-                opens |= body.sends(cx.now, part);
+                partner.offered = partner.offered.saturating_sub(1);
+                opens |= body.record_request(cx.now, part);
             }
         }
-        if body.is_whole() {
+        if body.is_complete() {
             body.touched = cx.now;
         }
         partner.wanted = partner.wanted.map(|_| cx.now);
-        let shows = !body.open && partner.shown <= block_len(partner.uptake.parts()) * (MAX_BLOCKS as u32 - 1);
+        let should_offer =
+            !body.open && partner.offered <= block_len(partner.upload_rate.parts()) * (MAX_BLOCKS as u32 - 1);
         if opens {
             // Do not announce the full payload, or everyone would download from this node. Members that are missing
             // parts will discover it by polling.
-            self.partners.iter_mut().for_each(|(_, partner)| partner.hide(get.body));
-            if body.is_shown_twice() {
+            self.partners.iter_mut().for_each(|(_, partner)| partner.withdraw_offers(get.body));
+            if body.is_offered_across_zones() {
                 // The local and remote zones do not exchange their parts, so each needs the rest from this node.
-                self.add_news(get.body, ALL);
+                self.queue_announcement(get.body, ALL_PARTS);
             }
         }
-        if shows {
-            self.show_more(cx, slot, get.body);
+        if should_offer {
+            self.offer_more(cx, slot, get.body);
         }
         self.serve(cx, slot);
     }
 
     pub(super) fn serve(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot) {
         let full = self.intents.is_full(Lane::Datagram);
-        let Some(partner) = self.partners.get_mut(slot).filter(|partner| !partner.serves && !full) else { return };
+        let Some(partner) = self.partners.get_mut(slot).filter(|partner| !partner.is_part_queued && !full) else {
+            return;
+        };
         if !partner.serve.is_empty() {
-            partner.serves = true;
+            partner.is_part_queued = true;
             let to = partner.target();
             self.intents.push(cx.stats, to, Intent::Part(slot));
         }
     }
 
     /// Ends super-seeding for payloads whose offered parts are not being requested.
-    pub(super) fn open_stuck(&mut self, cx: &Cx<'_, P>) {
-        let patience = cx.table.typical_response_timeout() * STALL_WAITS;
-        let stuck = |body: &Body| !body.open && cx.now >= body.since + patience;
+    pub(super) fn end_stalled_seeding(&mut self, cx: &Cx<'_, P>) {
+        let timeout = cx.table.typical_response_timeout() * STALL_TIMEOUTS;
+        let stuck = |body: &Body| !body.open && cx.now >= body.since + timeout;
         let stuck: SmallVec<[ShortId; 4]> =
-            self.bodies.unsettled().filter(|(_, body)| stuck(body)).map(|(short, _)| short).collect();
+            self.bodies.active().filter(|(_, body)| stuck(body)).map(|(short, _)| short).collect();
         for short in stuck {
             self.open(short);
         }
@@ -139,76 +142,77 @@ impl<P: Peer> Bulk<P> {
     pub(in crate::broadcast) fn open(&mut self, short: ShortId) {
         let Some(body) = self.bodies.get_mut(short).filter(|body| !body.open) else { return };
         body.open = true;
-        self.partners.iter_mut().for_each(|(_, partner)| partner.hide(short));
-        self.add_news(short, ALL);
+        self.partners.iter_mut().for_each(|(_, partner)| partner.withdraw_offers(short));
+        self.queue_announcement(short, ALL_PARTS);
     }
 
     /// Announces newly received parts to interested partners.
-    pub(super) fn tell_news(&mut self, cx: &mut Cx<'_, P>) {
-        let end = self.end_of_news();
-        let interest = (cx.table.typical_response_timeout() * USELESS).max(INTEREST);
-        let curious = self.partners.iter().filter(|(_, partner)| {
-            partner.told < end && partner.wanted.is_some_and(|wanted| cx.now < wanted + interest)
+    pub(super) fn announce_parts(&mut self, cx: &mut Cx<'_, P>) {
+        let end = self.announcements_end();
+        let interest = (cx.table.typical_response_timeout() * PARTNER_IDLE_TIMEOUTS).max(INTEREST);
+        let interested = self.partners.iter().filter(|(_, partner)| {
+            partner.next_announcement < end && partner.wanted.is_some_and(|wanted| cx.now < wanted + interest)
         });
-        let curious: SmallVec<[PartnerSlot; 24]> = curious.map(|(slot, _)| slot).collect();
-        for slot in curious {
-            self.talk(cx, slot);
+        let interested: SmallVec<[PartnerSlot; 24]> = interested.map(|(slot, _)| slot).collect();
+        for slot in interested {
+            self.queue_control(cx, slot);
         }
     }
 
-    pub(super) fn write_talk(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, packet: &mut Writer<'_>) {
+    pub(super) fn write_control(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, packet: &mut Writer<'_>) {
         if let Some(partner) = self.partners.get_mut(slot) {
-            partner.talks = false;
+            partner.is_control_queued = false;
         }
         let before = packet.len();
-        self.write_questions(cx, slot, packet);
-        self.write_shown(slot, packet);
-        self.write_news(slot, packet);
-        self.write_told(slot, packet);
-        let end = self.end_of_news();
+        self.write_requests(cx, slot, packet);
+        self.write_offers(slot, packet);
+        self.write_announcements(slot, packet);
+        self.write_reports(slot, packet);
+        let end = self.announcements_end();
         let Some(partner) = self.partners.get_mut(slot) else { return };
         let left = !partner.to_get.is_empty()
-            || partner.to_show > 0
-            || !partner.to_tell.is_empty()
-            || (partner.told < end && partner.wanted.is_some());
+            || partner.unsent_offers > 0
+            || !partner.pending_reports.is_empty()
+            || (partner.next_announcement < end && partner.wanted.is_some());
         if left && packet.len() > before {
-            self.talk(cx, slot);
+            self.queue_control(cx, slot);
         }
     }
 
-    fn write_shown(&mut self, slot: PartnerSlot, packet: &mut Writer<'_>) {
+    fn write_offers(&mut self, slot: PartnerSlot, packet: &mut Writer<'_>) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
-        while partner.to_show > 0 {
-            let Some((short, block)) = partner.blocks.get(partner.blocks.len() - partner.to_show) else { return };
+        while partner.unsent_offers > 0 {
+            let Some((short, block)) = partner.blocks.get(partner.blocks.len() - partner.unsent_offers) else { return };
             if write_runs(packet, *short, one_run(block)).is_err() {
                 return;
             }
-            partner.to_show -= 1;
+            partner.unsent_offers -= 1;
         }
     }
 
-    fn write_news(&mut self, slot: PartnerSlot, packet: &mut Writer<'_>) {
-        let (end, first) = (self.end_of_news(), self.first_news);
+    fn write_announcements(&mut self, slot: PartnerSlot, packet: &mut Writer<'_>) {
+        let (end, first) = (self.announcements_end(), self.first_announcement);
         let Some(partner) = self.partners.get_mut(slot) else { return };
         if partner.wanted.is_none() {
-            partner.told = end;
+            partner.next_announcement = end;
         }
-        if partner.told < first {
+        if partner.next_announcement < first {
             // The announcement queue has overflowed, so send full reports instead.
-            partner.to_tell = self.bodies.keys().map(|short| (short, 0)).collect();
-            partner.told = end;
+            partner.pending_reports = self.bodies.keys().map(|short| (short, 0)).collect();
+            partner.next_announcement = end;
         }
-        while partner.told < end {
-            let at = (partner.told - first) as usize;
-            let Some((short, _)) = self.news.get(at).copied() else { return };
-            let news = self.news.range(at..).take_while(|(body, _)| *body == short).take(MAX_TOLD);
-            let mut parts: SmallVec<[u32; MAX_TOLD]> = news.map(|(_, part)| *part).collect();
+        while partner.next_announcement < end {
+            let at = (partner.next_announcement - first) as usize;
+            let Some((short, _)) = self.announcements.get(at).copied() else { return };
+            let announcements =
+                self.announcements.range(at..).take_while(|(body, _)| *body == short).take(MAX_ANNOUNCED_PARTS);
+            let mut parts: SmallVec<[u32; MAX_ANNOUNCED_PARTS]> = announcements.map(|(_, part)| *part).collect();
             let count = parts.len() as u64;
             let Some(body) = self.bodies.get(short) else {
-                partner.told += count;
+                partner.next_announcement += count;
                 continue;
             };
-            let written = if parts.contains(&ALL) {
+            let written = if parts.contains(&ALL_PARTS) {
                 write_runs(packet, short, one_run(&(0..body.parts())))
             } else {
                 let held = body.held_by(slot);
@@ -220,14 +224,14 @@ impl<P: Peer> Bulk<P> {
             if written.is_err() {
                 return;
             }
-            partner.told += count;
+            partner.next_announcement += count;
         }
     }
 
     /// Writes full availability reports.
-    fn write_told(&mut self, slot: PartnerSlot, packet: &mut Writer<'_>) {
+    fn write_reports(&mut self, slot: PartnerSlot, packet: &mut Writer<'_>) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
-        while let Some((short, first)) = partner.to_tell.front().copied() {
+        while let Some((short, first)) = partner.pending_reports.front().copied() {
             let body = self.bodies.get(short);
             let next = match body {
                 None => write_runs(packet, short, one_run(&(0..0))).ok(),
@@ -245,7 +249,7 @@ impl<P: Peer> Bulk<P> {
                     });
                     let next = first + 8 * written as u32;
                     if fits.is_ok() && next < body.parts() {
-                        partner.to_tell[0].1 = next;
+                        partner.pending_reports[0].1 = next;
                         return;
                     }
                     fits.ok()
@@ -254,13 +258,13 @@ impl<P: Peer> Bulk<P> {
             if next.is_none() {
                 return;
             }
-            partner.to_tell.pop_front();
+            partner.pending_reports.pop_front();
         }
     }
 
     pub(super) fn write_part(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, packet: &mut Writer<'_>) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
-        partner.serves = false;
+        partner.is_part_queued = false;
         while let Some((short, number)) = partner.serve.pop_front() {
             let Some(bytes) = self.bodies.get(short).and_then(|body| body.part(number)) else { continue };
             let part = Part { body: short, number, sent: stamp(cx.now), bytes };
@@ -269,12 +273,12 @@ impl<P: Peer> Bulk<P> {
                 cx.stats.bulk_unserved += 1;
                 continue;
             }
-            partner.note_sent(cx.uplink.backlog.leaves_at(cx.now, bytes.len()), short, number);
-            partner.uptake.count(cx.now, cx.table.round_trip(partner.row));
+            partner.record_sent(cx.uplink.backlog.leaves_at(cx.now, bytes.len()), short, number);
+            partner.upload_rate.count(cx.now, cx.table.round_trip(partner.row));
             cx.stats.bulk_served += 1;
             self.bodies
                 .get_mut(short)
-                .filter(|body| body.is_whole())
+                .filter(|body| body.is_complete())
                 .into_iter()
                 .for_each(|body| body.touched = cx.now);
             break;
@@ -283,10 +287,10 @@ impl<P: Peer> Bulk<P> {
     }
 }
 
-/// Returns the offer size, in parts, for a partner that downloads `uptake` parts per round trip. Several offers are
-/// outstanding at a time, so that its congestion window can grow.
-fn block_len(uptake: u32) -> u32 {
-    uptake.clamp(BLOCK, MAX_BLOCK)
+/// Returns the offer size, in parts, for a partner that downloads `upload_rate` parts per round trip. Several offers
+/// are outstanding at a time, so that its congestion window can grow.
+fn block_len(upload_rate: u32) -> u32 {
+    upload_rate.clamp(BLOCK, MAX_BLOCK)
 }
 
 /// Returns a range as one run, or no run if it is empty.

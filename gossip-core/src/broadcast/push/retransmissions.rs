@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use gossip_collections::VecDeque;
 
-use crate::broadcast::message::MessagePlace;
+use crate::broadcast::message::HistoryIndex;
 use crate::broadcast::overlay::estimate::PathEstimate;
 use crate::broadcast::overlay::slots::LinkSlot;
 use crate::time::Instant;
@@ -18,8 +18,8 @@ const MAX_REMEMBERED: usize = 64;
 
 /// The last two attempts to deliver a message to a neighbour.
 #[derive(Debug)]
-struct Repeat {
-    place: MessagePlace,
+struct Retransmission {
+    index: HistoryIndex,
     slot: LinkSlot,
     tries: [Instant; 2],
     /// When the first ack arrived, if it could belong to either attempt.
@@ -30,7 +30,7 @@ struct Repeat {
 pub(crate) struct Retransmissions {
     budget: u16,
     /// Newest first.
-    last: VecDeque<Repeat>,
+    last: VecDeque<Retransmission>,
     /// Whether any ack has arrived yet.
     pub(crate) is_measured: bool,
 }
@@ -54,11 +54,11 @@ impl Retransmissions {
     }
 
     /// Records a retransmission or query. On the second attempt, `first` is the time of the original transmission.
-    pub(crate) fn record_attempt(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot, first: Option<Instant>) {
+    pub(crate) fn record_attempt(&mut self, now: Instant, index: HistoryIndex, slot: LinkSlot, first: Option<Instant>) {
         if let Some(first) = first {
             self.last.truncate(MAX_REMEMBERED - 1);
-            self.last.push_front(Repeat { place, slot, tries: [first, now], answered: None });
-        } else if let Some(repeat) = self.last.iter_mut().find(|repeat| (repeat.place, repeat.slot) == (place, slot)) {
+            self.last.push_front(Retransmission { index, slot, tries: [first, now], answered: None });
+        } else if let Some(repeat) = self.last.iter_mut().find(|repeat| (repeat.index, repeat.slot) == (index, slot)) {
             (repeat.tries, repeat.answered) = ([repeat.tries[1], now], None);
         }
     }
@@ -70,19 +70,19 @@ impl Retransmissions {
     pub(crate) fn detect_spurious_timeout(
         &mut self,
         now: Instant,
-        place: MessagePlace,
+        index: HistoryIndex,
         slot: LinkSlot,
         path: &PathEstimate,
         jitter: Duration,
     ) -> Option<Duration> {
-        let at = self.last.iter().position(|repeat| (repeat.place, repeat.slot) == (place, slot))?;
+        let at = self.last.iter().position(|repeat| (repeat.index, repeat.slot) == (index, slot))?;
         let [before, last] = self.last[at].tries;
         // The minimum RTT covers only recent samples, so jitter makes many acks arrive sooner.
         let soonest = last + path.shortest.saturating_sub(jitter * 3);
-        let took = if now < soonest { now.since(before) } else { now.since(last) };
-        if now < soonest || took > path.timeout() {
+        let rtt = if now < soonest { now.since(before) } else { now.since(last) };
+        if now < soonest || rtt > path.timeout() {
             self.last.remove(at);
-            return Some(took);
+            return Some(rtt);
         }
         self.last[at].answered = Some(now);
         None
@@ -90,8 +90,9 @@ impl Retransmissions {
 
     /// Handles a duplicate ack. Like a duplicate SACK (RFC 3708), it shows that both copies arrived and the first ack
     /// was merely late. Returns a lower bound on that ack's RTT.
-    pub(crate) fn on_duplicate_ack(&mut self, place: MessagePlace, slot: LinkSlot) -> Option<Duration> {
-        let is_this = |repeat: &Repeat| (repeat.place, repeat.slot) == (place, slot) && repeat.answered.is_some();
+    pub(crate) fn on_duplicate_ack(&mut self, index: HistoryIndex, slot: LinkSlot) -> Option<Duration> {
+        let is_this =
+            |repeat: &Retransmission| (repeat.index, repeat.slot) == (index, slot) && repeat.answered.is_some();
         let repeat = self.last.iter().position(is_this).and_then(|at| self.last.remove(at))?;
         repeat.answered.map(|answered| answered.since(repeat.tries[0]))
     }
@@ -107,15 +108,15 @@ mod tests {
         let shortest = path.shortest;
         let first = Instant::from_micros(1_000_000);
         let again = first + path.timeout();
-        let took = |after: Duration| {
+        let rtt = |after: Duration| {
             let mut repeats = Retransmissions::new();
             repeats.record_attempt(again, 1, 3, Some(first));
             assert_eq!(repeats.detect_spurious_timeout(again + after, 2, 3, &path, Duration::ZERO), None);
             repeats.detect_spurious_timeout(again + after, 1, 3, &path, Duration::ZERO)
         };
-        assert_eq!(took(shortest / 2), Some(path.timeout() + shortest / 2), "it answers the first one");
-        assert_eq!(took(shortest), None, "it answers the repeat");
-        assert_eq!(took(path.timeout() * 3), Some(path.timeout() * 3), "it waited in a queue");
+        assert_eq!(rtt(shortest / 2), Some(path.timeout() + shortest / 2), "it answers the first one");
+        assert_eq!(rtt(shortest), None, "it answers the repeat");
+        assert_eq!(rtt(path.timeout() * 3), Some(path.timeout() * 3), "it waited in a queue");
     }
 
     #[test]
