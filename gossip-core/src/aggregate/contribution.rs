@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_survives_the_map() {
+    fn encoding_round_trips() {
         let numbers = [0.0, -0.25, 1.0, 1e-300, f64::MIN_POSITIVE, 1e150, -1e150, 0.1 + 0.2].map(Contribution::Number);
         let texts = ["", "1.2.3", "say \"hi\"", "\"", "ä"].map(|text| Contribution::Text(text.into()));
         for value in numbers.into_iter().chain(texts) {
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_values_are_refused_on_both_ways() {
+    fn encoding_and_decoding_reject_invalid_values() {
         for number in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, 1.1e150] {
             assert_eq!(Contribution::Number(number).encode(), Err(AggregateError::InvalidNumber), "{number}");
         }

@@ -279,7 +279,7 @@ mod tests {
     use crate::wire::broadcast::{Class, Content};
 
     #[test]
-    fn a_message_that_comes_again_while_it_waits_waits_once() {
+    fn duplicate_message_is_buffered_once() {
         let id = MessageId { origin: NodeId::from_name("a"), generation: 1, sequence: 2 };
         let mut order = ReorderBuffer::default();
         for due in [1, 2] {

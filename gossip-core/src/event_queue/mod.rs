@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_stands_once_in_a_batch_with_its_last_change() {
+    fn batch_keeps_only_the_last_change_per_member() {
         let mut events = queue(16);
         let mut place = BatchPlace::default();
         events.push_member(member("a", MemberChange::Suspect), &mut place);
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_has_come_up_stays_up_when_more_is_learned_of_it() {
+    fn update_does_not_replace_up_in_a_batch() {
         let mut events = queue(16);
         let mut place = BatchPlace::default();
         events.push_member(member("a", MemberChange::Up), &mut place);
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn what_finds_no_room_is_counted_and_told_where_it_is_missing() {
+    fn dropped_events_are_reported_in_queue_order() {
         let mut events = queue(2);
 
         for _ in 0..5 {

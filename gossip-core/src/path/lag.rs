@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lag_ends_with_three_early_answers_and_its_last_answers_do_not_count() {
+    fn lag_ends_after_three_fast_responses_and_stale_samples_are_ignored() {
         use Answer::{Current, Outdated, Recovered};
         let answers = judge(&[[6000; 6], [50, 6000, 80, 60, 6000, 70]].concat());
         assert_eq!(answers[6..], [Current, Outdated, Current, Recovered(Duration::from_millis(80)), Outdated, Current]);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_members_beside_fast_ones_are_no_lag() {
+    fn slow_members_are_not_mistaken_for_local_lag() {
         for turn in [[6000, 6000, 6000, 50, 50, 50], [3000, 3000, 3000, 3000, 3000, 50]] {
             assert!(judge(&turn.repeat(9)).iter().all(|answer| *answer == Answer::Current));
         }

@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_rises_at_once_falls_by_halves_and_ignores_short_messages() {
+    fn rate_rises_immediately_falls_gradually_and_ignores_small_samples() {
         let mut rate = Rate::default();
         let rates = [(100, 1000), (100_000, 100), (100, 1000), (200_000, 1000)].map(|(bytes, millis)| {
             rate.sample(bytes, Duration::from_millis(millis));

@@ -158,12 +158,12 @@ mod tests {
     }
 
     #[test]
-    fn the_first_sample_gives_three_times_itself() {
+    fn initial_timeout_is_three_times_the_first_sample() {
         assert_eq!(measured([100_000].into_iter()).timeout(), Duration::from_millis(300));
     }
 
     #[test]
-    fn an_answer_that_seemed_lost_is_covered_at_once() {
+    fn timeout_covers_a_late_ack_immediately() {
         let mut path = measured(core::iter::repeat_n(1000, 100));
         assert_eq!(path.timeout(), Duration::from_millis(11));
         path.sample_late(Duration::from_millis(20));

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_is_narrow_for_a_while_and_as_many_are_known_as_may_be() {
+    fn narrow_paths_expire_and_are_bounded() {
         let at = |seconds: u64| Instant::from_micros(seconds * 1_000_000);
         let mut narrow = PacketSizes::new();
         (0..=MAX as u64).for_each(|peer| assert!(narrow.mark_narrow(at(peer), &peer)));

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_go_in_pieces_until_a_connection_passes_its_test() {
+    fn frames_are_fragmented_until_a_connection_test_succeeds() {
         let mut stream = Stream::default();
         stream.handle_unanswered(at(10));
         stream.handle_unanswered(at(12));
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn the_trouble_of_any_protocol_keeps_payloads_off_the_lane_for_a_while() {
+    fn any_lane_failure_suspends_payload_streaming() {
         let troubles: [fn(&mut Stream, Instant); 3] =
             [Stream::handle_lost, Stream::handle_silence, Stream::handle_unanswered];
         for trouble in troubles {

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_that_stop_now_and_then_do_not_delay_the_news_of_others() {
+    fn stalling_members_do_not_inflate_the_prompt_estimate() {
         let mut typical = Typical::new(Duration::from_millis(300));
         let mut timeouts = |slow: u64| {
             for answer in 0..200 {

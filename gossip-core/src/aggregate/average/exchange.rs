@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_and_late_messages_change_nothing_and_the_dead_are_left_out() {
+    fn duplicates_are_ignored_and_failed_members_are_reverted() {
         let [mut a, mut b, mut c] = [2.0, 4.0, 9.0].map(|load| Exchange::new(Sums::of(load)));
         let early = a.estimate().clone();
         assert!(b.answer(id(1), 0, &early));

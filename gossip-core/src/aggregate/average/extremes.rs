@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_may_be_counted_again() {
+    fn merging_is_idempotent() {
         let mut all = Extremes::default();
         for round in 0..2 {
             for at in 0..5000_u32 {

@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_has_its_numbers_in_the_middle() {
+    fn bucket_midpoint_is_within_the_error_bound() {
         for merges in [0, 1, 3] {
             for number in [0.0, 1e-300, 0.3, 1.0, 7.99, 1e9, 1e150, -0.3, -1e150] {
                 let mut sums = Sums::of(number);
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn more_buckets_than_have_room_are_merged() {
+    fn excess_buckets_are_merged() {
         let mut sums = Sums::default();
         (1..=1000).for_each(|number| sums.add(&Sums::of(f64::from(number)), 0.001));
         assert!(sums.buckets.len() <= MAX_BUCKETS && sums.merges > 0);

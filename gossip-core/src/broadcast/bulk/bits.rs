@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_is_each_of_its_parts() {
+    fn inserting_a_range_equals_inserting_each_part() {
         for (first, end) in [(0, 0), (0, 1), (3, 64), (63, 65), (64, 128), (1, 199), (150, 500)] {
             let (mut range, mut each) = (BitSet::new(200), BitSet::new(200));
             range.insert(70);

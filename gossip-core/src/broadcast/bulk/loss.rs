@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wait_for_pushed_parts_follows_needless_requests_and_comes_back() {
+    fn push_timeout_grows_on_spurious_requests_and_recovers() {
         let (mut push_backoff, reorder_window) = (PushBackoff::default(), Duration::from_millis(5));
         let wait = |push_backoff: &PushBackoff| push_backoff.wait(reorder_window, RTT).as_millis();
         let waits = [(); 5].map(|()| (wait(&push_backoff), push_backoff.on_spurious_request()).0);
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_may_come_as_much_later_as_the_path_makes_it() {
+    fn reorder_window_adapts_to_jitter() {
         assert_eq!(Jitter::default().reorder_window(RTT), SLOWEST_PART_TIME + TIMER_PRECISION, "the link may be slow");
         assert_eq!(Jitter::default().reorder_window(SLOWEST_PART_TIME * 8), SLOWEST_PART_TIME * 2 + TIMER_PRECISION);
         assert!(after(&[30; 100]).0 < Duration::from_millis(2), "a steady path needs no patience");

@@ -547,7 +547,7 @@ mod tests {
     use crate::wire::broadcast::Content;
 
     #[test]
-    fn what_goes_for_want_of_room_leaves_nothing_behind() {
+    fn eviction_cleans_up_timers_and_fingerprint() {
         let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
         for sequence in 1..=20_000 {
             let id = MessageId { origin: NodeId::from_name("a"), generation: 1, sequence };
@@ -578,7 +578,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_after_its_replacement_is_withdrawn() {
+    fn message_arriving_after_its_replacement_is_withdrawn() {
         let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
         let newer = keyed(&mut history, 5, b"k");
         let older = keyed(&mut history, 4, b"k");
@@ -590,7 +590,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_after_it_was_taken_back_is_withdrawn() {
+    fn message_arriving_after_its_cancellation_is_withdrawn() {
         let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
         let back = StoredMessage::Withdrawn { id: id(9), class: Class::Normal, back: 4 };
         assert!(!history.push(Instant::ZERO, Instant::ZERO, back, 7).superseded);
@@ -599,7 +599,7 @@ mod tests {
     }
 
     #[test]
-    fn what_displaces_is_forgotten_with_the_message() {
+    fn eviction_cleans_up_the_superseding_index() {
         let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
         for sequence in 1..=20_000 {
             keyed(&mut history, 2 * sequence, &sequence.to_be_bytes());

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_grows_where_more_were_as_high_or_higher_than_were_lower() {
+    fn counter_increments_if_most_partners_are_not_lower() {
         assert_eq!(after(counting(2), &[2, 3, 1]), Phase::Counting(3));
         assert_eq!(after(counting(2), &[2, 1]), Phase::Counting(2));
         assert_eq!(after(counting(2), &[]), Phase::Counting(2));
@@ -184,13 +184,13 @@ mod tests {
     }
 
     #[test]
-    fn who_meets_one_in_the_last_rounds_is_there_itself() {
+    fn final_phase_spreads_to_partners() {
         assert_eq!(after(counting(1), &[1, 0]), Phase::Ending(3));
         assert_eq!(after(Median::new(), &[0]), Phase::Ending(3));
     }
 
     #[test]
-    fn a_rumour_that_is_too_old_has_its_last_rounds_too() {
+    fn old_rumour_enters_the_final_phase() {
         let mut median = Median::new();
         let rounds = (1..100).take_while(|_| median.advance(3, OLDEST)).count();
         assert_eq!(rounds, OLDEST as usize + 3);

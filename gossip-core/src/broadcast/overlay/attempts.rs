@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_timed_from_its_own_try() {
+    fn response_is_timed_from_the_matching_attempt() {
         let ms = Duration::from_millis;
         let mut attempts = Attempts::new(Instant::ZERO, u16::MAX, ms(90));
         assert_eq!(attempts.retry(Instant::ZERO + ms(90), ms(90)), 0);

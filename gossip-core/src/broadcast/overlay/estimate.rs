@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_that_a_slow_link_delays_do_not_make_the_path_longer_but_short_packets_do() {
+    fn only_small_packets_raise_the_minimum_rtt() {
         let (short, long) = (Duration::from_millis(4), Duration::from_millis(60));
         let mut path = PathEstimate::new(short);
         assert!(!path.seems_longer());

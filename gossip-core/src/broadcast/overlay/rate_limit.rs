@@ -59,19 +59,19 @@ mod tests {
     }
 
     #[test]
-    fn endless_changes_are_told_more_and_more_slowly() {
+    fn continuous_changes_back_off() {
         let sent = busy(Duration::from_millis(50));
         assert_eq!(sent[..5], [0, 50, 150, 350, 750]);
         assert!(sent.len() <= 6 + 30, "{}", sent.len());
     }
 
     #[test]
-    fn on_a_long_way_a_message_never_overtakes_the_one_before_it() {
+    fn interval_never_falls_below_the_initial_delay() {
         assert_eq!(busy(Duration::from_secs(5)).len(), 12);
     }
 
     #[test]
-    fn after_a_quiet_while_messages_go_at_once_again() {
+    fn backoff_resets_after_an_idle_period() {
         let mut limit = RateLimit::default();
         let start = Instant::from_micros(1);
         (0..9).for_each(|_| limit.sent(start, Duration::from_millis(10), true));

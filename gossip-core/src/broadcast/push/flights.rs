@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_neighbour_has_from_another_is_not_sent_to_it() {
+    fn message_is_not_sent_to_a_known_holder() {
         let mut flights = flying(1);
         flights.get_mut(0).expect("a flight").holders.insert(2);
         assert!(!flights.gate(NOW, 2, NOW, 0).is_needed(0));
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_acknowledged_given_up_or_on_a_link_that_is_gone_makes_room() {
+    fn acks_timeouts_and_link_removal_free_the_window() {
         let mut flights = flying(1000);
         let fill = |flights: &mut Flights| {
             let mut gate = flights.gate(NOW, 1, NOW, 0);

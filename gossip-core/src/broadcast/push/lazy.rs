@@ -362,7 +362,7 @@ mod tests {
     use crate::broadcast::harness::Harness;
 
     #[test]
-    fn what_one_announcer_does_not_send_is_asked_of_two_at_a_time() {
+    fn graft_retries_use_two_announcers() {
         let mut harness = Harness::new(4);
         (1..4).for_each(|other| harness.link(0, other, Duration::from_millis(20)));
         let (broadcast, mut cx) = harness.parts(0);
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn where_a_message_is_not_acknowledged_announcements_come_sooner() {
+    fn missing_ack_brings_announcements_forward() {
         let mut harness = Harness::new(2);
         let (broadcast, mut cx) = harness.parts(0);
         broadcast.lazy.announce_at = Some(cx.now + Duration::from_secs(60));

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_that_are_later_than_expected_are_told_from_repeats_that_were_needed() {
+    fn ack_timing_identifies_spurious_retransmissions() {
         let path = PathEstimate::new(Duration::from_millis(20));
         let shortest = path.shortest;
         let first = Instant::from_micros(1_000_000);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_jitter_made_early_belongs_to_the_repeat() {
+    fn early_ack_within_jitter_belongs_to_the_retransmission() {
         let ms = Duration::from_millis;
         let path = PathEstimate::new(ms(50));
         let mut repeats = Retransmissions::new();
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_answer_shows_that_the_repeat_was_needless() {
+    fn duplicate_ack_reveals_a_spurious_retransmission() {
         let path = PathEstimate::new(Duration::from_millis(20));
         let first = Instant::from_micros(1_000_000);
         let again = first + path.timeout();
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn in_the_long_run_a_message_is_repeated_once() {
+    fn budget_allows_one_retransmission_per_ack() {
         let mut repeats = Retransmissions::new();
         let spent = (0..10_000).filter(|at| {
             if at % 4 == 0 {

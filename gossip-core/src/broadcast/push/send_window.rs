@@ -232,14 +232,14 @@ mod tests {
     }
 
     #[test]
-    fn an_uplink_that_bears_everything_is_not_held_up() {
+    fn fast_uplink_is_not_throttled() {
         let mut window = SendWindow::new();
         assert_eq!(settle(&mut window, 12_500, &[IDLE; 4]), 0);
         assert!(window.has_room(0));
     }
 
     #[test]
-    fn a_neighbour_that_answers_late_alone_does_not_make_the_window_smaller() {
+    fn one_slow_neighbour_does_not_shrink_the_window() {
         let mut window = SendWindow::new();
         settle(&mut window, 12_500, &[IDLE, IDLE, IDLE * 8]);
         assert!(window.limit >= INITIAL_WINDOW, "{}", window.limit);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_neighbour_that_never_answers_keeps_nobody_waiting() {
+    fn unresponsive_neighbour_does_not_block_others() {
         let mut window = SendWindow::new();
         let now = Instant::from_micros(1);
         let mut indices = 1..10_000;

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bound_is_that_of_wilson() {
+    fn bound_matches_the_wilson_interval() {
         // Newcombe, Statistics in Medicine 17 (1998), table I: 81 of 263, 15 of 148, 29 of 29.
         for (have, asked, bound) in [(81, 263, 0.2553), (15, 148, 0.0624), (29, 29, 0.8830), (0, 20, 0.0)] {
             let found = at_least(have, asked, 1 << 40);
@@ -109,13 +109,13 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_of_most_members_tells_more_and_one_of_all_tells_everything() {
+    fn finite_population_correction_tightens_the_bound() {
         assert!(at_least(32, 32, 40) > at_least(32, 32, 1000) && at_least(32, 32, 1000) > 0.89);
         assert_eq!((at_least(7, 7, 7), at_least(6, 8, 8)), (1.0, 0.75));
     }
 
     #[test]
-    fn of_nobody_everybody_has_it_and_who_was_not_asked_is_not_known_to() {
+    fn empty_sample_is_full_coverage_only_without_other_members() {
         let alone = Coverage::default();
         assert_eq!((alone.estimate(), alone.at_least()), (1.0, 1.0));
         let unasked = Coverage { members: 3, ..alone };
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_are_asked_as_it_takes_to_show_a_share() {
+    fn sample_is_large_enough_for_the_target_fraction() {
         for share in [0.0, 0.5, 0.9, 0.95, 0.99, 0.995] {
             let Survey { sample, share_ppm, .. } = Survey::until(share);
             let bound = Coverage { have: sample, asked: sample, members: 1 << 30 }.at_least_ppm();

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_answers_count_once_each_and_for_a_while() {
+    fn responses_count_once_and_expire() {
         let mut samples = Samples::default();
         let start = Instant::ZERO;
         samples.handle(start, 0, true);

@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_recurs_only_after_all_others_and_is_never_that_of_flow_control() {
+    fn tokens_cycle_through_all_values_except_the_reserved_one() {
         let mut tokens = Tokens::new(&mut Rng::new([1; 32]));
         let taken: alloc::collections::BTreeSet<u16> = (0..u16::MAX).map(|_| tokens.take()).collect();
         assert_eq!(taken.len(), usize::from(u16::MAX));

@@ -249,7 +249,7 @@ mod tests {
     use crate::identity::{Identity, NodeId};
 
     #[test]
-    fn requests_with_near_numbers_join_up_to_the_highest_number() {
+    fn nearby_requests_merge_without_overflow() {
         let wanted = |first| Wanted { origin: Identity::new(NodeId::from_name("a"), 1), first, more: 0 };
         let mut request = wanted(u64::MAX - 1);
         assert!(add(&mut request, &wanted(u64::MAX)));

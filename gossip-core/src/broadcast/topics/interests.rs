@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn both_are_wanted_together_in_order_and_once() {
+    fn union_is_sorted_and_deduplicated() {
         let mut wanted = some([2, 5]);
         wanted.add(&some([1, 5, 9]));
         assert_eq!(wanted, some([1, 2, 5, 9]));
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn who_wants_more_topics_than_are_told_wants_all() {
+    fn oversized_set_widens_to_all_topics() {
         let mut wanted = Interests::none();
         wanted.add(&some(1..=64));
         assert_ne!(wanted, Interests::All);

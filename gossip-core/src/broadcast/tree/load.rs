@@ -212,7 +212,7 @@ mod tests {
     const STEP: Duration = Duration::from_millis(5);
 
     #[test]
-    fn all_that_broadcast_at_once_are_no_load() {
+    fn short_burst_is_not_high_load() {
         let mut load = Load::default();
         for offset in 0..7 {
             let start = Instant::from_micros(1_000_000 * (offset + 1) + 7_000 * offset);
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lasts_is_a_load_until_it_is_over() {
+    fn sustained_traffic_is_high_load_until_the_cooldown() {
         let mut load = Load::default();
         let start = Instant::from_micros(1_000_000);
         let begins =
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sender_wants_a_child_less_since_its_messages_go_to_the_parent_as_well() {
+    fn publisher_counts_its_parent_against_the_child_limit() {
         let mut load = Load::default();
         let start = Instant::from_micros(1_000_000);
         (0..1000).for_each(|at| _ = load.count(start + Duration::from_millis(at), true, false, 0));

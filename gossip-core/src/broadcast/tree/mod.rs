@@ -516,13 +516,13 @@ mod tests {
 
     /// Returns the path from a node up to one without a parent.
     fn path_to_root(harness: &mut Harness, from: usize) -> Vec<usize> {
-        let (mut cost, mut at) = (alloc::vec![from], from);
+        let (mut path, mut at) = (alloc::vec![from], from);
         while let Some(slot) = route(harness, at).and_then(|route| route.parent) {
             at = harness.other(at, slot);
-            assert!(!cost.contains(&at), "a loop: {cost:?} to {at}");
-            cost.push(at);
+            assert!(!path.contains(&at), "a loop: {path:?} to {at}");
+            path.push(at);
         }
-        cost
+        path
     }
 
     /// Checks that all nodes have a path to the same root, and that both ends of each link agree about it.
@@ -557,7 +557,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lowest_short_name_becomes_the_root_and_all_find_the_way_to_it() {
+    fn lowest_short_name_becomes_the_root_of_all_nodes() {
         for count in [2, 3, 10, 40] {
             let links: Vec<_> = (1..count).map(|at| (at - 1, at, Duration::from_millis(20))).collect();
             let mut harness = linked(&links, count);
@@ -576,7 +576,7 @@ mod tests {
     }
 
     #[test]
-    fn after_any_losses_and_in_any_order_the_tree_spans_all_without_a_loop() {
+    fn tree_converges_without_loops_despite_loss_and_reordering() {
         for seed in 0..40 {
             let mut rng = Rng::new([seed; 32]);
             let count = 3 + rng.below(25);
@@ -602,7 +602,7 @@ mod tests {
     }
 
     #[test]
-    fn no_way_is_much_longer_than_the_shortest() {
+    fn routes_are_close_to_the_shortest_paths() {
         for seed in 0..20 {
             let mut rng = Rng::new([seed; 32]);
             let links = graph(&mut rng, 24);
@@ -646,7 +646,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_lost_its_way_gets_a_new_one_without_waiting_for_the_next_round() {
+    fn lost_route_recovers_before_the_next_periodic_round() {
         // In a ring, the node's remaining neighbour is farther from the root than the node itself was.
         let count = 8;
         let links: Vec<_> = (0..count).map(|at| (at, (at + 1) % count, Duration::from_millis(10))).collect();
@@ -663,7 +663,7 @@ mod tests {
     }
 
     #[test]
-    fn a_child_that_its_parent_has_not_heard_tells_it_again() {
+    fn child_retransmits_until_its_parent_confirms() {
         let mut harness = linked(&[(0, 1, SECOND / 50)], 2);
         let child = 1 - harness.lowest();
         let mut lost = 0;
@@ -684,7 +684,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_that_the_root_never_began_stops_nobody_for_long() {
+    fn tree_recovers_from_forged_rounds() {
         for leap in
             [1, 1000, MAX_ROUNDS_AHEAD - 1, MAX_ROUNDS_AHEAD, MAX_ROUNDS_AHEAD + 1, (1 << 15) - 1, 1 << 15, u16::MAX]
         {
@@ -733,7 +733,7 @@ mod tests {
     }
 
     #[test]
-    fn rounds_go_on_beyond_the_highest_number() {
+    fn round_numbers_wrap_around() {
         let mut harness = linked(&[(0, 1, SECOND / 50), (1, 2, SECOND / 50)], 3);
         let root = harness.lowest();
         harness.parts(root).0.tree.own_round = u16::MAX - 1;

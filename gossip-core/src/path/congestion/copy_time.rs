@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_of_a_copy_is_learnt_from_its_place_in_the_order() {
+    fn copy_time_is_estimated_from_the_send_order() {
         let uplink = learn(9_000, 0);
         assert!((8_500..9_500).contains(&uplink.per_copy().as_micros()), "{uplink:?}");
         assert!(uplink.is_saturated(8) && !uplink.is_saturated(4));

@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn the_window_follows_what_the_way_carries_and_its_queue_stays_short() {
+    fn window_tracks_path_capacity_with_a_short_queue() {
         for rate in [8, 40] {
             let mut window = FetchWindow::new(Instant::ZERO, Duration::ZERO);
             let queue = settle(&mut window, rate, 300);
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn jitter_is_no_queue() {
+    fn jitter_is_not_mistaken_for_queueing() {
         // A node that has just started knows nothing of the jitter yet.
         for (known, most) in [(RTT / 3, 60_000), (Duration::ZERO, 30_000)] {
             let mut rng = crate::random::Rng::new([1; 32]);
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_counts_if_it_is_high_beside_a_queue_or_very_high() {
+    fn window_shrinks_on_congestion_loss_or_extreme_loss() {
         for (tenths, queue, shrinks) in [(1, 6000, false), (4, 0, false), (4, 6000, true), (6, 0, true)] {
             let mut window = FetchWindow::new(Instant::ZERO, Duration::ZERO);
             for at in 0..400 {

@@ -104,7 +104,7 @@ mod tests {
     use crate::random::Rng;
 
     #[test]
-    fn only_a_loss_beside_a_queue_counts_and_once_in_a_round_trip() {
+    fn only_congestion_loss_shrinks_the_window_once_per_round_trip() {
         let mut limit = Limit::new(100_000);
         let limits = [(10, 1, false), (11, 2, true), (12, 3, true), (22, 12, true)].map(|(now, sent_at, has_queue)| {
             limit.on_loss(Instant::from_micros(now), Instant::from_micros(sent_at), 1000, 100_000, has_queue);
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lasting_delay_is_a_queue_and_jitter_mostly_is_none() {
+    fn sensor_distinguishes_queueing_from_jitter() {
         let mut rng = Rng::new([1; 32]);
         let mut sensor = QueueSensor::NEW;
         let mut shows_queue = |millis: usize| {

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn no_rate_is_no_limit() {
+    fn zero_rate_is_unlimited() {
         let mut pacing = Pacing::new(Instant::ZERO, 0);
         assert!(!pacing.spend(1 << 40) && !pacing.is_short());
         assert!(pacing.allows(Instant::ZERO));

@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn endless_origins_fill_no_table_and_each_loss_is_reported_once() {
+    fn table_stays_bounded_and_each_loss_is_reported_once() {
         let mut heads = Heads::new();
         heads.keep_at_most(8);
         heads.record_join(Instant::ZERO);

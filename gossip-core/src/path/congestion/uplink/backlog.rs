@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn neither_empty_messages_nor_hours_without_an_answer_upset_it() {
+    fn extreme_samples_keep_the_estimate_bounded() {
         let (mut backlog, now) = (Backlog::new(Instant::ZERO, SUSPICION_TIMEOUT), Instant::from_micros(1_000_000));
         (0..100).for_each(|_| backlog.measure(now, 0, Duration::ZERO));
         (0..100).for_each(|_| backlog.measure(now, u64::MAX, Duration::MAX));
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_questions_are_no_queue_if_later_packets_were_answered() {
+    fn lost_probes_do_not_imply_queueing_if_later_packets_are_acked() {
         let time_after_losses = |is_answered| {
             let (mut backlog, mut rng) = (Backlog::new(Instant::ZERO, SUSPICION_TIMEOUT), Rng::new([5; 32]));
             (0..100).for_each(|_| backlog.measure(Instant::ZERO, 30_000, MIN_QUEUE_TIME / 5));
@@ -442,7 +442,7 @@ mod tests {
 
     #[test]
     #[cfg(feature = "broadcast")]
-    fn the_queue_is_shorter_where_members_have_little_patience() {
+    fn queue_limit_scales_with_the_suspicion_timeout() {
         let queue_limits = |millis| {
             let backlog = Backlog::new(Instant::ZERO, Duration::from_millis(millis));
             [Instant::ZERO, Instant::ZERO + SPEED_LIFETIME].map(|at| backlog.room(at).as_millis())

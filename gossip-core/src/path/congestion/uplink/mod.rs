@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn an_uplink_that_bears_the_load_is_not_limited() {
+    fn uplink_with_spare_capacity_is_not_limited() {
         let mut rng = Rng::new([14; 32]);
         for _ in 0..60 {
             let load = 4000 << rng.below(8);
@@ -465,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_that_is_not_of_this_node_does_not_hold_it_up_for_long() {
+    fn remote_queue_does_not_throttle_this_node_for_long() {
         let mut rng = Rng::new([14; 32]);
         for _ in 0..20 {
             let elsewhere = 200 + rng.below(2000) as u64;
@@ -476,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_nothing_confirms_ends() {
+    fn unconfirmed_limit_expires() {
         let evaluated_at = Instant::from_micros(1_000_000);
         let mut uplink = Uplink::new(evaluated_at, SUSPICION_TIMEOUT);
         uplink.limit = Some(UplinkLimit {
@@ -491,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_of_one_peer_show_how_slow_the_uplink_is_although_its_path_is_not_known() {
+    fn probes_measure_the_uplink_without_a_known_base_rtt() {
         let (mut uplink, mut rng, mut longest) = (Uplink::new(Instant::ZERO, SUSPICION_TIMEOUT), Rng::new([14; 32]), 0);
         let (mut free, mut answers) = (0_u64, BTreeSet::new());
         for millis in 0..10_000_u64 {
@@ -512,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_raises_the_patience_for_a_while() {
+    fn queueing_delay_temporarily_extends_the_suspicion_timeout() {
         let (mut uplink, at) =
             (Uplink::new(Instant::ZERO, SUSPICION_TIMEOUT), |second: u64| Instant::from_micros(second * 1_000_000));
         let timeout = [(1, 30), (2, 30), (3, 230), (4, 40), (5, 930), (10, 40)].map(|(second, millis)| {
