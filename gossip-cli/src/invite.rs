@@ -66,7 +66,7 @@ async fn configured_contacts(client: &Client) -> Result<Vec<String>, Failure> {
     Ok(contacts.filter(|contact| !is_loopback(contact)).map(String::from).collect())
 }
 
-fn is_loopback(contact: &str) -> bool {
+pub(crate) fn is_loopback(contact: &str) -> bool {
     Contact::parse(contact).is_ok_and(|contact| contact.is_loopback())
 }
 

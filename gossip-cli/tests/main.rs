@@ -6,6 +6,7 @@ mod support;
 
 mod access;
 mod acknowledged;
+mod admin;
 mod aggregates;
 mod alerts;
 mod bad_input;

@@ -1,14 +1,16 @@
 //! The commands of a cluster's admin. They sign in this process, so no agent reads the admin's file.
 
+mod apply;
 mod change;
+mod report;
 mod seat;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use gossip_api::current::{Access, GetAccess, GetKeyInvite, UsedInvite, millis};
+use gossip_api::current::{Access, GetAccess, GetKeyInvite, InvitedMember, UsedInvite, millis};
 use gossip_core::{KeyPair, Keyring};
-use gossip_mesh::access::{AccessError, Admin, View, access_error};
+use gossip_mesh::access::{AccessError, Admin, Change, Grant, View, access_error};
 use gossip_mesh::{Invite, secrets};
 use zeroize::Zeroizing;
 
@@ -32,6 +34,17 @@ impl Present {
         Ok(Self { access, view })
     }
 
+    /// Returns the members that have access, once for each invite that they have used.
+    fn admitted(&self) -> impl Iterator<Item = &InvitedMember> {
+        self.access.invites.iter().flat_map(|invite| &invite.members)
+    }
+
+    /// Signs the access list that follows this one, with a new cluster key.
+    fn sign(&self, admin: &Admin, change: Change) -> Result<Grant, Failure> {
+        admin.change(&self.view, change, &*random()?, unix_ms()).map_err(refused)
+    }
+
+    /// Reads the admin key. Call this only once, because the file may be a pipe.
     fn admin(&self, path: &Path) -> Result<Admin, Failure> {
         let hint = "give the file that `gossip invite --new` or `--adopt` has created";
         let text = secrets::read_secret(path, "admin", hint).map_err(failure)?;

@@ -1,9 +1,12 @@
 //! The agent's part of `gossip invites`, `expel`, `revoke` and `rotate`. It never sees the admin's key pair.
 
+mod contacts;
+
 use std::collections::BTreeSet;
 
 use gossip_api::current::{Access, AccessChanged, Invite, InvitedMember, UsedInvite};
 use gossip_core::NodeId;
+use gossip_mesh::ErrorKind;
 use gossip_mesh::access::{Grant, access_error};
 use zeroize::Zeroizing;
 
@@ -11,13 +14,17 @@ use super::error::ApiError;
 use super::names::name_of;
 use super::state::State;
 use crate::digits;
+use crate::exit::Failure;
 use crate::mesh_error::failure;
 
 pub(super) fn show(state: &State) -> Result<Access, ApiError> {
     let view = state.mesh.access_view().map_err(failure)?;
-    let contacts = state.mesh.invite_with_key().map_err(failure)?.contacts;
     let used = view.invites();
     let with_card: BTreeSet<NodeId> = used.values().flat_map(|invite| invite.members.iter().copied()).collect();
+
+    let defaults = state.mesh.invite_with_key().map_err(failure)?.contacts;
+    let expelled = state.handle.inspect(|node, _| contacts::expelled_addresses(&node.members(), &with_card));
+    let contacts = contacts::merge(state.mesh.contacts(), defaults, &expelled);
 
     Ok(state.handle.inspect(|node, now| {
         let members = node.members();
@@ -50,11 +57,21 @@ pub(super) async fn change(state: &State, grant_hex: String) -> Result<AccessCha
     let bytes = digits::read(&Zeroizing::new(grant_hex)).map(Zeroizing::new);
     let bytes = bytes.ok_or_else(|| ApiError::input("`grant_hex` must be hexadecimal digits"))?;
     let grant = Grant::decode(&bytes).map_err(|error| failure(access_error(error)))?;
-    let behind = state.mesh.change_access(grant).await.map_err(failure)?;
+    let behind = state.mesh.change_access(grant).await.map_err(|error| match error.kind {
+        // This code tells the client to retry. Other routes report a conflict as a plain failure.
+        ErrorKind::Conflict => Failure { hint: error.hint, ..Failure::changed(error.message) },
+        _ => failure(error),
+    })?;
     let behind = state.handle.inspect(|node, _| behind.iter().map(|id| name_of(&node.members(), *id)).collect());
     Ok(filled!(AccessChanged { behind }))
 }
 
 pub(super) fn key_invite(state: &State) -> Result<Invite, ApiError> {
-    Ok(crate::invite::exposed(state.mesh.invite_with_key().map_err(failure)?)?)
+    let mut invite = state.mesh.invite_with_key().map_err(failure)?;
+    invite.contacts = match show(state) {
+        Ok(access) => access.contacts,
+        // Without an admin, nobody has been expelled.
+        Err(_) => contacts::merge(state.mesh.contacts(), invite.contacts, &BTreeSet::new()),
+    };
+    Ok(crate::invite::exposed(invite)?)
 }
