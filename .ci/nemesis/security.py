@@ -12,7 +12,7 @@ from .report import Aborted
 
 
 class Security:
-    """Takes the steps of docs/security.md."""
+    """Takes the steps of docs/keyring.md and docs/security.md."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster, self.report, self.random = cluster, cluster.report, cluster.random("keys")

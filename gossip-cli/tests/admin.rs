@@ -1,5 +1,7 @@
 //! The admin's commands: `gossip invite --admin`, `expel`, `revoke` and `rotate`.
 
+mod manual;
+
 use std::fs::{self, File, Permissions};
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;

@@ -5,11 +5,12 @@ use clap::Args;
 
 const EXAMPLES: &str = "\
 Examples:
-  gossip invite --new HOST --admin admin.key > mesh.invite   for a new cluster, whose access can be taken back
-  gossip invite --admin admin.key --expires 1d           a further invite to such a cluster
-  gossip invite --new host-a.example.net > mesh.invite   for a new cluster, whose first member runs on that host
-  gossip agent --invite-file mesh.invite                 on each machine, the first too
-  gossip invite                                          for the cluster of the running agent
+  gossip invite --new HOST --admin admin.key > a.invite   for the first machine of a new cluster
+  gossip invite --admin admin.key > b.invite             one for each additional machine
+  gossip invite --admin admin.key --expires 1d           for a guest
+  gossip agent --invite-file b.invite --name b           on the invited machine
+  gossip invite --new host-a.example.net > mesh.invite   for all machines of a new cluster without an admin
+  gossip invite                                          for a running cluster without an admin
   gossip invite 203.0.113.7                              the same, with the address that newcomers can reach
 
 An invite issued by an admin is valid until it expires or is revoked. Any other invite contains seed nodes, the cluster
@@ -41,7 +42,7 @@ pub(crate) struct InviteArgs {
     #[arg(long, conflicts_with_all = ["new", "add_key"])]
     pub(crate) first_key: bool,
     /// Member to join through, HOST or HOST:PORT. Default: the host names among the agent's contacts, the agent and two
-    /// other members. A key rotation keeps the agent's contacts
+    /// other members. --admin and key rotations also keep the contacts that are IP addresses
     #[arg(value_name = "CONTACT", value_delimiter = ',')]
     pub(crate) contacts: Vec<String>,
 }
