@@ -19,9 +19,9 @@ function lackOf(member) {
  * @param {Member} member
  */
 function routeOf({ route, relay, local, status }) {
-  if (!route) return local || status === "down" || status === "left" ? "" : "directly";
-  if (route.unreachable) return "not at all";
-  const way = route.via ? `via ${shown(relay ?? route.via, 40)}` : local ? "" : "directly";
+  if (!route) return local || status === "down" || status === "left" ? "" : "direct";
+  if (route.unreachable) return "unreachable";
+  const way = route.via ? `via ${shown(relay ?? route.via, 40)}` : local ? "" : "direct";
   return [way, route.tcp_only ? "TCP only" : route.behind_nat && "behind NAT"].filter(Boolean).join(", ");
 }
 
@@ -46,7 +46,7 @@ function listMembers(members, find, origin, choose) {
   setRows("rows", found.slice(0, ROWS).map((member) => memberRow(member, origin, choose)));
   // A new row replaces the old one, and must keep the focus.
   if (focused) the("rows").querySelector(`[data-id="${CSS.escape(focused)}"]`)?.focus();
-  the("more").textContent = found.length > ROWS ? `${ROWS} of ${found.length} members; a search narrows the list.` : "";
+  the("more").textContent = found.length > ROWS ? `Showing ${ROWS} of ${found.length} members. Use the filter to find others.` : "";
 }
 
 /**
@@ -85,14 +85,14 @@ function listDifferences(members) {
   const lacking = members.filter((member) => member.lag?.status === "alive");
   const rows = lacking.flatMap((member) =>
     (member.keys ?? []).map(({ key, here, there }) => {
-      const difference = !there.length ? "missing there" : !here.length ? "missing here" : "other version";
+      const difference = !there.length ? "missing on member" : !here.length ? "missing locally" : "versions differ";
       return make("tr", "", make("th", "", shown(key)), make("td", "", shown(member.name, 40)), make("td", "", difference));
     }),
   );
   setRows("differences", rows.slice(0, ROWS));
   the("differing").hidden = !rows.length;
   the("compared").textContent = lacking.length
-    ? `${count(lacking.length, "live member")} lacking writes${readOnly ? "" : ": comparing the keys, which also exchanges them"}.`
+    ? `${count(lacking.length, "live member")} with missing writes${readOnly ? "" : ". Comparing keys, which also repairs them"}.`
     : "No live member lacks writes.";
 }
 
@@ -131,23 +131,23 @@ function described(event) {
     case "diverged":
       return `writes are missing at ${event.lagging} of ${count(event.known, "member")}`;
     case "converged":
-      return "no member lacks writes any more";
+      return "all members have caught up";
     case "leader":
-      return event.leader ? `${said("leader")} leads ${said("role")}, token ${event.token}` : `nobody leads ${said("role")}`;
+      return event.leader ? `${said("leader")} leads ${said("role")}, token ${event.token}` : `${said("role")} has no leader`;
     case "decision":
       return `proposal ${event.id} is ${said("outcome")}`;
     case "mode":
-      return `the committee ${event.mode === "read-only" ? "cannot decide, because a majority is missing" : "can decide again"}`;
+      return `the committee ${event.mode === "read-only" ? "has lost quorum" : "has regained quorum"}`;
     case "namesake":
-      return `two members claim the id of ${said("name")}: ${said("addr")} keeps it, ${said("loser_addr")} stops`;
+      return `name conflict for ${said("name")}: ${said("addr")} keeps running, ${said("loser_addr")} stops`;
     case "address":
-      return `others see this agent at ${said("observed")}, and it advertises ${said("advertised")}`;
+      return `peers see this agent at ${said("observed")}, but it advertises ${said("advertised")}`;
     case "stranger":
-      return `${said("addr")} belongs to another cluster, and was kept out`;
+      return `${said("addr")} belongs to another cluster and was rejected`;
     case "gap":
-      return `messages ${event.first} to ${event.last} of ${said("from")}, or some of them, are missing`;
+      return `some or all of messages ${event.first} to ${event.last} from ${said("from")} were missed`;
     case "unacknowledged":
-      return `no member is known to have message ${said("version")}`;
+      return `no member has acknowledged message ${said("version")}`;
     case "left":
       return "this agent has left the cluster";
     case "join":

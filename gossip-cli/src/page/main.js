@@ -71,7 +71,7 @@ function withCommands(text) {
 function problems() {
   /** @type {{problem: string, next: string}[]} */
   const found = state.status.problems;
-  return found.map(({ problem, next }) => make("li", "", make("b", "", shown(problem, 400)), " – ", ...withCommands(next)));
+  return found.map(({ problem, next }) => make("li", "problem", make("b", "", shown(problem, 400)), " ", ...withCommands(next)));
 }
 
 /** Shows the state. */
@@ -79,9 +79,9 @@ function show() {
   const silent = Date.now() - state.answered;
   const lost = silent > 3 * SAMPLE;
   document.body.classList.toggle("lost", lost);
-  setText("live", lost ? `no answer since ${new Date(state.answered).toTimeString().slice(0, 8)}` : "live");
+  setText("live", lost ? `no response since ${new Date(state.answered).toTimeString().slice(0, 8)}` : "live");
   const { info, members, origin } = state;
-  if (!info) return setText("verdict", lost ? "The agent does not answer" : "Asking the agent …");
+  if (!info) return setText("verdict", lost ? "The agent is not responding" : "Connecting to the agent …");
   document.title = `${shown(info.name)} – gossip`;
   setText("agent", shown(info.name));
   setText("where", `${shown(info.addr)}${info.cluster ? `, cluster ${shown(info.cluster)}` : ""}, version ${info.version}`);
@@ -91,9 +91,9 @@ function show() {
   const all = members.filter(({ status }) => status !== "left").length;
   the("health").className = lost || found.length ? "bad" : "good";
   const verdict = alive === all ? `All ${count(all, "member")} alive` : `${alive} of ${count(all, "member")} alive`;
-  setText("verdict", lost ? "The agent does not answer" : verdict);
+  setText("verdict", lost ? "The agent is not responding" : verdict);
   const isApart = state.status.problems.some(({ kind }) => ["joining", "contact", "keyring", "isolated", "no_relay"].includes(kind));
-  const writes = `${holding} of ${known} have ${isApart || alive < all ? "the writes known here" : "all writes"}`;
+  const writes = `${holding} of ${known} have ${isApart || alive < all ? "all writes known to this agent" : "all writes"}`;
   const summary = make("li", "", `${writes}, ${count(state.status.keys, "key")}`);
   the("problems").replaceChildren(...found, summary);
   chooseFrom(members.filter(live), origin);

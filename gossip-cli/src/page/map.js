@@ -92,7 +92,7 @@ function placeDot(layer, { member, angle, x, y }, named, choose) {
   shape.setAttribute("d", SHAPES[member.status] ?? SHAPES.alive);
   text.textContent = named || !live(member) ? shown(member.name, LABEL) : "";
   if (text.textContent) placeName(/** @type {SVGTextElement} */ (text), angle, x, y);
-  title.textContent = `${shown(member.name)}: ${member.status}, ${milliseconds(member.rtt)}, lacks ${lackOf(member)}`;
+  title.textContent = `${shown(member.name)}: ${member.status}, ${milliseconds(member.rtt)}${member.lag ? `, missing ${lackOf(member)}` : ""}`;
 }
 
 /**

@@ -83,5 +83,5 @@ function drawChart({ title, unit, series }, at) {
   });
   const picture = draw("svg", { viewBox: "0 0 300 60", preserveAspectRatio: "none", "aria-hidden": "true" }, ...lines);
   const peak = make("span", "peak", `peak ${short(most)}${unit}`);
-  return make("figure", "", make("figcaption", "", make("span", "title", title), ...now), picture, peak);
+  return make("figure", "", make("figcaption", "", make("span", "title", title), ...now), peak, picture);
 }

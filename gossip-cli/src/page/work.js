@@ -11,7 +11,7 @@ async function sampleTasks() {
     ask("/v1/tasks", { all: "true", limit: String(TASKS) }),
     ask("/v1/tasks/workers"),
   ]);
-  fill("skills", skills.map(skillRow), "The tasks of this agent. Ended ones count while it remembers them.");
+  fill("skills", skills.map(skillRow), "This agent's tasks by type, including finished tasks that it still retains.");
   const taskRows = tasks.map((/** @type {any} */ task) => taskRow(task, info.name));
   const selected = selectedTask();
   const rest = more ? `; ${more} not listed: gossip tasks --can SKILL shows more, and why they failed` : "";
@@ -22,7 +22,7 @@ async function sampleTasks() {
 
   for (const worker of workers) worker.busy = busySlots(worker);
   workers.sort((/** @type {any} */ a, /** @type {any} */ b) => a.trust - b.trust || order(a.name, b.name));
-  fill("workers", workers.slice(0, ROWS).map(workerRow), `${workersInWords(workers)}. The least trusted come first.`);
+  fill("workers", workers.slice(0, ROWS).map(workerRow), `${workersInWords(workers)}. Sorted by trust, lowest first.`);
 }
 
 /** Returns the text that is selected in the table of tasks. */
@@ -51,7 +51,7 @@ function workersInWords(workers) {
   const busy = workers.reduce((sum, worker) => sum + worker.busy.slots, 0);
   const all = `${count(workers.length, "worker")} with ${count(slots, "slot")}`;
   if (workers.every((worker) => worker.busy.isExact)) return `${all}, ${busy} busy`;
-  return `${all}, ${busy}+ busy (+: tasks of other members may run there, too)`;
+  return `${all}, ${busy}+ busy (+: may also be running other members' tasks)`;
 }
 
 /** Reads and shows locks and open votes. Without a majority these answers may take long, so they have their own turn. */
@@ -69,7 +69,7 @@ async function sampleCommittee() {
     ask("/v1/committee/decisions").catch(unconfirmed),
   ]);
   const warning = (/** @type {any} */ answer) =>
-    answer.stale ? " This list may be out of date: no majority of the committee has confirmed it." : "";
+    answer.stale ? " This list may be stale, because no quorum has confirmed it." : "";
   const rowsOf = (/** @type {string} */ id) => [...the(`${id}-rows`).children];
   const taken = held.locks ? `${held.locks.filter((/** @type {any} */ it) => it.holder).length} held.` : "";
   fill("locks", held.locks?.slice(0, ROWS).map(lockRow) ?? rowsOf("locks"), taken + warning(held), true);
@@ -95,8 +95,8 @@ function noteSeats({ members }) {
 /** @param {{members: {name: string, seat: boolean, live: boolean}[], spare: number | null}} committee */
 function committeeInWords({ members, spare }) {
   const seats = members.filter(({ seat }) => seat).sort((a, b) => Number(a.live) - Number(b.live) || order(a.name, b.name));
-  const names = seats.map((seat) => `${shown(seat.name, 40)}${seat.live ? "" : " (not live)"}`);
-  const margin = spare === null ? "this agent reaches no majority" : `${spare} more may fail`;
+  const names = seats.map((seat) => `${shown(seat.name, 40)}${seat.live ? "" : " (unavailable)"}`);
+  const margin = spare === null ? "this agent cannot reach a quorum" : `${spare} more may fail`;
   return `The committee has ${count(seats.length, "seat")}: ${names.join(", ")}; ${margin}`;
 }
 
@@ -122,13 +122,13 @@ function taskRow(task, me) {
   // Only the owner knows whether an unfinished task has started.
   const isCopy = ["waiting", "running"].includes(task.state) && task.owner && task.owner !== me;
   const status = isCopy ? "copy" : task.state;
-  const note = isCopy ? `kept for ${task.owner}` : (task.why ?? task.progress ?? (task.verdict ? `rated ${task.verdict}` : ""));
+  const note = isCopy ? `replica for ${task.owner}` : (task.why ?? task.progress ?? (task.verdict ? `rated ${task.verdict}` : ""));
   return make(
     "tr",
     "",
     make("th", "task-id", shown(task.task)),
     make("td", "", shown([task.can, ...(task.skills ?? [])].join(", "), 40)),
-    make("td", `plain state ${status}`, task.try > 1 ? `${status}, try ${task.try}` : status),
+    make("td", `plain state ${status}`, task.try > 1 ? `${status}, attempt ${task.try}` : status),
     make("td", "", shown(task.worker, 40)),
     make("td", "number", ageInWords(task.age_ms)),
     make("td", "plain", prose(note, 200)),
@@ -156,8 +156,8 @@ function skillRow(row) {
 
 /** @param {any} worker */
 function workerRow(worker) {
-  const notes = [worker.avoided && "avoided", worker.hot && "hot", worker.rests_ms > 0 && "rests after failures"];
-  notes.push(...Object.keys(worker.skill_rests_ms ?? {}).map((skill) => `rests from ${prose(skill, 40)}`));
+  const notes = [worker.avoided && "avoided", worker.hot && "overloaded", worker.rests_ms > 0 && "backing off after failures"];
+  notes.push(...Object.keys(worker.skill_rests_ms ?? {}).map((skill) => `backing off from ${prose(skill, 40)}`));
   return make(
     "tr",
     "",
