@@ -178,3 +178,9 @@ fn revoke_reads_the_admin_key_from_a_pipe() {
 
     assert_eq!(cluster.founder.get("/v1/invites")["invites"][0]["state"], "closed");
 }
+
+#[test]
+fn keyring_does_not_suggest_manual_checks() {
+    let Some(cluster) = Cluster::bootstrap(Site::new(), "127.0.43.10") else { return };
+    assert_eq!(cluster.founder.run(&["keyring"]).ok().stderr, "");
+}

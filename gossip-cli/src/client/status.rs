@@ -2,7 +2,8 @@
 
 use gossip_api::current::RecentCoverage;
 use gossip_api::current::{
-    BytesByProtocol, Condition, Convergence, GetInfo, GetKeyring, GetStatus, Health, Lag, LimitUsage, MemberCounts,
+    BytesByProtocol, Condition, Convergence, GetAccess, GetInfo, GetKeyring, GetStatus, Health, Lag, LimitUsage,
+    MemberCounts,
 };
 use serde_json::Value;
 
@@ -146,7 +147,8 @@ pub(super) async fn keyring(client: &Client, json: bool) -> Result<(), Failure> 
         return Ok(());
     }
     output::line(&answer.next)?;
-    if answer.lines.len() == 1 {
+    // With an admin, members drop the old key automatically.
+    if answer.lines.len() == 1 && client.call(&GetAccess).await.is_err() {
         output::note("other members may still accept an old key: after a key rotation, ask each of them");
     }
     Ok(())
