@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 
 use gossip_api::current::{Access, AccessChanged, Invite, InvitedMember, UsedInvite};
 use gossip_core::NodeId;
-use gossip_mesh::ErrorKind;
 use gossip_mesh::access::{Grant, access_error};
 use zeroize::Zeroizing;
 
@@ -14,7 +13,6 @@ use super::error::ApiError;
 use super::names::name_of;
 use super::state::State;
 use crate::digits;
-use crate::exit::Failure;
 use crate::mesh_error::failure;
 
 pub(super) fn show(state: &State) -> Result<Access, ApiError> {
@@ -57,11 +55,7 @@ pub(super) async fn change(state: &State, grant_hex: String) -> Result<AccessCha
     let bytes = digits::read(&Zeroizing::new(grant_hex)).map(Zeroizing::new);
     let bytes = bytes.ok_or_else(|| ApiError::input("`grant_hex` must be hexadecimal digits"))?;
     let grant = Grant::decode(&bytes).map_err(|error| failure(access_error(error)))?;
-    let behind = state.mesh.change_access(grant).await.map_err(|error| match error.kind {
-        // This code tells the client to retry. Other routes report a conflict as a plain failure.
-        ErrorKind::Conflict => Failure { hint: error.hint, ..Failure::changed(error.message) },
-        _ => failure(error),
-    })?;
+    let behind = state.mesh.change_access(grant).await.map_err(failure)?;
     let behind = state.handle.inspect(|node, _| behind.iter().map(|id| name_of(&node.members(), *id)).collect());
     Ok(filled!(AccessChanged { behind }))
 }
