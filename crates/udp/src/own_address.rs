@@ -47,11 +47,12 @@ impl<S> OwnAddress<S> {
             return None;
         }
         self.checked_at = now;
-        let advertised = self.handle.inspect(|node, _| advertised(node))?;
+        // Behind NAT the node may advertise its router's address, which says nothing about this machine.
+        let configured = self.handle.inspect(|node, _| *node.configured_address());
         let is_bound_to_all = self.bound.ip().is_unspecified();
-        if is_bound_to_all && advertised.ip() != self.present && is_local(advertised).unwrap_or(false) {
+        if is_bound_to_all && configured.ip() != self.present && is_local(configured).unwrap_or(false) {
             // The route to a contact has corrected a guess.
-            self.present = advertised.ip();
+            self.present = configured.ip();
         }
         let old = self.present;
         let new = match &self.follow {
@@ -71,8 +72,8 @@ impl<S> OwnAddress<S> {
         }
         tracing::info!("the address of this member has changed from {old} to {new}");
         self.present = new;
-        if advertised.ip() == old {
-            self.handle.with(|node, now| node.set_address(now, SocketAddr::new(new, advertised.port())));
+        if configured.ip() == old {
+            self.handle.with(|node, now| node.set_address(now, SocketAddr::new(new, configured.port())));
         }
         sockets
     }

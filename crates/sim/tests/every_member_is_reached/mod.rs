@@ -1,6 +1,7 @@
 //! Members reach each other around cut links, behind NAT and with outgoing TCP only.
 
 mod cluster;
+mod moving;
 mod random;
 
 use std::time::Duration;

@@ -56,8 +56,8 @@ pub(super) struct Nat<P> {
     is_stream_only: bool,
     /// Whether a member has answered datagrams in this look, and saw this node at its own address.
     is_at_home: bool,
-    /// Whether this node has taken an observed address as its own.
-    has_moved: bool,
+    /// The address that the driver has set, if this node has replaced it with an observed one.
+    moved_from: Option<P>,
     publish_at: Option<Instant>,
 }
 
@@ -122,7 +122,7 @@ impl<P: Peer> Nat<P> {
             is_hidden: false,
             is_stream_only: false,
             is_at_home: false,
-            has_moved: false,
+            moved_from: None,
             publish_at: None,
         }
     }
@@ -135,7 +135,7 @@ impl<P: Peer> Nat<P> {
     /// Only the source of its packets is translated then, as after a join through a load balancer.
     pub(super) fn needs_relays(&self) -> bool {
         let is_reached = !self.relays.is_empty() && self.relays.iter().all(|relay| relay.reaches_own_address);
-        self.is_hidden && (!is_reached || self.has_moved || self.is_stream_only)
+        self.is_hidden && (!is_reached || self.moved_from.is_some() || self.is_stream_only)
     }
 
     /// Notes a test that a member has sent to this node's own address.
@@ -187,6 +187,16 @@ impl<P: Peer> Nat<P> {
 }
 
 impl<P: Peer> Relay<P> {
+    /// Returns the address that the driver has set, even if this node advertises an observed one instead.
+    pub(crate) fn configured_address<'a>(&'a self, table: &'a Table<P>) -> &'a P {
+        self.nat.moved_from.as_ref().unwrap_or(&table.row(ME).addr)
+    }
+
+    /// Records that the driver has set a new address, which supersedes an observed one.
+    pub(crate) fn handle_new_address(&mut self) {
+        self.nat.moved_from = None;
+    }
+
     /// The body of the section VIA, if this node is reached through relays: the short name of the best one, or 0.
     pub(crate) fn via(&self, table: &Table<P>) -> Option<u32> {
         let first = || self.nat.best().find(|relay| table.live_row(*relay).is_some());
@@ -292,7 +302,7 @@ impl<P: Peer> Relay<P> {
             return;
         }
         let was_stream_only = core::mem::replace(&mut nat.is_stream_only, lane == Lane::Stream);
-        if lane == Lane::Datagram && path.addr == cx.table.row(ME).addr && !nat.has_moved {
+        if lane == Lane::Datagram && path.addr == cx.table.row(ME).addr && nat.moved_from.is_none() {
             // Members on the same side of a NAT see this, too, so it says little from just anybody.
             let is_former = nat.former.iter().any(|(id, _)| *id == member.id);
             let counts = nat.has(row) || nat.witness == Some(row) || is_former;
@@ -361,8 +371,8 @@ impl<P: Peer> Relay<P> {
         // Private networks use the same addresses, and the protocols tell members apart by theirs.
         let mut seen = nat.relays.iter().map(|relay| &relay.sees);
         if let Some(free) = seen.find(|addr| cx.table.shares_own_address() && cx.table.find_addr(addr).is_none()) {
+            nat.moved_from.get_or_insert_with(|| cx.table.row(ME).addr.clone());
             membership.set_address(cx, free.clone());
-            nat.has_moved = true;
         }
         let (own, old) = Advert::split(cx.table.hints(ME).1);
         let best = nat.best().filter(|row| cx.table.live_row(*row).is_some());
