@@ -29,7 +29,7 @@ pub use gossip_core::broadcast::{Class, Message, SendOptions};
 pub use gossip_core::kv::Scope;
 pub use gossip_core::lifecycle::{ContactFault, ContactTrouble};
 pub use gossip_core::watch::{KeyEntry, KeyUpdate, LiveMember, MemberUpdate};
-pub use gossip_core::{Bytes, ExtraConfig, MemberChange, NodeId, Status};
+pub use gossip_core::{Bytes, ExtraConfig, MemberChange, NodeId, Status, Unconfirmed};
 pub use gossip_handle::{
     Attached, Awaited, CloseReason, Events, Handle, Inbox, JoinFailure, KeyWatch, Lagged, MemberInfo, MemberWatch,
     Metrics, PortError, SendFailure, Sending, Topic, TransportStats,

@@ -2,7 +2,9 @@
 
 mod conformance;
 mod connections;
+mod flushing;
 mod in_memory;
+mod invites;
 mod loopback;
 mod own_address;
 

@@ -126,6 +126,9 @@ macro_rules! lifecycle_behaviours {
             a_watch_of_members_has_names_and_metadata,
             a_slow_watch_of_keys_gets_the_newest_state,
             a_saved_node_finds_its_cluster_again,
+            a_shutdown_right_after_set_contacts_delivers_writes_and_messages,
+            a_flush_waits_for_a_contact_that_starts_late,
+            a_shutdown_reports_what_no_member_has_confirmed,
         }
     };
     ($adapter:expr, $from_sockets:expr) => {

@@ -26,6 +26,7 @@ pub(crate) trait Calls<P: Peer>: Send {
 
     fn join(&mut self, now: Instant, contact: P) -> Result<(), CommandError>;
     fn leave(&mut self, now: Instant);
+    fn flush(&mut self, now: Instant, deadline: Instant);
     fn force_leave(&mut self, now: Instant, id: NodeId) -> Result<(), CommandError>;
     fn send_to(&mut self, now: Instant, to: NodeId, port: u8, data: &[u8]) -> Result<DirectId, CommandError>;
     fn send_bytes_to(&mut self, now: Instant, to: NodeId, port: u8, data: Bytes) -> Result<DirectId, CommandError>;
@@ -112,6 +113,10 @@ impl<P: Peer> Calls<P> for Node<P> {
 
     fn leave(&mut self, now: Instant) {
         self.leave(now);
+    }
+
+    fn flush(&mut self, now: Instant, deadline: Instant) {
+        self.flush(now, deadline);
     }
 
     fn force_leave(&mut self, now: Instant, id: NodeId) -> Result<(), CommandError> {

@@ -14,6 +14,7 @@ use crate::attached::Layers;
 use crate::calls::Calls;
 use crate::hub::Hub;
 use crate::inbox::Inboxes;
+use crate::leaving::HandOverState;
 use crate::readers::Readers;
 use crate::recorder::KeyRecorder;
 use crate::sending::Waiters;
@@ -58,6 +59,7 @@ pub(crate) struct State<P: Peer> {
     pub(crate) sending: Waiters,
     pub(crate) layers: Layers<P>,
     pub(crate) startup: Startup<P>,
+    pub(crate) hand_over: HandOverState,
     pub(crate) watchers: Watchers,
     pub(crate) recorders: Vec<Arc<dyn KeyRecorder>>,
     /// The tasks to wake when the lock is released.
@@ -80,6 +82,7 @@ impl<P: Peer> Shared<P> {
         let id = node.identity().id;
         let state = State {
             startup: Startup::new(&node, now),
+            hand_over: HandOverState::default(),
             watchers: Watchers::default(),
             recorders: Vec::new(),
             woken: Vec::new(),

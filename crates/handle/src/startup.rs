@@ -3,6 +3,9 @@
 use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::{Event, Instant, Node, Peer};
 
+/// Number of join attempts for which a leaving node waits if it only knows its peers from a snapshot.
+const RESTORED_PEER_ATTEMPTS: u32 = 3;
+
 pub(crate) struct Startup<P> {
     pub(crate) contacts: Contacts<P>,
     readiness: Readiness<P>,
@@ -12,6 +15,8 @@ pub(crate) struct Startup<P> {
     awaits_join: bool,
     /// The end of the time in which the newest contacts should answer.
     answer_by: Option<Instant>,
+    /// Whether the node has had a live peer since `answer_by` was set.
+    has_met_peer: bool,
 }
 
 /// The state that calls wait for.
@@ -31,6 +36,7 @@ impl<P: Peer> Startup<P> {
             is_active: false,
             awaits_join: false,
             answer_by: None,
+            has_met_peer: false,
         }
     }
 
@@ -56,6 +62,7 @@ impl<P: Peer> Startup<P> {
             return;
         }
         self.answer_by = Some(now + node.config().membership.join_timeout);
+        self.has_met_peer = false;
         self.readiness = Readiness::new(node, now);
         if self.awaits_join {
             self.readiness.expect_join();
@@ -79,6 +86,7 @@ impl<P: Peer> Startup<P> {
     }
 
     pub(crate) fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
+        self.has_met_peer |= node.members().live() > 1;
         self.contacts.handle_event(node, now, event);
         self.readiness.handle_event(node, now, event);
     }
@@ -103,6 +111,23 @@ impl<P: Peer> Startup<P> {
             is_overdue: self.answer_by.is_none(),
             is_ready: self.readiness.is_ready(),
         }
+    }
+
+    /// Whether the node is a cluster of one: it has never had peers, and is not looking for any.
+    pub(crate) fn is_standalone(&self, node: &Node<P>) -> bool {
+        let knows_peers = node.cluster_id().is_some() || node.members().since_start().len() > 1;
+        !knows_peers && node.absent_members() == 0 && self.progress(node).has_joined
+    }
+
+    /// If the node is alone but may be about to reach its cluster, returns how long that is worth waiting for.
+    pub(crate) fn join_deadline(&self, node: &Node<P>, now: Instant) -> Option<Instant> {
+        if self.has_met_peer {
+            return None;
+        }
+        let for_contacts = self.answer_by.filter(|_| !self.progress(node).has_joined);
+        let retry = node.config().membership.join_retry;
+        let for_restored_peers = (node.absent_members() > 0).then(|| now + retry * RESTORED_PEER_ATTEMPTS);
+        for_contacts.max(for_restored_peers)
     }
 
     fn readiness_timeout(&self) -> Option<Instant> {

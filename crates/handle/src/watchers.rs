@@ -7,7 +7,7 @@ use atomic_waker::AtomicWaker;
 use gossip_core::Event;
 use gossip_core::watch::KeyView;
 
-use crate::publishing::Publishers;
+use crate::retry::RetryTimer;
 use crate::startup::Progress;
 
 /// The tasks that wait for a change of one value. A task ends its wait by dropping its waker.
@@ -55,7 +55,7 @@ pub(crate) struct Watchers {
     pub(crate) progress: Waiting<Progress>,
     /// The value is the revision of the member table.
     pub(crate) members: Waiting<u64>,
-    pub(crate) publishers: Publishers,
+    pub(crate) retries: RetryTimer,
     keys: Vec<Weak<KeyWatcher>>,
 }
 
@@ -77,7 +77,7 @@ impl Watchers {
     pub(crate) fn wake_all(&self, woken: &mut Vec<Waker>) {
         self.progress.wake(woken);
         self.members.wake(woken);
-        self.publishers.waiting.wake(woken);
+        self.retries.waiting.wake(woken);
         woken.extend(self.keys.iter().filter_map(|watcher| watcher.upgrade()?.waker.take()));
     }
 }

@@ -91,7 +91,7 @@ pub mod exports {
     pub use gossip_core::kv::{Scope, WriteOptions};
     pub use gossip_core::lifecycle::{ContactFault, ContactTrouble};
     pub use gossip_core::watch::{KeyEntry, KeyUpdate, LiveMember, MemberUpdate};
-    pub use gossip_core::{Bytes, Config, Event, ExtraConfig, Identity, MemberChange, NodeId, Status};
+    pub use gossip_core::{Bytes, Config, Event, ExtraConfig, Identity, MemberChange, NodeId, Status, Unconfirmed};
     #[cfg(feature = "identities")]
     pub use gossip_core::{KeyPair, Roster};
     pub use gossip_handle::{

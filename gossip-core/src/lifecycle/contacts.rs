@@ -192,18 +192,21 @@ impl<P: Peer> Contacts<P> {
         earliest([self.lookup_at, self.removed_at])
     }
 
-    /// The contacts that cannot be resolved, or have not answered within `membership.join_timeout` and since.
+    /// Returns the contacts that cannot be resolved, or still have not responded after `membership.join_timeout`. A
+    /// rejected invite is reported immediately.
     pub fn troubles(&self, node: &Node<P>, now: Instant) -> Vec<ContactTrouble> {
         let alone = is_alone(node);
         let stats = node.stats();
         let unread = [stats.dropped_checksum, stats.dropped_version, stats.dropped_unopened, stats.dropped_unsealed];
         let are_all_missing = self.contacts.iter().all(Contact::is_missing);
+        let refusal = ContactFault::of_invite(node);
         let trouble = |contact: &Contact<P>| {
             let is_overdue = !contact.met && now >= contact.since + node.config().membership.join_timeout;
             let gone_since = contact.addresses().filter_map(|address| address.missing_since).max().unwrap_or(now);
             let (since, reason) = match &contact.error {
                 _ if !contact.is_missing() => return None,
                 Some((since, error)) => (*since, ContactFault::Unresolved(error.clone())),
+                None if refusal.is_some() && contact.addresses.is_some() => (gone_since, refusal.clone()?),
                 None if contact.met && are_all_missing && now >= gone_since + RESTART_TIME => {
                     (gone_since, ContactFault::Gone)
                 }

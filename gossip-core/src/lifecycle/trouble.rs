@@ -3,6 +3,10 @@
 use alloc::string::String;
 use core::fmt;
 
+#[cfg(feature = "access")]
+use crate::access::Refusal;
+use crate::node::Node;
+use crate::peer::Peer;
 use crate::time::Instant;
 
 /// A contact that cannot be resolved, or that has never answered.
@@ -35,9 +39,23 @@ pub enum ContactFault {
     Unreadable,
     /// It was a member, and now neither it nor any other contact is one.
     Gone,
+    /// The cluster has rejected this node's invite. This is reported for all contacts that are not members.
+    #[cfg(feature = "access")]
+    InviteRefused(Refusal),
 }
 
 impl ContactFault {
+    /// Returns the cluster's refusal of the node's invite, if any. `gossip-handle` calls it with any set of features.
+    #[doc(hidden)]
+    #[cfg_attr(not(feature = "access"), allow(unused_variables))]
+    pub fn of_invite<P: Peer>(node: &Node<P>) -> Option<Self> {
+        #[cfg(feature = "access")]
+        if let Some(refusal) = node.access_status().and_then(|status| status.refusal) {
+            return Some(Self::InviteRefused(refusal));
+        }
+        None
+    }
+
     /// The next step for the user.
     pub fn hint(&self) -> &'static str {
         match self {
@@ -48,6 +66,10 @@ impl ContactFault {
             Self::SilentSealed => "check that a member with the same keyring and cluster label runs there",
             Self::ForeignKey | Self::Unreadable => "give all members the same keyring and cluster label",
             Self::Gone => "start it again, or give this agent a contact that is still in use",
+            #[cfg(feature = "access")]
+            Self::InviteRefused(Refusal::NoDate) => "correct the contact's clock",
+            #[cfg(feature = "access")]
+            Self::InviteRefused(_) => "restart this node with a new invite from `gossip invite --admin FILE`",
         }
     }
 }
@@ -61,6 +83,8 @@ impl fmt::Display for ContactFault {
             Self::ForeignKey => "it seals its packets by a key that is not in this keyring",
             Self::Unreadable => "it has never answered, and packets of another keyring or cluster label came",
             Self::Gone => "it is no member any more",
+            #[cfg(feature = "access")]
+            Self::InviteRefused(refusal) => return write!(f, "the cluster has refused this node: {refusal}"),
         })
     }
 }

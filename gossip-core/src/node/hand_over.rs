@@ -2,6 +2,7 @@
 //! they lack.
 
 use alloc::boxed::Box;
+use core::fmt;
 
 use super::Node;
 #[cfg(feature = "broadcast")]
@@ -24,6 +25,14 @@ pub struct Unconfirmed {
     pub messages: usize,
 }
 
+impl fmt::Display for Unconfirmed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "no other member has confirmed {} write(s) and {} message(s)", self.writes, self.messages)
+    }
+}
+
+impl core::error::Error for Unconfirmed {}
+
 type HandleResponse<P> = fn(&mut Node<P>, Instant, &Source<'_, P>, &Section<'_, P>);
 
 #[derive(Debug)]
@@ -42,6 +51,10 @@ pub(super) struct HandOver<P: Peer> {
     answered_at: Instant,
     /// When an heir last confirmed something new.
     progress_at: Instant,
+    /// Until this time, the hand-over continues even if the node is alone or no target responds.
+    retry_until: Instant,
+    /// Whether only [`Node::flush`] has requested this hand-over, which then ends at `retry_until` at the latest.
+    is_flush: bool,
 }
 
 impl<P: Peer> HandOver<P> {
@@ -57,6 +70,8 @@ impl<P: Peer> HandOver<P> {
             round_at: None,
             answered_at: Instant::ZERO,
             progress_at: Instant::ZERO,
+            retry_until: Instant::ZERO,
+            is_flush: false,
         }
     }
 
@@ -77,6 +92,33 @@ impl<P: Peer> Node<P> {
     /// `membership.leave_timeout`.
     #[inline(never)]
     pub fn hand_over(&mut self, now: Instant) {
+        self.begin_hand_over(now).is_flush = false;
+        self.continue_hand_over(now);
+    }
+
+    /// Like [`Node::hand_over`], for a node that keeps running. It retries until `deadline` even if the node is alone,
+    /// and ends then. If the node starts to leave meanwhile, the leave's hand-over retries in the same way.
+    #[doc(hidden)]
+    pub fn flush(&mut self, now: Instant, deadline: Instant) {
+        if !self.membership.accepts_commands() {
+            // A leave has its own hand-over. A node that was replaced has none, and only counts what is unconfirmed.
+            if self.hand_over.as_ref().is_none_or(|previous| previous.is_flush) {
+                self.begin_hand_over(now).round_at = None;
+            }
+            return;
+        }
+        let was_running = self.is_handing_over();
+        let hand_over = self.begin_hand_over(now);
+        hand_over.is_flush |= !was_running;
+        hand_over.retry_until = hand_over.retry_until.max(deadline);
+        self.continue_hand_over(now);
+    }
+
+    /// Adds all writes and messages accepted so far to the hand-over, and makes its next round due.
+    fn begin_hand_over(&mut self, now: Instant) -> &mut HandOver<P> {
+        // A node may flush any number of times, so the messages and targets of finished flushes must not accumulate.
+        self.hand_over.take_if(|previous| previous.is_flush && previous.round_at.is_none());
+
         let cx = &mut self.shared.cx(now);
         let hand_over = self.hand_over.get_or_insert_with(|| Box::new(HandOver::new()));
         #[cfg(feature = "kv")]
@@ -87,7 +129,7 @@ impl<P: Peer> Node<P> {
         hand_over.round_at = Some(cx.now);
         hand_over.answered_at = cx.now;
         hand_over.progress_at = cx.now;
-        self.continue_hand_over(now);
+        hand_over
     }
 
     /// Whether a hand-over goes on. It ends when the others have everything, or when none of them answers.
@@ -164,12 +206,15 @@ impl<P: Peer> Node<P> {
             // An heir that is dead or slow does not hold the node up. It gets writes and short messages from the others.
             now >= hand_over.progress_at + config.probe_timeout
                 || hand_over.heirs.live(table).all(|(heir, _)| hand_over.is_held_by(heir))
+        } else if now < hand_over.retry_until {
+            false
         } else {
             let is_alone = table.live().len() <= 1 && !self.membership.is_joining();
-            is_alone || now >= hand_over.answered_at + config.leave_timeout / 2
+            hand_over.is_flush || is_alone || now >= hand_over.answered_at + config.leave_timeout / 2
         };
         if is_done {
             hand_over.round_at = None;
+            hand_over.retry_until = Instant::ZERO;
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of handles and drivers with real nodes, connected in memory.
 
+mod inbox;
 mod layer;
 mod network;
 mod queues;

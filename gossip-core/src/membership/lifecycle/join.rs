@@ -68,7 +68,9 @@ impl<P: Peer> Joining<P> {
 impl<P: Peer> Membership<P> {
     /// Joins through a contact of the application, and reports the outcome.
     pub(crate) fn join(&mut self, cx: &mut Cx<'_, P>, contact: P, source: AddressSource) -> Result<(), CommandError> {
-        if !self.accepts_commands() {
+        // A contact that is resolved during the hand-over may be the only member that can receive this node's writes.
+        let is_allowed = if source == AddressSource::Join { self.accepts_commands() } else { self.is_running() };
+        if !is_allowed {
             return Err(CommandError::Leaving);
         }
         if contact == cx.table.row(ME).addr {

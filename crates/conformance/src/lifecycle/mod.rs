@@ -1,6 +1,9 @@
-//! Contacts, readiness, watches and saved state. [`crate::lifecycle_behaviours`] creates a test for each function.
+//! Contacts, readiness, watches, saved state and flushing. [`crate::lifecycle_behaviours`] creates a test for each
+//! function.
 //!
 //! The adapter has to resolve contacts that are written as its [`Adapter::Place`] is displayed.
+
+mod flushing;
 
 use std::fmt::Display;
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -13,6 +16,10 @@ use gossip_core::watch::{KeyUpdate, MemberUpdate};
 use gossip_handle::JoinFailure;
 use gossip_udp::{BindError, Options, UdpNode};
 
+pub use self::flushing::{
+    a_flush_waits_for_a_contact_that_starts_late, a_shutdown_reports_what_no_member_has_confirmed,
+    a_shutdown_right_after_set_contacts_delivers_writes_and_messages,
+};
 use crate::adapter::{Adapter, Start};
 use crate::lab::{Lab, Member, live, run};
 use crate::ports::unused_addr;
