@@ -1,8 +1,31 @@
 #![doc = include_str!("../README.md")]
 //!
 //! # Where to begin
-//! [`Behaviour`] is the behaviour to add to a swarm, with its [`Config`]. [`Behaviour::handle`] returns the [`Handle`]
-//! through which the application publishes, writes keys and subscribes to [`Events`].
+//!
+//! | Call | Purpose |
+//! |---|---|
+//! | [`Config::new`] | Creates the behaviour's configuration. |
+//! | [`Behaviour::new`] | Creates the behaviour to add to a swarm. |
+//! | [`Behaviour::handle`] | Returns the [`Handle`], through which you make the following calls. |
+//! | [`Handle::set_contacts`] | Sets the seed nodes through which to join the cluster. |
+//! | [`Handle::ready`] | Waits until the cluster's members and keys have been synchronised. |
+//! | [`Handle::watch_members`] | Lists the live members, and then reports changes. |
+//! | [`Handle::set`], [`Handle::get`] | Write and read a key. |
+//! | [`Handle::publish_waiting`], [`Handle::topic`] | Broadcast and receive messages. |
+//! | [`Handle::leave`] | Leaves the cluster gracefully. Keep driving the swarm until it returns. |
+//!
+//! Prefer [`Handle::set_contacts`] to [`Behaviour::join`], which needs access to the swarm. The documentation of
+//! [`Handle`] groups its other methods by topic. The remaining items of this crate are:
+//!
+//! | Topic | Items |
+//! |---|---|
+//! | The swarm | [`Event`], [`Error`], [`Libp2pPeer`], [`PROTOCOL_NAME`], [`ExtraConfig`] |
+//! | Joining and stopping | [`JoinFailure`], [`ContactTrouble`], [`ContactFault`], [`Unconfirmed`], [`CloseReason`] |
+//! | Members | [`NodeId`], [`MemberWatch`], [`MemberUpdate`], [`LiveMember`], [`MemberInfo`], [`MemberChange`], [`Status`] |
+//! | Keys | [`Scope`], [`KeyWatch`], [`KeyUpdate`], [`KeyEntry`], [`Awaited`] |
+//! | Broadcast messages | [`Topic`], [`Message`], [`Class`], [`SendOptions`], [`Lagged`] |
+//! | Direct messages | [`Inbox`], [`Sending`], [`SendFailure`], [`PortError`] |
+//! | Monitoring and extending | [`Events`], [`Metrics`], [`TransportStats`], [`Attached`] |
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod addresses;
