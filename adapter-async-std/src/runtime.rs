@@ -1,4 +1,4 @@
-//! The runtime interface of a node, for smol and async-std.
+//! Implements the node's runtime interface for smol and async-std.
 
 use std::future::{self, Future};
 use std::io;
@@ -77,7 +77,7 @@ fn is_under_way(error: &io::Error) -> bool {
 
 pub(crate) struct Socket {
     io: Async<UdpSocket>,
-    /// Whether the last call found no datagram. Then a report may have made the socket ready.
+    /// Whether the last call found no datagram, in which case an error report may have made the socket readable.
     unclear: AtomicBool,
 }
 
@@ -87,12 +87,12 @@ impl Datagrams for Socket {
     }
 
     fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<()> {
-        // An error of the reactor recurs when the socket is read.
+        // A reactor error is reported again when the socket is read.
         self.io.poll_readable(cx).map(|_| ())
     }
 
     fn reported(&self) -> impl Future<Output = ()> + Send {
-        // A report makes the socket readable.
+        // An error report makes the socket readable.
         future::pending()
     }
 

@@ -1,4 +1,5 @@
-//! A bounded address book. Unlike libp2p's `PeerAddresses`, it keeps an address that fails: its peer may start later.
+//! A bounded address book. Unlike libp2p's `PeerAddresses`, it keeps addresses that fail, because the peer may start
+//! later.
 
 use std::collections::VecDeque;
 
@@ -9,11 +10,11 @@ use crate::hints::without_peer;
 
 /// Maximum number of addresses of one peer.
 const MAX_ADDRESSES: usize = 8;
-/// Maximum length of an address, in bytes. Other behaviours pass on what any peer claims.
+/// Maximum length of an address, in bytes. Other behaviours forward whatever a peer claims.
 const MAX_LEN: usize = 1024;
 
 pub(crate) struct AddressBook {
-    /// The entry that was added or confirmed last comes first.
+    /// Most recently added or confirmed first.
     entries: VecDeque<(PeerId, Multiaddr)>,
     capacity: usize,
 }
@@ -23,7 +24,7 @@ impl AddressBook {
         Self { entries: VecDeque::new(), capacity }
     }
 
-    /// Adds an address, in place of the oldest one if there is no room. Returns whether it is new.
+    /// Adds an address, evicting the oldest one if the book is full. Returns whether the address is new.
     pub(crate) fn add(&mut self, peer: PeerId, address: &Multiaddr) -> bool {
         let address = without_peer(address, peer);
         if !(1..=MAX_LEN).contains(&address.len()) {

@@ -1,4 +1,4 @@
-//! Finds the peers at the addresses of contacts. The core decides when a contact is looked up, and asked.
+//! Resolves contact addresses to peers by dialling them. The core decides when to resolve a contact and when to join.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Instant;
@@ -17,17 +17,18 @@ use crate::limits;
 use crate::links::Links;
 use crate::peer::Libp2pPeer;
 
-/// Maximum number of joins without a PeerId that are being dialled, and that are repeated.
+/// Maximum number of joins without a PeerId that can be in progress, and that are remembered for retries.
 const MAX_JOINS: usize = 64;
-/// Maximum number of remembered addresses of contacts.
+/// Maximum number of contact addresses to remember.
 const MAX_ADDRESSES: usize = 256;
-/// Number of dials in a row that must reach this node before a DNS name counts as its own. Each may reach another member.
+/// Number of consecutive dials that must reach this node before a DNS name is considered its own. With round-robin DNS,
+/// each dial may reach a different member.
 const OWN_NAME_DIALS: u8 = 16;
 
 /// The peer at an address, or none if that is this node.
 pub(crate) type Found = Result<Option<Libp2pPeer>, String>;
 
-/// The caller that waits for a look-up.
+/// The caller that is waiting for a lookup.
 pub(crate) enum Asker {
     Join,
     /// The core, for the contact with this text.
@@ -49,9 +50,9 @@ impl Lookup {
 
 pub(crate) struct Contacts {
     handle: Handle<Libp2pPeer>,
-    /// A book of their own, since addresses that the swarm learns must not push them out.
+    /// A separate address book, so that addresses discovered by the swarm cannot evict these.
     pub(crate) addresses: AddressBook,
-    /// The running look-ups, by the connection that will reveal the peer.
+    /// Lookups in progress, keyed by the connection that will identify the peer.
     lookups: HashMap<ConnectionId, Lookup>,
     /// The contacts that joins have added to the handle's list, oldest first.
     joined: VecDeque<String>,
@@ -117,7 +118,7 @@ impl Contacts {
 
     /// Dials an address to learn its peer.
     pub(crate) fn look_up(&mut self, links: &mut Links, address: Multiaddr, asker: Asker) {
-        // `gossip-mesh` repeats its look-ups, and a connected member needs no second connection.
+        // `gossip-mesh` repeats its lookups, and a connected member does not need a second connection.
         let is_present = |peer| links.is_connected(peer) && self.handle.is_live_at(&peer);
         let is_repeated = matches!(asker, Asker::Caller(_)) && !is_dns_name(&address);
         let present =
@@ -132,14 +133,14 @@ impl Contacts {
     }
 
     fn dial(&mut self, links: &mut Links, mut lookup: Lookup) {
-        // The address may be this node's own, which its listening port cannot dial.
+        // The address may be this node's own, which cannot be dialled from the listening port.
         let opts = DialOpts::unknown_peer_id().address(lookup.address.clone()).allocate_new_port().build();
         lookup.dials += 1;
         self.lookups.insert(opts.connection_id(), lookup);
         links.dial(opts);
     }
 
-    /// Looks the contacts of a peer up again, because another key has answered in its place.
+    /// Resolves a peer's contacts again, because a peer with a different key has responded instead.
     pub(crate) fn handle_wrong_peer(&mut self, links: &mut Links, expected: PeerId) {
         for text in self.handle.contacts() {
             if let Ok(address) = text.parse()
@@ -177,7 +178,8 @@ impl Contacts {
 
     fn finish(&mut self, links: &mut Links, lookup: Lookup, found: &Found) {
         let Lookup { address, askers, .. } = lookup;
-        // A name whose last member is alive stands for several peers, or has moved. The core decides which.
+        // If the name's previous member is still alive, the name has several peers or has moved. The core decides
+        // which.
         let is_member = |peer| self.handle.is_live_at(&peer);
         let has_other_member = is_dns_name(&address)
             && self.addresses.peer_at(&address).is_some_and(|last| last.try_into().is_ok_and(is_member));
@@ -200,12 +202,13 @@ impl Contacts {
                         .extend(joined.err().map(|reason| Event::JoinFailed { contact: address.clone(), reason }));
                 }
                 Asker::Core(text) => {
-                    // The core would take a new key for a foreign member, but this contact names no key.
+                    // The core would treat a new key as a member of another cluster, but this contact does not pin a
+                    // key.
                     if let Some(peer) = new_key
                         && self.handle.contacts().contains(&text)
                         && self.ask(peer).is_err()
                     {
-                        // The next look-up tries again.
+                        // The next lookup will retry.
                         self.addresses.remove(peer.into(), &address);
                     }
                     self.handle.handle_resolved(&text, found.clone().map(Vec::from_iter));

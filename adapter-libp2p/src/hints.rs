@@ -10,7 +10,7 @@ use unsigned_varint::{decode as read, encode as write};
 
 /// Maximum length of a member's hints, in bytes.
 const MAX_LEN: usize = 256;
-/// The rank of the first address of a private network. A host has it on each of its bridges, such as those of Docker.
+/// The rank of the first address in a private subnet, which hosts assign to their bridges, such as Docker's.
 const BRIDGE: u8 = 3;
 /// The rank of addresses that only processes on the same machine can reach.
 const LOOPBACK: u8 = 4;
@@ -64,7 +64,7 @@ pub(crate) fn without_peer(addr: &Multiaddr, peer: PeerId) -> Multiaddr {
     addr
 }
 
-/// Ranks a listen address by its reach, 1 being the farthest. None if it is of no use to others.
+/// Ranks a listen address by how widely it is reachable, with 1 as the best. Returns `None` if peers cannot use it.
 fn rank(addr: &Multiaddr) -> Option<u8> {
     match addr.iter().next()? {
         Protocol::Ip4(ip) if ip.is_unspecified() => None,

@@ -1,11 +1,11 @@
-//! Recognises connections that were denied for lack of room.
+//! Recognises connections that were denied because of a connection limit.
 
 use std::{error, fmt};
 
 use libp2p_connection_limits::Exceeded;
 use libp2p_swarm::ConnectionDenied;
 
-/// The reason with which this behaviour denies a connection.
+/// The error with which this behaviour denies a connection.
 #[derive(Debug)]
 pub(crate) struct BudgetExceeded;
 
@@ -21,10 +21,10 @@ pub(crate) fn lacks_room(cause: &ConnectionDenied) -> bool {
     cause.downcast_ref::<BudgetExceeded>().is_some() || cause.downcast_ref::<Exceeded>().is_some()
 }
 
-/// Returns the limit of `connection_limits` that has denied a connection, if closing one to another peer would help.
+/// Returns the `connection_limits` limit that denied a connection, if closing a connection to another peer would help.
 pub(crate) fn swarm_limit(cause: &ConnectionDenied) -> Option<usize> {
     let exceeded = cause.downcast_ref::<Exceeded>()?;
-    // Only the text tells the kind of the limit.
+    // The kind of limit is only exposed in the error message.
     let text = exceeded.to_string();
     (text.contains("established") && !text.contains("per peer")).then_some(exceeded.limit() as usize)
 }

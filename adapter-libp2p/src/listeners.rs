@@ -1,12 +1,13 @@
-//! Lets a new listener dial first. The relay client gives its listener up if it finds another dial to the relay running.
+//! Gives a new listener time to dial first. The relay client abandons its listener if another dial to the relay is in
+//! progress.
 
 use std::time::{Duration, Instant};
 
 use libp2p_core::transport::ListenerId;
 use libp2p_swarm::FromSwarm;
 
-/// Gossip waits this many steps for a new listener. A stall of the process uses up only one step, so the swarm is polled
-/// often enough for the listener to dial.
+/// Number of steps for which gossip waits for a new listener. A process stall consumes only one step, so the swarm is
+/// always polled often enough for the listener to dial.
 const HEAD_START_STEPS: u8 = 10;
 const STEP: Duration = Duration::from_millis(10);
 
@@ -27,7 +28,7 @@ impl NewListeners {
         }
     }
 
-    /// The time until which gossip must not dial. It counts from the first poll of the swarm.
+    /// Returns the time until which gossip must not dial, counted from the first poll of the swarm.
     pub(crate) fn hold_until(&mut self, now: Instant) -> Option<Instant> {
         if self.until.is_none_or(|until| until <= now) {
             self.until = Some(now + STEP);

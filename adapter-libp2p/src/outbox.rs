@@ -21,7 +21,7 @@ pub struct Outbox {
 #[derive(Debug, Default)]
 struct State {
     queues: [VecDeque<Bytes>; 2],
-    /// The connection that empties the queues.
+    /// The connection that drains the queues.
     sender: Option<ConnectionId>,
     waker: Option<Waker>,
 }

@@ -6,7 +6,7 @@ use gossip_core::{InvalidPeer, NodeId, Peer};
 use libp2p_identity::PeerId;
 use sha2::{Digest, Sha256};
 
-/// Maximum length of a PeerId: a key of 42 bytes, included as it is, and two bytes before it.
+/// Maximum length of a PeerId: an inlined 42-byte key and a two-byte prefix.
 const MAX_LEN: usize = 44;
 
 /// The address of a member: the bytes of its [`PeerId`], stored inline. Ed25519 keys result in 38 bytes, secp256k1 keys
@@ -32,7 +32,7 @@ impl Libp2pPeer {
 }
 
 /// # Errors
-/// If the PeerId is not derived from a key, which means that it has more than 44 bytes.
+/// Returns an error if the PeerId is longer than 44 bytes, which means that it is not derived from a key.
 impl TryFrom<PeerId> for Libp2pPeer {
     type Error = InvalidPeer;
 

@@ -27,7 +27,7 @@ pub enum Purpose {
     Packets(Lane),
     /// A request to close the connection.
     Close,
-    /// A test of the connection. Nobody offers this protocol.
+    /// A liveness check. No peer supports this protocol.
     Check,
 }
 

@@ -1,4 +1,5 @@
-//! Makes the node gossip with connected members while connections are limited. Each other choice costs a handshake.
+//! Makes the node prefer connected members for gossip while connections are limited, because any other choice costs a
+//! handshake.
 
 use std::collections::HashSet;
 
@@ -8,7 +9,7 @@ use crate::peer::Libp2pPeer;
 
 /// The core's default weight.
 const UNCONNECTED: u16 = 100;
-/// The core allows no higher ratio.
+/// The highest ratio that the core allows.
 const CONNECTED: u16 = 16 * UNCONNECTED;
 
 #[derive(Default)]
@@ -25,7 +26,7 @@ impl Weights {
             return;
         }
         handle.with(|node, _| {
-            // A weight that the application has set stays.
+            // Weights set by the application are preserved.
             let mut replace = |peer: &Libp2pPeer, old, new| {
                 node.weight(peer.node_id()) == Some(old) && node.set_weight(peer.node_id(), new).is_ok()
             };

@@ -1,4 +1,4 @@
-//! The runtime interface of a node, for tokio.
+//! Implements the node's runtime interface for tokio.
 
 use std::future::Future;
 use std::io;
@@ -57,7 +57,7 @@ impl Datagrams for Socket {
     }
 
     fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<()> {
-        // An error of the runtime recurs when the socket is read.
+        // A runtime error is reported again when the socket is read.
         self.0.poll_recv_ready(cx).map(|_| ())
     }
 
@@ -117,8 +117,8 @@ pub(crate) struct SleepUntil {
     sleep: Pin<Box<Sleep>>,
 }
 
-/// Converts a deadline of the system's clock. tokio's clock runs ahead of it in a test with paused time, and a deadline
-/// that kept its value would always be due there.
+/// Converts a deadline from the system clock to tokio's clock. With paused time, tokio's clock runs ahead, so an
+/// unconverted deadline would always have expired.
 fn by_tokio_clock(at: Instant) -> tokio::time::Instant {
     let rest = at.saturating_duration_since(Instant::now());
     tokio::time::Instant::now() + rest

@@ -1,5 +1,5 @@
-//! The handshake before a connection is closed to make room. Either end keeps a connection that its other behaviours
-//! use. Otherwise both ends stop sending, and wait until their packets have been read.
+//! The handshake that precedes evicting a connection. Either end can veto the eviction if its other behaviours use the
+//! connection. Otherwise both ends stop sending, and wait until their packets have been read.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -25,7 +25,7 @@ pub enum Verdict {
     Close,
     /// Another behaviour uses the connection, at one of its ends.
     Shared,
-    /// The peer has opened the connection, and has shown no sign of this protocol.
+    /// The peer opened the connection, and has never used this protocol on it.
     Foreign,
 }
 
@@ -33,9 +33,9 @@ pub enum Verdict {
 #[derive(Default)]
 pub(super) struct Initiator {
     step: Step,
-    /// The other end sends nothing while this stays open.
+    /// The other end sends nothing while this substream is open.
     agreement: Option<Substream>,
-    /// Whether the last reply was to keep the connection. It holds if no newer one comes.
+    /// Whether the peer's last reply was to keep the connection. It applies until a newer reply arrives.
     peer_keeps: bool,
 }
 
@@ -64,7 +64,7 @@ impl Initiator {
         matches!(self.step, Step::Draining(_) | Step::CheckingAgain(_) | Step::Done)
     }
 
-    /// Takes one step, which may bring the verdict. `is_drained` means that the other end has read all packets.
+    /// Advances the handshake, which may produce a verdict. `is_drained` means that the other end has read all packets.
     pub(super) fn poll_step(
         &mut self,
         sharing: &Sharing,
@@ -87,7 +87,7 @@ impl Initiator {
                         self.agreement = Some(substream);
                     }
                     Err(_) if !sharing.carries_gossip() => return self.give_up(Verdict::Foreign),
-                    // The peer is dead, or its version lacks the handshake.
+                    // The peer is dead, or its version does not support the handshake.
                     Err(Failure::Refused | Failure::TimedOut) => {}
                 }
                 if self.peer_keeps {

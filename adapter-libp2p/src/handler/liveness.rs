@@ -1,7 +1,7 @@
-//! Finds a connection whose other end has vanished. TCP takes many minutes for that.
+//! Detects connections whose other end has disappeared, which TCP takes many minutes to notice.
 //!
-//! Packets without a reply prove nothing. So the handler then asks for a protocol that nobody offers. Every libp2p peer
-//! refuses it, and the refusal shows that the connection works.
+//! Unanswered packets alone are not proof, so the handler then requests a protocol that does not exist. Every libp2p
+//! peer rejects it, and the rejection shows that the connection works.
 
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};

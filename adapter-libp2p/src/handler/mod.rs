@@ -80,7 +80,7 @@ pub(crate) struct Settings {
     pub(crate) protocols: Protocols,
     pub(crate) counters: Arc<TransportCounters>,
     pub(crate) idle_timeout: Duration,
-    /// Time in which a working connection brings a reply.
+    /// The time within which a working connection delivers a reply.
     pub(crate) reply_timeout: Duration,
 }
 
@@ -90,7 +90,7 @@ pub struct Handler {
     peer: Libp2pPeer,
     id: NodeId,
     settings: Arc<Settings>,
-    /// Only one of several connections to the same peer has it.
+    /// If there are several connections to the same peer, only one has the outbox.
     outbox: Option<Arc<Outbox>>,
     inbound: [Option<Inbound>; 2],
     senders: [Sender; 2],
@@ -190,7 +190,7 @@ impl Handler {
         }
     }
 
-    /// Takes one step of a handshake to close the connection. The senders have to be polled after each.
+    /// Advances the closing handshake by one step. The senders must be polled after each step.
     fn poll_closing(&mut self, cx: &mut Context<'_>) -> Poll<Option<ToBehaviour>> {
         let is_drained = self.senders.iter().all(Sender::is_closed);
         if let Poll::Ready(verdict) =
@@ -220,7 +220,7 @@ impl Handler {
         let protocol = match purpose {
             Purpose::Packets(_) => protocol,
             Purpose::Close => protocol.with_timeout(self.settings.reply_timeout),
-            // A failed check also ends the work of other behaviours.
+            // A failed check closes the connection for other behaviours too.
             Purpose::Check => protocol.with_timeout(self.settings.reply_timeout * 2),
         };
         Event::OutboundSubstreamRequest { protocol }

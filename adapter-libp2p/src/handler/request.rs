@@ -1,4 +1,4 @@
-//! A request to the other end of a connection. It is a substream, which may bring one frame in reply.
+//! A request to the other end of a connection. It consists of opening a substream, which may return one frame.
 
 use std::mem;
 use std::pin::Pin;
@@ -13,7 +13,7 @@ use crate::protocol::Substream;
 
 pub(super) enum Request {
     Unsent,
-    /// The swarm limits the time of the negotiation.
+    /// The swarm applies a timeout to the negotiation.
     Opening,
     Open(Box<Substream>, Delay),
     Failed(Failure),

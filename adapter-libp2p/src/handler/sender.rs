@@ -16,7 +16,7 @@ use crate::protocol::Substream;
 pub(super) struct Sender {
     substream: Option<Substream>,
     state: State,
-    /// Whether the last negotiation broke off.
+    /// Whether the last negotiation was interrupted.
     was_interrupted: bool,
 }
 
@@ -62,7 +62,8 @@ impl Sender {
         self.substream = result.ok();
     }
 
-    /// Sends the packets of the outbox, if this connection has it. With `stops`, the substream ends after them.
+    /// Sends the outbox's packets, if this connection has the outbox. If `stops` is set, closes the substream
+    /// afterwards.
     pub(super) fn poll(
         &mut self,
         outbox: Option<&Outbox>,

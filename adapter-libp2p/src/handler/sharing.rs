@@ -1,7 +1,8 @@
-//! Tells whether other behaviours use a connection.
+//! Detects whether other behaviours are using a connection.
 //!
-//! libp2p has no call for that. But a connection asks its handlers whether to stay open only while no substream keeps it
-//! open, and those of this crate never do. So that question shows that no other protocol has an active substream.
+//! libp2p has no API for this. However, a connection only calls `connection_keep_alive` while no substream keeps it
+//! open, and this crate's substreams never do. That call therefore shows that no other protocol has an active
+//! substream.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -11,7 +12,7 @@ use std::time::Duration;
 use atomic_waker::AtomicWaker;
 use futures_timer::Delay;
 
-/// Time to wait for the end of short exchanges and of negotiations.
+/// How long to wait for short exchanges and negotiations to finish.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The party that has opened a connection.
@@ -30,7 +31,7 @@ pub(super) struct Sharing {
     waker: AtomicWaker,
 }
 
-/// A running check for other users of the connection.
+/// A check in progress for other users of the connection.
 pub(super) struct Check {
     calls_before: usize,
     timer: Delay,
@@ -47,7 +48,7 @@ impl Sharing {
         }
     }
 
-    /// Whether the connection is known to be for gossip.
+    /// Whether the connection is known to be used for gossip.
     pub(super) fn carries_gossip(&self) -> bool {
         self.has_received || self.dialler == Dialler::ThisBehaviour
     }

@@ -1,11 +1,12 @@
-//! The pause between dials of a peer that cannot be reached.
+//! Backoff between dials to an unreachable peer.
 
 use std::time::{Duration, Instant};
 
 const MIN_PAUSE: Duration = Duration::from_millis(50);
-/// The pause is this part of the time for which dials have failed. A peer that was away briefly is found soon.
+/// The delay is the time for which dials have been failing, divided by this number. A peer that was only briefly
+/// unavailable is therefore found again quickly.
 const PAUSE_SHARE: u32 = 4;
-/// Time after its end at which a pause is forgotten.
+/// How long a backoff is remembered after it has expired.
 const FORGET_AFTER: Duration = Duration::from_secs(120);
 
 #[derive(Clone, Copy)]
@@ -15,7 +16,7 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// The pause after a failed dial.
+    /// Returns the backoff after a failed dial.
     pub(super) fn after(previous: Option<Self>, now: Instant, max_pause: Duration) -> Self {
         let since = previous.map_or(now, |previous| previous.since);
         let pause = ((now - since) / PAUSE_SHARE).min(max_pause).max(MIN_PAUSE);

@@ -1,4 +1,4 @@
-//! The packets queued for each peer, and the connection that sends them. This state machine reads no clock.
+//! The packets queued for each peer, and the connection that sends them. This state machine does not read the clock.
 
 mod backoff;
 mod pool;
@@ -24,16 +24,16 @@ use crate::handler::{Command, Verdict};
 use crate::outbox::Outbox;
 use crate::peer::Libp2pPeer;
 
-/// Number of probe intervals for which packets wait while one of the two ends has no room.
+/// Number of probe intervals for which packets stay queued while either end is at its connection limit.
 const BUSY_INTERVALS: u32 = 3;
-/// Time between two searches for peers that can be forgotten.
+/// Interval between sweeps for peers that can be forgotten.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The peers that are connected, have packets waiting, or could not be dialled lately.
+/// The peers that are connected, have queued packets, or recently failed to be dialled.
 pub(crate) struct Links {
     links: HashMap<Libp2pPeer, Link>,
     pool: Pool,
-    /// The peers that have packets, and neither a connection nor a dial. The first one has waited longest.
+    /// Peers that have queued packets but no connection or dial, longest waiting first.
     waiting: VecDeque<Libp2pPeer>,
     limits: [usize; 2],
     probe_interval: Duration,
@@ -53,16 +53,16 @@ struct Link {
     dial: Option<ConnectionId>,
     is_waiting: bool,
     backoff: Option<Backoff>,
-    /// Whether the last dial was given up.
+    /// Whether the last dial failed without being retried.
     is_unreachable: bool,
 }
 
-/// Why a dial brought no connection.
+/// Why a dial did not produce a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DialFault {
     /// Another behaviour is dialling the peer.
     Duplicate,
-    /// One of the two ends has no room.
+    /// One of the two ends is at its connection limit.
     Busy,
     Unreachable,
 }
@@ -111,13 +111,13 @@ impl Links {
         }
     }
 
-    /// Dials at once, and counts the connection as this behaviour's.
+    /// Dials immediately, and counts the connection as belonging to this behaviour.
     pub(crate) fn dial(&mut self, opts: DialOpts) {
         self.pool.dials.insert(opts.connection_id(), None);
         self.actions.push_back(ToSwarm::Dial { opts });
     }
 
-    /// Ends the back-off from a peer, because the next dial may have another result.
+    /// Clears a peer's backoff, because the next dial may have a different result.
     pub(crate) fn retry(&mut self, now: Instant, peer: Libp2pPeer) {
         if self.links.get_mut(&peer).and_then(|link| link.backoff.take()).is_some() {
             self.plan_at = Some(now);
@@ -154,7 +154,7 @@ impl Links {
         self.pool.admits(now, connection)
     }
 
-    /// Takes a limit at which the swarm has denied a connection as a budget.
+    /// Adopts the limit at which the swarm denied a connection as the budget.
     pub(crate) fn handle_swarm_limit(&mut self, now: Instant, limit: usize) {
         self.pool.handle_swarm_limit(now, limit);
         self.plan_at = Some(now);
@@ -176,7 +176,7 @@ impl Links {
         }
     }
 
-    /// Lets the connection that has received a packet send the next ones.
+    /// Switches outgoing packets to the connection that has just received a packet.
     pub(crate) fn handle_received(&mut self, now: Instant, id: ConnectionId) {
         let Some(connection) = self.pool.connections.get_mut(&id) else { return };
         let peer = connection.peer;
@@ -186,7 +186,7 @@ impl Links {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.backoff = None;
         let Some(place @ 1..) = link.connections.iter().position(|open| *open == id) else { return };
-        // Two ends that followed every packet could swap two working connections without end.
+        // If both ends switched on every packet, they could alternate between two working connections forever.
         let last_heard = self.pool.connections.get(&link.connections[0]).and_then(|current| current.received);
         if is_first_packet || last_heard.is_none_or(|at| now - at >= self.probe_interval) {
             link.connections[..=place].rotate_right(1);
@@ -194,7 +194,7 @@ impl Links {
         }
     }
 
-    /// Notes that the peer is about to close a connection.
+    /// Records that the peer is about to close a connection.
     pub(crate) fn handle_closing(&mut self, now: Instant, id: ConnectionId) {
         if let Some(connection) = self.pool.connections.get_mut(&id) {
             connection.closing_since = Some(now);
@@ -211,7 +211,7 @@ impl Links {
         }
     }
 
-    /// Closes a dead connection. Packets do not wait for that, since a transport may try to flush it for minutes.
+    /// Closes a dead connection. Packets are rerouted immediately, because the transport may spend minutes flushing it.
     pub(crate) fn handle_dead(&mut self, now: Instant, id: ConnectionId) {
         let Some(peer) = self.pool.connections.get(&id).map(|connection| connection.peer) else { return };
         self.actions.push_back(close(peer, id));
@@ -219,7 +219,8 @@ impl Links {
         self.enqueue(now, peer);
     }
 
-    /// Moves queued packets to another connection, or to a new one. They are lost if the last one was cut off.
+    /// Moves queued packets to another connection, or to a new one. They are dropped if the last connection was cut
+    /// off.
     pub(crate) fn handle_closed(&mut self, now: Instant, id: ConnectionId, ending: Ending) {
         let Some(Connection { peer, closing_since, received, .. }) = self.pool.connections.remove(&id) else { return };
         self.plan_at = Some(now);
@@ -232,7 +233,7 @@ impl Links {
             link.backoff = None;
             self.enqueue(now, peer);
         } else if ending == Ending::Remote && received.is_none() && link.outbox.has_packets() {
-            // A peer without room closes a connection right after the handshake.
+            // A peer at its connection limit closes new connections right after the handshake.
             self.back_off(now, peer, DialFault::Busy);
         } else {
             link.drop_packets(&self.counters);
@@ -272,7 +273,7 @@ impl Links {
         self.plan_at
     }
 
-    /// Takes a connection from its peer. Returns whether it was the last one.
+    /// Removes a connection from its peer. Returns whether it was the last one.
     fn detach(&mut self, peer: Libp2pPeer, id: ConnectionId) -> bool {
         let Some(link) = self.links.get_mut(&peer) else { return false };
         let Some(place) = link.connections.iter().position(|open| *open == id) else { return false };
@@ -285,7 +286,7 @@ impl Links {
 
     fn back_off(&mut self, now: Instant, peer: Libp2pPeer, fault: DialFault) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        // A lack of room passes quickly, so only failures in close succession add up.
+        // Connection limits clear quickly, so only failures in close succession accumulate.
         let busy_timeout = self.probe_interval * BUSY_INTERVALS;
         let previous = link.backoff.filter(|it| fault == DialFault::Unreachable || now < it.until + busy_timeout);
         let backoff = Backoff::after(previous, now, self.max_pause);
@@ -302,12 +303,12 @@ impl Links {
         self.enqueue(now, peer);
     }
 
-    /// Lets a peer wait for a dial, if it needs one.
+    /// Queues a peer for dialling, if it needs a connection.
     fn enqueue(&mut self, now: Instant, peer: Libp2pPeer) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         if !link.is_waiting && link.dial.is_none() && link.connections.is_empty() && link.outbox.has_packets() {
             link.is_waiting = true;
-            // A dial that was denied has waited its turn already.
+            // A dial that was denied has already waited its turn.
             if link.backoff.is_some() && !link.is_unreachable {
                 self.waiting.push_front(peer);
             } else {
@@ -317,7 +318,7 @@ impl Links {
         }
     }
 
-    /// Dials the peers that are due, and makes room.
+    /// Dials the peers that are due, and evicts connections to free capacity.
     fn plan(&mut self, now: Instant) {
         let mut free_dials = self.pool.free_dials(now);
         let mut without_room = 0;
@@ -354,19 +355,19 @@ impl Links {
         self.plan_at = Some(self.plan_at.map_or(latest, |at| at.min(latest)));
     }
 
-    /// Dials a peer, at the addresses that all behaviours have. Returns whether the dial takes a place in the budget.
+    /// Dials a peer using the addresses of all behaviours. Returns whether the dial counts against the budget.
     fn dial_peer(&mut self, now: Instant, peer: Libp2pPeer) -> bool {
         let Some(link) = self.links.get_mut(&peer) else { return false };
         let mut opts = DialOpts::peer_id(peer.into()).condition(PeerCondition::NotDialing);
         if self.pool.is_limited(now) || link.backoff.is_some() {
-            // Two dials that cross between the same TCP ports become one connection, whose handshake fails.
-            // Both ends then pause equally long, and would cross again.
+            // Simultaneous dials between the same TCP ports merge into one connection, whose handshake fails. Both ends
+            // would then back off for the same time and collide again.
             opts = opts.allocate_new_port();
         }
         let opts = opts.build();
         link.is_waiting = false;
         link.dial = Some(opts.connection_id());
-        // A dial that will probably fail again must not close a working connection.
+        // A dial that will probably fail again must not evict a working connection.
         let takes_room = !link.is_unreachable;
         self.pool.dials.insert(opts.connection_id(), takes_room.then_some(now));
         self.actions.push_back(ToSwarm::Dial { opts });

@@ -9,21 +9,22 @@ use libp2p_swarm::ConnectionId;
 use crate::handler::Verdict;
 use crate::peer::Libp2pPeer;
 
-/// The smallest budget.
+/// The minimum budget.
 const MIN_BUDGET: usize = 4;
 /// Number of connections that gossip gets even if other behaviours fill the budget.
 const MIN_OWN: usize = 2;
-/// This part of the connections stays free for peers that dial.
+/// The budget divided by this number is kept free for inbound connections.
 const SPARE_SHARE: usize = 4;
-/// At most this part of the connections is being dialled.
+/// The budget divided by this number limits concurrent dials.
 const DIAL_SHARE: usize = 3;
-/// A connection stays for this part of a probe interval after its last packet, since a reply may follow.
+/// A connection is kept for the probe interval divided by this number after its last packet, because a reply may
+/// follow.
 const HOLD_SHARE: u32 = 20;
-/// The shortest turn of a connection, in units of the time of a dial.
+/// The minimum time slice of a connection, in multiples of the dial time.
 const DIALS_PER_TURN: u32 = 4;
-/// Number of probe intervals in which regular traffic, such as the pings of an observer, uses a connection again.
+/// Number of probe intervals within which periodic traffic, such as an observer's pings, reuses a connection.
 const REGULAR_INTERVALS: u32 = 7;
-/// Number of failed attempts to close a connection after which it counts as another behaviour's.
+/// Number of vetoed evictions after which a connection is assumed to belong to another behaviour.
 const LASTING_VETOES: u32 = 4;
 const FIRST_VETO_PAUSE: Duration = Duration::from_millis(50);
 const MAX_VETO_DOUBLINGS: u32 = 10;
@@ -81,23 +82,23 @@ impl Connection {
 
 pub(super) struct Pool {
     pub(super) connections: HashMap<ConnectionId, Connection>,
-    /// The dials of this behaviour, with the start of each that takes a place in the budget.
+    /// This behaviour's dials, with a start time for each one that counts against the budget.
     pub(super) dials: HashMap<ConnectionId, Option<Instant>>,
     budget: Option<usize>,
-    /// The limit at which the swarm has denied a connection, and when it is forgotten.
+    /// The limit at which the swarm denied a connection, and when it expires.
     swarm_limit: Option<(usize, Instant)>,
     probe_interval: Duration,
     /// The smoothed time that a successful dial takes, up to a probe interval.
     dial_time: Duration,
 }
 
-/// The order in which connections are closed.
+/// The order in which connections are evicted.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Worth {
     Unused {
         used: Instant,
     },
-    /// Pings go round in a cycle, so the least recently used connection would be needed next. Both ends keep their
+    /// Pings are sent round-robin, so the least recently used connection would be needed next. Both ends keep their
     /// oldest connections instead.
     Resting {
         opened: Reverse<Instant>,
@@ -107,10 +108,10 @@ enum Worth {
     },
 }
 
-/// The parts of a budget.
+/// How a budget is divided.
 struct Room {
     limit: usize,
-    /// Number of connections that leaves the spare ones free.
+    /// The number of connections that leaves the spare slots free.
     target: usize,
     max_dials: usize,
 }
@@ -149,13 +150,13 @@ impl Pool {
         (self.probe_interval / HOLD_SHARE).max(self.dial_time)
     }
 
-    /// Time after which a busy connection makes room, and a dial that hangs loses its place. It grows on a slow machine
-    /// or link, where more dials would only slow each other down.
+    /// The time after which a busy connection may be evicted, and a hanging dial loses its slot. It grows on a slow
+    /// machine or link, where additional dials would only slow each other down.
     fn turn_time(&self) -> Duration {
         (self.probe_interval / 2).max(self.dial_time * DIALS_PER_TURN)
     }
 
-    /// Whether the budget has room for a connection that is about to be established. The swarm enforces its own limit.
+    /// Whether the budget allows a connection that is about to be established. The swarm enforces its own limit.
     pub(super) fn admits(&self, now: Instant, connection: ConnectionId) -> bool {
         let Some(budget) = self.budget else { return true };
         let reserved = if self.dials.contains_key(&connection) { 0 } else { self.recent_dials(now) };
@@ -167,23 +168,23 @@ impl Pool {
         let Some(room) = self.limit(now).map(|limit| self.room(limit)) else { return usize::MAX };
         let dials = self.recent_dials(now);
         let free = room.target.saturating_sub(self.connections.len()).min(room.max_dials);
-        // One dial may take a spare place, so that it need not wait for a close.
+        // One dial may use a spare slot, so that it does not have to wait for an eviction.
         free.max(usize::from(self.connections.len() < room.limit)).saturating_sub(dials)
     }
 
-    /// Number of connections to close, if `waiting` peers have no room yet.
+    /// Returns the number of connections to evict if `waiting` peers have no slot yet.
     pub(super) fn excess(&self, now: Instant, waiting: usize) -> usize {
         let Some(room) = self.limit(now).map(|limit| self.room(limit)) else { return 0 };
         let staying = self.connections.values().filter(|it| !self.closes_soon(now, it)).count();
         (staying + (self.recent_dials(now) + waiting).min(room.max_dials)).saturating_sub(room.target)
     }
 
-    /// Whether connections take spare places, even if they are closing.
+    /// Whether connections occupy spare slots, including those that are closing.
     pub(super) fn is_crowded(&self, now: Instant) -> bool {
         self.limit(now).is_some_and(|limit| self.connections.len() > self.room(limit).target)
     }
 
-    /// Chooses a connection to close.
+    /// Chooses a connection to evict.
     pub(super) fn evict(
         &mut self,
         now: Instant,

@@ -9,7 +9,7 @@ fn peer(number: u8) -> Libp2pPeer {
     PeerId::from_bytes(&[0, 1, number]).unwrap().try_into().unwrap()
 }
 
-/// An id that no dial has.
+/// Returns an id that is not used by any dial.
 fn id(number: u8) -> ConnectionId {
     ConnectionId::new_unchecked(usize::MAX - usize::from(number))
 }
@@ -154,7 +154,7 @@ fn packets_wait_a_few_seconds_for_a_peer_without_room() {
     assert_eq!((bench.now - began).as_secs(), 3);
     assert_eq!(bench.links.counters.read().datagrams_unsent, 1);
 
-    // A later denial begins anew.
+    // A later denial starts a new backoff.
     bench.now += 20 * SECOND;
     bench.send(0);
     let dial = bench.dial().unwrap();

@@ -1,4 +1,4 @@
-//! The hosts of a simulated network, and the fate of their packets.
+//! The hosts of a simulated network, and the delivery, delay and loss of their packets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -16,11 +16,11 @@ const PORT: u16 = 7946;
 
 #[derive(Debug)]
 pub(super) struct Links {
-    /// Every name that was ever started. Its place gives its address.
+    /// Every host that was ever started. Its index determines its address.
     hosts: Vec<Host>,
-    /// Senders and receivers between which no packet passes.
+    /// Pairs of sender and receiver between which all packets are dropped.
     cuts: BTreeSet<(usize, usize)>,
-    /// The arrival of the last frame from a sender to a receiver. Frames keep their order.
+    /// The arrival time of the last frame for each sender and receiver, used to keep frames in order.
     last_frames: BTreeMap<(usize, usize), Instant>,
     pub(super) latency: Duration,
     pub(super) jitter: Duration,
@@ -31,7 +31,7 @@ pub(super) struct Links {
 #[derive(Debug)]
 pub(super) struct Host {
     pub(super) name: String,
-    /// Hosts reach each other if this is equal.
+    /// The partition that the host is in. Only hosts in the same partition can reach each other.
     pub(super) side: usize,
     pub(super) inbox: mpsc::UnboundedSender<Packet>,
     pub(super) stop: Arc<Notify>,
@@ -75,7 +75,8 @@ impl Links {
         &self.hosts[self.place(name)]
     }
 
-    /// Adds a host, or replaces a stopped one of its name. Returns its place, or `None` if that name is running.
+    /// Adds a host, or replaces a stopped one with the same name. Returns its index, or `None` if it is already
+    /// running.
     pub(super) fn add(&mut self, host: Host) -> Option<usize> {
         let Some(place) = self.find(&host.name) else {
             self.hosts.push(host);

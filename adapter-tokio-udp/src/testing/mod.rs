@@ -41,11 +41,11 @@ pub use self::pause::Pause;
 pub use self::socket::Socket;
 use crate::{BindError, Options, UdpNode};
 
-/// The longest pause, and the timer of a node without a deadline.
+/// The maximum pause, and the timer setting for a node without a deadline.
 const LIMIT: Duration = Duration::from_secs(3600);
-/// The smallest step of tokio's clock.
+/// The resolution of tokio's clock.
 const TICK: Duration = Duration::from_millis(1);
-/// The time of the nodes at the start. Messages that are older than a node need earlier instants.
+/// The nodes' initial time. It is not zero, because messages sent before a node started need earlier instants.
 const NODE_START: gossip_core::Instant = gossip_core::Instant::from_micros(1 << 36);
 /// The Unix time at the start, in milliseconds.
 const UNIX_START: u64 = 1_800_000_000_000;
@@ -70,7 +70,7 @@ impl Network {
     /// # Errors
     /// Returns an error if the options are invalid, or a node of that name is running.
     pub async fn bind(&self, options: Options) -> Result<UdpNode, BindError> {
-        // The generation follows the clock, so each start needs a later time.
+        // The generation is derived from the clock, so each start needs a later time.
         sleep(TICK).await;
         self.start(options)
     }

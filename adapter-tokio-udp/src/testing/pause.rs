@@ -17,12 +17,12 @@ pub struct Pause(Arc<Mutex<Option<Paused>>>);
 #[derive(Debug)]
 struct Paused {
     until: Instant,
-    /// The tasks that were woken meanwhile.
+    /// The tasks that were woken during the pause.
     held: Vec<Waker>,
 }
 
 impl Pause {
-    /// Begins a pause, or makes the current one longer.
+    /// Starts a pause, or extends the current one.
     pub(super) fn begin(&self, time: Duration) {
         let until = Instant::now() + time;
         let mut state = lock(&self.0);

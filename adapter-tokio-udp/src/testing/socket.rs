@@ -1,4 +1,4 @@
-//! Moves the packets and timers of one node on the network in memory.
+//! Drives one node's packets and timers on the in-memory network.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ pub struct Socket {
     pub(super) network: Network,
     pub(super) place: usize,
     pub(super) inbox: mpsc::UnboundedReceiver<Packet>,
-    /// Packets that were sent here, in the order of their arrival.
+    /// Packets in flight to this node, sorted by arrival time.
     pub(super) on_the_way: VecDeque<Packet>,
     pub(super) buffer: Vec<u8>,
     /// The seed for the node.
@@ -37,7 +37,7 @@ impl Socket {
     /// Drives a node until it has left, or is stopped.
     pub async fn run(mut self, driver: Driver<SocketAddr>, handle: Handle<SocketAddr>) {
         let sizes = handle.inspect(|node, _| node.config().transport.clone());
-        // A keyring takes its overhead off the sizes of the configuration.
+        // With a keyring, the configured sizes exclude the encryption overhead.
         self.buffer = vec![0; 2 * sizes.datagram_mtu.max(sizes.stream.unwrap_or(0))];
         let stop = Arc::clone(&self.stop);
         or(stop.notified(), self.drive(driver, &handle)).await;
@@ -57,7 +57,7 @@ impl Socket {
         }
     }
 
-    /// Handles what has arrived, and sends. Returns the node's next deadline.
+    /// Handles received packets and sends new ones. Returns the node's next deadline.
     fn turn(&mut self, driver: &mut Driver<SocketAddr>, lookups: &mut Vec<String>) -> Instant {
         while let Ok(packet) = self.inbox.try_recv() {
             self.expect(packet);
@@ -92,7 +92,7 @@ impl Socket {
         self.on_the_way.insert(place, packet);
     }
 
-    /// Waits for the deadline, for the next arrival, or for a packet that is sent here.
+    /// Waits until the deadline, until the next packet arrives, or until a new packet is sent to this node.
     async fn wait(&mut self, deadline: Instant) {
         let next = self.on_the_way.front().map_or(deadline, |packet| packet.arrival.min(deadline));
         let sent = async {

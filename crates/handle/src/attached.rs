@@ -1,4 +1,4 @@
-//! Protocols above the node, which run with it.
+//! Protocols that are layered on the node and driven together with it.
 
 use std::fmt;
 use std::future::poll_fn;
@@ -55,11 +55,11 @@ impl<P: Peer, L: Layer<P>> Attached<P, L> {
     }
 }
 
-/// A protocol, and the task that waits for its news.
+/// A protocol, and the task that waits for its output.
 pub(crate) struct Slot<L: ?Sized> {
     reader: AtomicWaker,
     closed: AtomicBool,
-    /// Locked only together with the node, after it, or alone.
+    /// Lock order: if the node is also locked, it must be locked first.
     layer: Mutex<L>,
 }
 
@@ -73,7 +73,7 @@ impl<L: ?Sized> Slot<L> {
 type Ports = Vec<u8>;
 type AnyLayer<P> = dyn Layer<P> + Send;
 
-/// The protocols above a node, each with its ports. A port has at most one protocol.
+/// The attached protocols and their ports. Each port belongs to at most one protocol.
 pub(crate) struct Layers<P: Peer>(Vec<(Ports, Arc<Slot<AnyLayer<P>>>)>);
 
 impl<P: Peer> Default for Layers<P> {
@@ -103,7 +103,7 @@ impl<P: Peer> Layers<P> {
         self.0.iter().flat_map(|(ports, _)| ports).for_each(|port| node.set_inbox_room(*port, usize::MAX));
     }
 
-    /// Hands an event to the protocols, until one says that it was for it alone.
+    /// Passes an event to each protocol, until one of them consumes it.
     pub(crate) fn handle_event(&self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
         self.0.iter().any(|(_, slot)| slot.lock().handle_event(node, now, event))
     }
@@ -121,7 +121,7 @@ impl<P: Peer> Layers<P> {
         self.0.iter().filter_map(|(_, slot)| slot.lock().poll_timeout()).min()
     }
 
-    /// Collects the tasks whose protocol has news.
+    /// Collects the wakers of tasks whose protocol has output.
     pub(crate) fn wake(&self, woken: &mut Vec<Waker>) {
         woken.extend(
             self.0.iter().filter(|(_, slot)| slot.lock().has_news()).filter_map(|(_, slot)| slot.reader.take()),

@@ -26,7 +26,8 @@ impl<P: Peer> Awaited<P> {
             if let Some(enough) = self.read_acks(|acks| acks.is_enough()).filter(|enough| *enough) {
                 return enough;
             }
-            // Events of other writes arrive here, too, and this one's may be missed. The node has the current state.
+            // Events for other writes also arrive here, and this write's event may be dropped, so read the state from
+            // the node.
             match self.events.recv().await {
                 Some(Event::Left) | None => return self.read_acks(|acks| acks.is_enough()).unwrap_or(false),
                 Some(_) => {}
@@ -82,7 +83,7 @@ mod tests {
         }
     }
 
-    /// Two nodes that know each other, and a write at the first that waits for the second.
+    /// Returns two connected nodes, and a write on the first that awaits an acknowledgement from the second.
     fn written() -> (Driver<u64>, Driver<u64>, Handle<u64>, Version) {
         let ((mut a, handle), (mut b, other)) = (node("a", 1), node("b", 2));
         other.with(|node, now| node.join(now, 1)).unwrap();

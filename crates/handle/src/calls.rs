@@ -1,4 +1,4 @@
-//! Calls into the protocols, compiled once.
+//! Dynamic dispatch into the node, so that the protocols are compiled only once.
 
 use std::time::Duration;
 
@@ -7,8 +7,9 @@ use gossip_core::direct::DirectId;
 use gossip_core::kv::{DiffId, KvError, Scope, Version, WriteOptions};
 use gossip_core::{Bytes, CommandError, Event, Instant, Lane, Node, NodeId, PacketError, Peer, Transmit};
 
-/// The methods of [`Node`] that reach most of its code. A crate that calls them directly compiles the protocols again
-/// for its address type. Calls through this trait use the code of the crate that created the [`Driver`](crate::Driver).
+/// The methods of [`Node`] that pull in most of its code. A crate that calls them directly instantiates the protocols
+/// again for its address type. Calls through this trait reuse the code of the crate that created the
+/// [`Driver`](crate::Driver).
 pub(crate) trait Calls<P: Peer>: Send {
     fn node(&self) -> &Node<P>;
     fn node_mut(&mut self) -> &mut Node<P>;

@@ -1,4 +1,4 @@
-//! Selects the kinds of events that a subscription gets.
+//! Selects the kinds of events that a subscription receives.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};

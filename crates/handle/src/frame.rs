@@ -93,7 +93,7 @@ impl std::error::Error for FrameError {}
 pub struct Decoder {
     max_frame: usize,
     state: State,
-    /// The received part of the current item.
+    /// The bytes of the current item that have been received so far.
     partial: Vec<u8>,
 }
 
@@ -103,7 +103,7 @@ enum State {
     Header,
     /// A frame of this length.
     Frame(usize),
-    /// All further input is refused.
+    /// All further input is rejected.
     Failed(FrameError),
 }
 

@@ -60,7 +60,7 @@ impl<P: Clone> Hub<P> {
         self.add_queue(capacity, Selection::Events(wants))
     }
 
-    /// Subscribes to future events of some kinds, and to their losses.
+    /// Subscribes to future events of the selected kinds, and to notifications that such events were dropped.
     pub(crate) fn subscribe_kinds(&mut self, capacity: usize, filter: EventFilter) -> Arc<Queue<P>> {
         self.add_queue(capacity, Selection::Kinds(filter))
     }
@@ -89,7 +89,7 @@ impl<P: Clone> Hub<P> {
         last.add(now, woken, |waiting| waiting.push(event));
     }
 
-    /// Tells each subscriber that the node has dropped events which it may want.
+    /// Notifies each interested subscriber that the node has dropped events.
     pub(crate) fn publish_loss(&mut self, now: Instant, loss: &Loss, woken: &mut Vec<Waker>) {
         self.forget_abandoned();
         for queue in self.queues.iter().filter(|queue| queue.selection.may_want(loss.kind())) {
@@ -97,7 +97,7 @@ impl<P: Clone> Hub<P> {
         }
     }
 
-    /// Returns how far the slowest reader of messages is behind.
+    /// Returns the lag of the slowest message subscriber.
     pub(crate) fn take_arrears(&mut self, now: Instant) -> Arrears {
         self.forget_abandoned();
         let each = self.queues.iter().map(|queue| queue.lock().waiting.take_arrears(now));
@@ -151,12 +151,12 @@ impl<P> Queue<P> {
         while inner.waiting.pop().is_some_and(&mut take) {}
     }
 
-    /// The loss behind the last [`Event::Lagged`] that was read.
+    /// Returns the details of the last [`Event::Lagged`] that was read.
     pub(crate) fn last_loss(&self) -> Loss {
         self.lock().waiting.last_loss().clone()
     }
 
-    /// Lets `push` add to the queue, and collects the waker of a waiting reader.
+    /// Calls `push` with the queue, and collects the waker of a waiting reader.
     fn add(&self, now: Instant, woken: &mut Vec<Waker>, push: impl FnOnce(&mut EventQueue<P>)) {
         let mut inner = self.lock();
         inner.waiting.advance(now);

@@ -62,15 +62,15 @@ impl Stream for Inbox {
 #[derive(Debug, Default)]
 pub(crate) struct Inboxes {
     ports: [Option<Arc<Queue>>; PORTS as usize],
-    /// A port whose messages are accepted and dropped while nobody reads it.
+    /// A port whose messages are acknowledged and discarded while it has no reader.
     pub(crate) discarded: Option<u8>,
-    /// The ports whose room a protocol sets by itself.
+    /// The ports whose capacity is managed by an attached protocol.
     pub(crate) delegated: [bool; PORTS as usize],
     closed: bool,
 }
 
 impl Inboxes {
-    /// Opens the inbox of a port that exists and that nobody reads.
+    /// Opens an inbox. The port must exist and have no reader.
     pub(crate) fn open(&mut self, port: u8, capacity: usize) -> Inbox {
         let inner = Inner { waiting: VecDeque::new(), bytes: 0, held: 0, closed: self.closed, reader: None };
         let queue = Arc::new(Queue { capacity, inner: Mutex::new(inner) });
@@ -78,7 +78,7 @@ impl Inboxes {
         Inbox { queue }
     }
 
-    /// Whether somebody reads this port.
+    /// Whether this port has a reader.
     pub(crate) fn is_open(&self, port: u8) -> bool {
         self.ports.get(usize::from(port)).is_some_and(|queue| queue.as_ref().is_some_and(|queue| queue.is_read()))
     }
@@ -94,7 +94,7 @@ impl Inboxes {
     }
 
     pub(crate) fn deliver(&mut self, message: Direct, woken: &mut Vec<Waker>) {
-        // The node knows the free capacity, so there is room.
+        // The node only accepts messages while there is free capacity, so this cannot overflow.
         if let Some(Some(queue)) = self.ports.get(usize::from(message.port))
             && queue.is_read()
         {
@@ -125,7 +125,7 @@ struct Queue {
 struct Inner {
     /// At most `capacity` messages.
     waiting: VecDeque<Direct>,
-    /// Their memory.
+    /// Memory used by `waiting`.
     bytes: usize,
     held: usize,
     closed: bool,
@@ -140,7 +140,7 @@ impl Inner {
     }
 }
 
-/// Memory of a waiting message, with the queue's spare capacity.
+/// Returns the memory used by a queued message, including the queue's spare capacity.
 fn bytes_of(message: &Direct) -> usize {
     message.data.len() + 2 * size_of::<Direct>()
 }

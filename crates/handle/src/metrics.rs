@@ -1,4 +1,5 @@
-//! Metrics in the text format 0.0.4 of Prometheus. No metric has a label for a peer: a large cluster has too many.
+//! Metrics in the Prometheus text format, version 0.0.4. There are no per-peer labels, because their cardinality would
+//! be too high in a large cluster.
 
 use std::fmt::{Display, Write as _};
 
@@ -11,7 +12,7 @@ use crate::transport::TransportStats;
 const QUANTILES: [(f64, &str); 4] = [(0.5, "0.5"), (0.9, "0.9"), (0.99, "0.99"), (0.999, "0.999")];
 /// Maximum number of aggregates.
 const MAX_AGGREGATES: usize = 100;
-/// Maximum number of texts of one aggregate.
+/// Maximum number of text values per aggregate.
 const MAX_TEXTS: usize = 10;
 
 /// A page of metrics for Prometheus. Every name gets the prefix `gossip_`.
@@ -115,7 +116,7 @@ impl Metrics {
             self.sample("aggregate_sum", &[("name", name)], numbers.sum());
             self.sample("aggregate_count", &[("name", name)], numbers.count());
         }
-        // Prometheus takes the sum and the count of a summary for counters, so both are gauges, too.
+        // Prometheus treats a summary's sum and count as counters, so both are also exported as gauges.
         self.family("aggregate_summed", "gauge", "Sum of the numbers that the live members contribute now.");
         numbers().for_each(|(numbers, name)| self.sample("aggregate_summed", &[("name", name)], numbers.sum()));
         self.family("aggregate_counted", "gauge", "Count of the numbers that the live members contribute now.");

@@ -1,21 +1,21 @@
-//! Tells the node how far the readers of messages lag, so that the senders on other members wait for them.
+//! Reports the lag of message subscribers to the node, which applies backpressure to senders on other members.
 
 use std::time::Duration;
 
 use gossip_core::Instant;
 use gossip_core::unread::Arrears;
 
-/// Minimum time between two looks at all queues.
+/// Minimum interval between scans of all queues.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
-/// Time for which the checks go on after the last message. It may still be on its way to an outer queue.
+/// How long checks continue after the last message, which may not have reached an external queue yet.
 const CHECK_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct Readers {
-    /// Reads the queues to which a subscriber passes the messages on.
+    /// Returns the lag of external queues to which a subscriber forwards messages.
     pub(crate) outer: Option<Box<dyn Fn(Instant) -> Arrears + Send>>,
     check_at: Instant,
-    /// `None` while no message is unread.
+    /// `None` while there are no unread messages.
     check_until: Option<Instant>,
 }
 
@@ -24,7 +24,7 @@ impl Readers {
         self.check_until = Some(now + CHECK_PERIOD);
     }
 
-    /// Returns the worst arrears if a check is due. `inner` reads the queues of this crate.
+    /// Returns the greatest lag if a check is due. `inner` returns that of this crate's queues.
     pub(crate) fn check(&mut self, now: Instant, inner: impl FnOnce() -> Arrears) -> Option<Arrears> {
         if self.check_until.is_none() || now < self.check_at {
             return None;

@@ -1,4 +1,4 @@
-//! The interface of a log of changed keys, which needs neither a queue nor a task.
+//! A callback interface for logging key changes without a queue or a task.
 
 use std::task::Waker;
 

@@ -67,7 +67,7 @@ impl std::error::Error for SendFailure {
     }
 }
 
-/// The messages in transit, at most `direct.max_pending`, since the node reports the outcome of each.
+/// The messages in transit. There are at most `direct.max_pending`, because the node reports an outcome for each.
 #[derive(Debug, Default)]
 pub(crate) struct Waiters {
     pending: HashMap<DirectId, Arc<Pending>>,
@@ -86,13 +86,13 @@ impl Waiters {
         }
     }
 
-    /// Handles a loss of events, which may have included the outcome of these messages.
+    /// Handles dropped events, which may have included the outcomes of these messages.
     pub(crate) fn settle_missed<P: Peer>(&mut self, node: &Node<P>, woken: &mut Vec<Waker>) {
         let missed = self.pending.extract_if(|id, _| !node.directs().is_pending(*id));
         woken.extend(missed.filter_map(|(_, pending)| pending.settle(Err(SendFailure::Missed))));
     }
 
-    /// Ends all waits. No more outcomes will arrive.
+    /// Wakes all waiting tasks, because no more outcomes will arrive.
     pub(crate) fn close(&mut self, woken: &mut Vec<Waker>) {
         woken.extend(self.pending.drain().filter_map(|(_, pending)| pending.settle(Err(SendFailure::Closed))));
     }

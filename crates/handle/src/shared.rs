@@ -1,4 +1,4 @@
-//! The node behind its lock, and the work needed each time the lock is taken.
+//! The mutex around the node, and the bookkeeping that runs whenever it is acquired.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,8 +29,8 @@ const WALL_CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 /// Returns the node's time, and the Unix time in milliseconds.
 pub(crate) type ReadClock = Box<dyn Fn() -> (Instant, u64) + Send + Sync>;
 
-/// Returns the Unix time in milliseconds. A clock set before 1970 is ignored: the node then orders writes by the stamps
-/// that it receives.
+/// Returns the Unix time in milliseconds, or `None` if the clock is set before 1970. The node then orders writes by the
+/// timestamps that it receives.
 pub(crate) fn system_date() -> Option<u64> {
     u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()
 }
@@ -40,7 +40,7 @@ pub(crate) struct Shared<P: Peer> {
     /// A copy outside the lock, so that a closure that holds the lock can read it.
     pub(crate) id: NodeId,
     clock: Clock,
-    /// Replaces the clocks of the system.
+    /// Overrides the system clocks.
     read_clock: Option<ReadClock>,
     state: Mutex<State<P>>,
     driver: AtomicWaker,
@@ -66,12 +66,12 @@ pub(crate) struct State<P: Peer> {
     pub(crate) woken: Vec<Waker>,
     /// The node has left: [`Event::Left`] was published.
     pub(crate) left: bool,
-    /// The driver is gone. Nothing is sent or received any more.
+    /// The driver has been dropped, so nothing is sent or received.
     pub(crate) closed: bool,
     /// The address of a node that has taken this node's id.
     pub(crate) replaced_by: Option<P>,
     wall_clock_due: Instant,
-    /// The time of suspend that the node was told of.
+    /// The total suspend time that has been reported to the node.
     suspended: Duration,
 }
 
@@ -147,7 +147,7 @@ impl<P: Peer> Shared<P> {
         self.read_clock.as_ref().map_or_else(|| self.clock.now(), |read| read().0)
     }
 
-    /// Reads without a change, so there are no events to publish.
+    /// Provides read-only access, which produces no events to publish.
     pub(crate) fn read<R>(&self, f: impl FnOnce(&State<P>) -> R) -> R {
         f(&self.lock())
     }
@@ -198,7 +198,7 @@ impl<P: Peer> fmt::Debug for Shared<P> {
 }
 
 impl<P: Peer> State<P> {
-    /// Tells the node how far the readers of messages lag.
+    /// Reports the lag of message subscribers to the node.
     fn check_readers(&mut self, now: Instant) {
         let inner = || self.hub.take_arrears(now).worst(self.topics.take_arrears(now));
         if let Some(arrears) = self.readers.check(now, inner) {
@@ -212,7 +212,7 @@ impl<P: Peer> State<P> {
         }
         self.wall_clock_due = now + WALL_CLOCK_INTERVAL;
         let slept = crate::suspended().saturating_sub(self.suspended);
-        // A clock of the application is not that of the machine.
+        // System suspend does not affect a clock that the application supplies.
         if !slept.is_zero() && unix_ms.is_none() {
             self.suspended += slept;
             self.node.handle_sleep(now, slept);
@@ -222,7 +222,7 @@ impl<P: Peer> State<P> {
         }
     }
 
-    /// Passes the node's events on. Returns whether they may have given the driver work.
+    /// Dispatches the node's events. Returns whether they may have created work for the driver.
     pub(crate) fn fan_out(&mut self, now: Instant) -> bool {
         let woken = &mut self.woken;
         let mut startup_due = None;
@@ -278,7 +278,7 @@ impl<P: Peer> State<P> {
         startup_due.is_some_and(|before| !self.layers.is_empty() || self.startup.poll_timeout() != before)
     }
 
-    /// Returns the tasks that have got an event, or whose awaited state has changed.
+    /// Returns the wakers of tasks that have received an event, or whose awaited state has changed.
     fn take_woken(&mut self) -> Vec<Waker> {
         let woken = &mut self.woken;
         self.layers.wake(woken);

@@ -1,4 +1,4 @@
-//! Makes each start from cloned options a new run. Other members would drop the messages of a repeated generation.
+//! Gives each start from cloned options a new generation. Other members would drop messages from a reused one.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -12,7 +12,7 @@ const MAX_IDS: usize = 1024;
 /// The starts from one set of options and all its clones.
 #[derive(Clone)]
 pub struct Starts {
-    /// The seed and the generation that the options began with, unless the application chose them.
+    /// The initial seed and generation of the options, unless the application chose them.
     drawn_seed: [u8; 32],
     date: Option<u64>,
     history: Arc<Mutex<History>>,
@@ -21,7 +21,8 @@ pub struct Starts {
 #[derive(Default)]
 struct History {
     count: u64,
-    /// The identity in the options of the last start of each id, and the generation that it got. The oldest comes first.
+    /// For the last start of each id, the identity in its options and the generation that it was assigned. Oldest
+    /// first.
     last: Vec<(Identity, u64)>,
 }
 

@@ -1,4 +1,4 @@
-//! Runs the core's contacts and readiness beside the node.
+//! Drives the core's [`Contacts`] and [`Readiness`] state machines alongside the node.
 
 use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::{Event, Instant, Node, Peer};
@@ -9,20 +9,20 @@ const RESTORED_PEER_ATTEMPTS: u32 = 3;
 pub(crate) struct Startup<P> {
     pub(crate) contacts: Contacts<P>,
     readiness: Readiness<P>,
-    /// Whether the application has set contacts or asked for readiness. A layer may have a readiness of its own instead.
+    /// Whether the application has set contacts or waited for readiness. A layer may track readiness itself instead.
     is_active: bool,
-    /// Whether the application has joined through another address than the node's own.
+    /// Whether the application has started a join through an address other than the node's own.
     awaits_join: bool,
-    /// The end of the time in which the newest contacts should answer.
+    /// The deadline for the most recently added contacts to respond.
     answer_by: Option<Instant>,
     /// Whether the node has had a live peer since `answer_by` was set.
     has_met_peer: bool,
 }
 
-/// The state that calls wait for.
+/// The startup state that `joined` and `ready` wait for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
-    /// Whether the node has met another member, or has nobody to ask.
+    /// Whether the node has a peer, or has no contact to try.
     pub(crate) has_joined: bool,
     pub(crate) is_overdue: bool,
     pub(crate) is_ready: bool,
@@ -48,7 +48,7 @@ impl<P: Peer> Startup<P> {
         self.activate(node, now);
     }
 
-    /// Notes a join through one address.
+    /// Records a join through a single address.
     pub(crate) fn handle_join(&mut self, node: &Node<P>, now: Instant, contact: &P) {
         if node.members().at(contact).is_none() {
             self.awaits_join = true;
@@ -56,7 +56,7 @@ impl<P: Peer> Startup<P> {
         }
     }
 
-    /// Notes a new way to a cluster. A node that was ready as a cluster of one is not ready for that one.
+    /// Records that the node may now reach a cluster. If it was ready as a cluster of one, readiness is reset.
     pub(crate) fn expect_cluster(&mut self, node: &Node<P>, now: Instant) {
         if node.members().live() > 1 {
             return;

@@ -1,11 +1,11 @@
-//! Counters of an adapter: connections, and data lost on the way to or from a socket.
+//! An adapter's counters for connections, and for data lost between the node and its sockets.
 
 use std::sync::atomic::Ordering::Relaxed;
 
 use gossip_core::CounterInfo;
 
-/// Declares each counter with its metric: first those with a metric of their own, then the metrics with a counter for
-/// each reason.
+/// Declares the counters and their metrics: first those with a metric of their own, then the metrics that have one
+/// counter per reason.
 macro_rules! counters {
     (
         $(#[doc = $help:literal] $name:ident: $metric:literal,)*

@@ -1,4 +1,4 @@
-//! The tasks that wait for a state of the node. They read that state themselves, so nothing is queued for them.
+//! Tasks that wait for a change in the node's state. They read the state themselves, so nothing is queued for them.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::Waker;
@@ -10,7 +10,7 @@ use gossip_core::watch::KeyView;
 use crate::retry::RetryTimer;
 use crate::startup::Progress;
 
-/// The tasks that wait for a change of one value. A task ends its wait by dropping its waker.
+/// The tasks that wait for one value to change. A task stops waiting by dropping its waker.
 #[derive(Default)]
 pub(crate) struct Waiting<T> {
     value: T,
@@ -39,7 +39,7 @@ impl<T: PartialEq> Waiting<T> {
 
 #[derive(Debug)]
 pub(crate) struct KeyWatcher {
-    /// Locked only while the node is.
+    /// Only locked while the node is locked.
     view: Mutex<KeyView>,
     pub(crate) waker: AtomicWaker,
 }

@@ -1,10 +1,10 @@
-//! Address conversions. IPv4 addresses are mapped to send them through an IPv6 socket, and plain everywhere else.
-//! Link-local IPv6 addresses have an interface when sending, and none anywhere else, as on the wire.
+//! Address conversions. IPv4 addresses are IPv4-mapped only when sent through an IPv6 socket. Link-local IPv6 addresses
+//! have a scope id only when sending; elsewhere they have none, as on the wire.
 
 use std::net::{SocketAddr, SocketAddrV6};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The address of a node's sockets. It changes when the node follows the address of its machine.
+/// The address of a node's sockets. It changes when the node rebinds after the machine's address has changed.
 #[derive(Clone)]
 pub(crate) struct LocalAddr(Arc<Mutex<SocketAddr>>);
 
@@ -44,7 +44,7 @@ pub(crate) fn mapped(addr: SocketAddr) -> SocketAddr {
 pub(crate) struct Scope(u32);
 
 impl Scope {
-    /// The first interface named by `addrs`, otherwise `default`. Zero means none.
+    /// Returns the first interface specified in `addrs`, or else `default`. Zero means none.
     pub(crate) fn of(addrs: impl IntoIterator<Item = SocketAddr>, default: u32) -> Self {
         let named = addrs.into_iter().filter_map(|addr| match addr {
             SocketAddr::V6(long) => Some(long.scope_id()).filter(|scope| *scope != 0),
@@ -53,7 +53,7 @@ impl Scope {
         Self(named.into_iter().next().unwrap_or(default))
     }
 
-    /// Adds the interface if `addr` is link-local and names none.
+    /// Adds the interface if `addr` is link-local and does not specify one.
     pub(crate) fn apply(self, addr: SocketAddr) -> SocketAddr {
         match addr {
             SocketAddr::V6(long) if long.ip().is_unicast_link_local() && long.scope_id() == 0 => {

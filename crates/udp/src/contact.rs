@@ -1,4 +1,4 @@
-//! Contacts as users write them: `HOST` or `HOST:PORT`.
+//! Parsing and resolving contacts of the form `HOST` or `HOST:PORT`.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
@@ -64,7 +64,7 @@ impl Contact {
     /// Returns all addresses of the contact that a socket bound to `bind` can send to. It blocks for a host name.
     pub fn resolve(&self, bind: SocketAddr) -> Result<Vec<SocketAddr>, ContactError> {
         let mut found = match &self.host {
-            // A contact names no interface. A link-local address takes the one of the bound address.
+            // A contact has no scope id, so a link-local address uses that of the bound address.
             Host::Address(ip) => vec![canonical(SocketAddr::new(*ip, self.port))],
             Host::Name(name) => look_up(name, self.port).map_err(|reason| ContactError {
                 message: format!("the name {name} cannot be resolved: {reason}"),
@@ -101,8 +101,8 @@ pub fn numeric(text: &str, default_port: u16) -> Option<SocketAddr> {
     text.parse().ok().or_else(|| bare.parse().ok().map(|ip: IpAddr| SocketAddr::new(ip, default_port)))
 }
 
-/// Corrects an IPv6 address with a port but without brackets. `::1:7001` also parses as an address, but as one that
-/// nobody has (RFC 4291, section 2.5.5.1).
+/// Suggests a correction for an IPv6 address with a port but no brackets. `::1:7001` also parses as an address, but in
+/// a deprecated range (RFC 4291, section 2.5.5.1).
 fn without_brackets(text: &str) -> Option<String> {
     let (host, port) = text.rsplit_once(':')?;
     let (host, port): (Ipv6Addr, u16) = (host.parse().ok()?, port.parse().ok()?);
@@ -111,8 +111,8 @@ fn without_brackets(text: &str) -> Option<String> {
     read.is_none_or(|ip| nobody(ip) || port == DEFAULT_PORT).then(|| format!("[{host}]:{port}"))
 }
 
-/// Whether `host` can be a host name. A name does not end in a number (RFC 1123, section 2.1): that is a mistyped
-/// address, which the system would read as another address.
+/// Whether `host` is a plausible host name. A name that ends in a number (RFC 1123, section 2.1) is a mistyped IP
+/// address, which the system resolver would interpret as a different address.
 fn is_name(host: &str) -> bool {
     let letters = |label: &str| label.chars().all(|c| c.is_alphanumeric() || c == '-' || c == '_');
     let name = host.strip_suffix('.').unwrap_or(host);

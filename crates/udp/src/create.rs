@@ -1,4 +1,4 @@
-//! Creates a node from its options. It has its keys and its stored state before it handles a packet.
+//! Creates a node from its options, and loads its keys and stored state before it handles any packet.
 
 use std::net::SocketAddr;
 
@@ -8,7 +8,7 @@ use gossip_handle::Handle;
 use crate::error::BindError;
 use crate::options::Options;
 
-/// `unix_ms` replaces the date of the system.
+/// `unix_ms` overrides the system's wall clock.
 pub(crate) fn create_node(
     options: Options,
     addr: SocketAddr,
@@ -53,7 +53,7 @@ pub(crate) fn create_node(
     Ok(node)
 }
 
-/// Returns the step that applies the options of the handle.
+/// Returns a closure that applies the options that concern the handle.
 pub(crate) fn preparation(options: &Options) -> impl FnOnce(&Handle<SocketAddr>) + use<> {
     let skips_history = options.skip_history;
     let is_named = options.name.is_some();

@@ -7,14 +7,14 @@ use crate::error::BindError;
 /// Maximum number of ports to try.
 const TRIES: usize = 16;
 
-/// The protocol that binds port 0. The other one then asks for the same port.
+/// The protocol that binds port 0. The other one then tries to bind the same port.
 #[derive(Clone, Copy)]
 pub(crate) enum First {
     Udp,
     Tcp,
 }
 
-/// Repeats `open` while the second protocol cannot have the port of the first.
+/// Retries `open` while the port assigned to the first protocol is unavailable for the second.
 pub(crate) fn find<T>(mut open: impl FnMut(First) -> Result<T, BindError>) -> Result<T, BindError> {
     let mut first = First::Udp;
     for _ in 1..TRIES {
@@ -26,7 +26,7 @@ pub(crate) fn find<T>(mut open: impl FnMut(First) -> Result<T, BindError>) -> Re
     open(first)
 }
 
-/// The order of the next try, if another port may help.
+/// Returns which protocol to bind first in the next attempt, or `None` if another port would not help.
 fn next_try(first: First, error: &BindError) -> Option<First> {
     let (second, source) = match (first, error) {
         (First::Udp, BindError::Listener { source, .. }) => (First::Tcp, source),
@@ -45,7 +45,7 @@ fn next_try(first: First, error: &BindError) -> Option<First> {
 mod tests {
     use super::*;
 
-    /// The error of the second protocol.
+    /// Returns an error as if the second protocol had failed to bind.
     fn refusal(first: First, kind: ErrorKind) -> BindError {
         let bind = ([127, 0, 0, 1], 0).into();
         match first {

@@ -14,8 +14,8 @@ use crate::socket::Socket;
 const BATCH: usize = 16;
 /// Minimum number of buffers. An idle node never touches the memory of the others.
 const MIN_BATCH: usize = 8;
-/// Length of a buffer: enough for any datagram, and for any number of datagrams that the system joins (GRO). Memory
-/// that no datagram reaches is never allocated by the system.
+/// Buffer length, enough for any datagram and for any batch that the kernel coalesces (GRO). The kernel only allocates
+/// the pages that are written to.
 const BUFFER_LEN: usize = 1 << 16;
 
 pub(crate) struct Inbox {
@@ -28,7 +28,7 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
-    /// An inbox whose [`Inbox::scratch`] has room for frames of `max_frame` bytes.
+    /// Creates an inbox whose [`Inbox::scratch`] can hold frames of `max_frame` bytes.
     pub(crate) fn new(max_frame: usize) -> Self {
         Self {
             bytes: vec![0; (BATCH * BUFFER_LEN).max(max_frame)],
@@ -63,7 +63,8 @@ impl Inbox {
         self.full
     }
 
-    /// Passes on each datagram with its sender and its destination, splitting joined ones, and empties the inbox.
+    /// Calls `take` with each datagram's sender, destination and bytes, splitting coalesced ones, and empties the
+    /// inbox.
     pub(crate) fn drain(&mut self, mut take: impl FnMut(&SocketAddr, Option<IpAddr>, &mut [u8])) {
         let metas = &self.metas[..self.filled];
         for (meta, buffer) in metas.iter().zip(self.bytes.chunks_exact_mut(BUFFER_LEN)) {
@@ -72,7 +73,8 @@ impl Inbox {
         self.filled = 0;
     }
 
-    /// Memory for other uses between [`Inbox::drain`] and [`Inbox::fill`]. Frames built there need no additional pages.
+    /// Returns memory that may be reused between [`Inbox::drain`] and [`Inbox::fill`], so that building frames needs no
+    /// additional pages.
     pub(crate) fn scratch(&mut self) -> &mut [u8] {
         &mut self.bytes
     }
@@ -82,7 +84,7 @@ impl Inbox {
 fn split(len: usize, stride: usize, buffer: &mut [u8], mut take: impl FnMut(&mut [u8])) {
     let joined = &mut buffer[..len];
     if joined.is_empty() {
-        // An empty datagram counts, too. The node has to see it.
+        // Empty datagrams are passed on too, so that the node can count them.
         take(joined);
     } else {
         joined.chunks_mut(stride.max(1)).for_each(take);

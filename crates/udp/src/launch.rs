@@ -35,7 +35,7 @@ impl<R: Runtime> Opener<R> {
         Sockets::new(first, self.shards, |addr| self.socket(addr, true))
     }
 
-    /// Opens all sockets at another address. The stream lane, if there is one, gets its listener through `lane`.
+    /// Opens all sockets at a new address. If there is a stream lane, its new listener is sent through `lane`.
     fn reopen(&self, addr: SocketAddr, lane: &Sender<R::Listener>) -> io::Result<Sockets<R::Datagrams>> {
         let sockets = self.add_shards(self.socket(addr, false)?)?;
         if !lane.is_closed() {

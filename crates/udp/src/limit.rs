@@ -1,4 +1,4 @@
-//! Time limits for futures.
+//! Timeouts for futures.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -6,7 +6,7 @@ use std::task::Poll;
 
 use crate::runtime::Timer;
 
-/// The result of `future`, or none if the timer is due first.
+/// Returns the output of `future`, or `None` if the timer fires first.
 pub(crate) async fn until<T>(timer: &mut (impl Timer + ?Sized), future: impl Future<Output = T>) -> Option<T> {
     let mut future = pin!(future);
     poll_fn(|cx| match future.as_mut().poll(cx) {

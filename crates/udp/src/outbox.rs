@@ -1,4 +1,4 @@
-//! The datagrams for one sending system call.
+//! A batch of datagrams to send with one system call.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -16,21 +16,21 @@ pub(crate) const BATCH: usize = 32;
 
 pub(crate) struct Outbox {
     datagram_mtu: usize,
-    /// Room for one datagram more than ever waited at once.
+    /// Sized for one more datagram than the largest batch so far.
     bytes: Vec<u8>,
     datagrams: Vec<Datagram>,
-    /// The buffer in which the datagrams of a run are put together.
+    /// The buffer in which the datagrams of a GSO run are concatenated.
     joined: Vec<u8>,
     /// Number of datagrams already sent.
     sent: usize,
-    /// Datagrams that were too long for their path.
+    /// Datagrams that exceeded the path MTU.
     too_large: Vec<(SocketAddr, usize)>,
     pub(crate) sources: ReplySources,
 }
 
 impl Outbox {
     pub(crate) fn new(datagram_mtu: usize) -> Self {
-        // The system provides the pages of this capacity only when datagrams reach them.
+        // The kernel only allocates these pages when datagrams are written to them.
         let bytes = Vec::with_capacity(BATCH * datagram_mtu);
         Self {
             datagram_mtu,
@@ -43,8 +43,8 @@ impl Outbox {
         }
     }
 
-    /// Takes the next datagrams from the node. Call this only when the last batch is sent: packets that are not built
-    /// yet can still be improved, or become unnecessary.
+    /// Takes the next datagrams from the node. Call this only after the previous batch has been sent, because packets
+    /// that have not been built yet can still be updated or become unnecessary.
     pub(crate) fn fill(&mut self, turn: &mut Turn<'_, SocketAddr>) {
         self.too_large.drain(..).for_each(|(to, len)| turn.handle_too_large(&to, len));
         while !self.is_full() {
@@ -66,7 +66,7 @@ impl Outbox {
         self.datagrams.len() == BATCH
     }
 
-    /// Sends until the socket is full or nothing is left. Adds peers to which sending failed to `unreachable`.
+    /// Sends until the socket is full or the batch is empty. Peers for which sending failed are added to `unreachable`.
     pub(crate) fn flush(
         &mut self,
         socket: &Socket<impl Datagrams>,
@@ -85,15 +85,15 @@ impl Outbox {
                     tried = false;
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock || is_congestion(&error) => return,
-                // Some devices and paths take no runs.
+                // Some devices and paths do not support GSO.
                 Err(_) if run.is_some() => self.datagrams[self.sent].run = None,
-                // The error may be an ICMP answer to an earlier datagram, which the system reports on the next call. A
-                // second error belongs to this datagram.
+                // The error may be an ICMP response to an earlier datagram, which the kernel reports on the next call.
+                // A second error must be about this datagram.
                 Err(_) if !tried => {
                     tried = true;
                     self.sources.forget_if_lost(to);
                 }
-                // Packets that the node cannot split still arrive in fragments.
+                // Packets that the node cannot split are sent with IP fragmentation.
                 Err(error) if is_too_large(&error) && self.send_in_fragments(socket, to, len) => {
                     self.sent += 1;
                     tried = false;
@@ -111,7 +111,7 @@ impl Outbox {
         self.sent = 0;
     }
 
-    /// Sends the run that the next datagram begins, and returns its number of datagrams.
+    /// Sends the run that starts at the next datagram, and returns the number of datagrams in it.
     fn send_run(&mut self, socket: &Socket<impl Datagrams>) -> io::Result<usize> {
         let Datagram { to, len, run, .. } = self.datagrams[self.sent];
         let run = &self.datagrams[self.sent..][..run.unwrap_or(1)];
@@ -121,7 +121,7 @@ impl Outbox {
         socket.send_run(to, self.sources.get(to), &self.joined, len).map(|()| run.len())
     }
 
-    /// Sends the next datagram, which is too long for its path. Returns whether the system accepted it.
+    /// Sends the next datagram, which exceeds the path MTU. Returns whether the kernel accepted it.
     fn send_in_fragments(&mut self, socket: &Socket<impl Datagrams>, to: SocketAddr, len: usize) -> bool {
         self.too_large.push((to, len));
         let at = self.datagrams[self.sent].at;
@@ -129,7 +129,7 @@ impl Outbox {
     }
 }
 
-/// The datagrams not sent yet, at least one.
+/// The unsent datagrams. There is at least one.
 #[derive(Clone, Copy)]
 pub(crate) struct Waiting<'a> {
     outbox: &'a Outbox,

@@ -1,4 +1,4 @@
-//! Follows the address of this machine, as after a new DHCP lease.
+//! Tracks changes to this machine's IP address, such as those caused by a new DHCP lease.
 
 use std::net::{IpAddr, SocketAddr};
 use std::panic::RefUnwindSafe;
@@ -11,7 +11,7 @@ use gossip_handle::Handle;
 use crate::routing::{default_source, is_local, route_to};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
-/// Maximum number of members whose routes are read.
+/// Maximum number of members whose routes are checked.
 const MAX_ROUTES: usize = 8;
 
 #[derive(Clone)]
@@ -23,15 +23,16 @@ pub(crate) enum Follow {
 /// Opens the node's sockets at another address.
 pub(crate) type Reopen<S> = Box<dyn Fn(SocketAddr) -> std::io::Result<S> + Send + Sync>;
 
-/// Follows the bound IP address, or the advertised one if the node is bound to all.
+/// Tracks the bound IP address, or the advertised one if the node is bound to a wildcard address.
 pub(crate) struct OwnAddress<S> {
     pub(crate) follow: Follow,
     pub(crate) handle: Handle<SocketAddr>,
     pub(crate) bound: SocketAddr,
     pub(crate) reopen: Reopen<S>,
-    /// The followed address. Behind NAT the node may advertise its outer one instead.
+    /// The tracked address. Behind NAT, the node may advertise its public address instead.
     pub(crate) present: IpAddr,
-    /// The first address that the machine has lost. The node returns to it, as when a VPN is up again.
+    /// The first address that the machine lost. The node switches back if it returns, for example when a VPN
+    /// reconnects.
     pub(crate) lost: Option<IpAddr>,
     pub(crate) checked_at: Instant,
 }
@@ -41,7 +42,7 @@ pub(crate) fn advertised(node: &Node<SocketAddr>) -> Option<SocketAddr> {
 }
 
 impl<S> OwnAddress<S> {
-    /// Runs a check if one is due. Returns new sockets if the old ones are of no use any more.
+    /// Runs a check if one is due. Returns new sockets if the old ones are no longer usable.
     pub(crate) fn check(&mut self, now: Instant) -> Option<S> {
         if now < self.checked_at + CHECK_INTERVAL {
             return None;
@@ -51,7 +52,7 @@ impl<S> OwnAddress<S> {
         let configured = self.handle.inspect(|node, _| *node.configured_address());
         let is_bound_to_all = self.bound.ip().is_unspecified();
         if is_bound_to_all && configured.ip() != self.present && is_local(configured).unwrap_or(false) {
-            // The route to a contact has corrected a guess.
+            // The initial address was a guess, and the route to a contact has corrected it.
             self.present = configured.ip();
         }
         let old = self.present;
@@ -78,7 +79,8 @@ impl<S> OwnAddress<S> {
         sockets
     }
 
-    /// A node that still has its address moves only for members that respond. Otherwise any route is better than none.
+    /// While the current address still exists, only routes to responsive members are considered. Otherwise any route is
+    /// better than none.
     fn choose_by_route(&mut self) -> IpAddr {
         if let Some(returned) = self.lost.take_if(|lost| is_local((*lost, 0).into()).unwrap_or(false)) {
             return returned;
@@ -100,7 +102,7 @@ impl<S> OwnAddress<S> {
     }
 }
 
-/// The address at which a member responds to this node, unless it needs a relay.
+/// Returns the address at which a member responds to this node, or `None` if it needs a relay.
 fn responding_at(node: &Node<SocketAddr>, member: &Member<'_, SocketAddr>) -> Option<SocketAddr> {
     node.members().hearing(member.id)?.round_trip.filter(|_| member.status == Status::Alive)?;
     match node.route(member.id) {
@@ -109,7 +111,7 @@ fn responding_at(node: &Node<SocketAddr>, member: &Member<'_, SocketAddr>) -> Op
     }
 }
 
-/// Keeps the present address if any route has it as its source. Only a node on loopback changes its family.
+/// Keeps the current address if any route uses it as its source. Only a node on loopback changes its address family.
 fn choose_source(present: IpAddr, sources: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
     let fits = |source: &IpAddr| source.is_ipv4() == present.is_ipv4() || present.is_loopback();
     let mut usable = sources.filter(|source| !source.is_loopback() && fits(source));

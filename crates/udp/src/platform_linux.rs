@@ -21,12 +21,12 @@ pub(crate) fn prepare(socket: &Socket) -> io::Result<State> {
     UdpSocketState::new(socket.into())
 }
 
-/// Maximum number of datagrams in a run (GSO).
+/// Maximum number of datagrams in a GSO run.
 pub(crate) fn max_run(state: &State) -> usize {
     state.max_gso_segments()
 }
 
-/// Always false: here an error about a peer comes with a report for [`next_unreachable`].
+/// Always false, because on Linux an error about a peer comes with a report for [`next_unreachable`].
 pub(crate) fn is_about_unnamed_peer(_: &io::Error) -> bool {
     false
 }
@@ -48,7 +48,7 @@ pub(crate) fn send<'a>(
         retry_on_intr(|| sendto(socket, bytes, SendFlags::DONTWAIT, &to))?;
         return Ok(1);
     }
-    // Arrays, so that a batch allocates nothing. Their ends repeat the first datagram, and are not sent.
+    // Arrays avoid allocating for each batch. Unused slots repeat the first datagram and are not sent.
     let (mut batch, mut len) = ([(to, bytes); BATCH], 1);
     for datagram in datagrams.take(BATCH - 1) {
         batch[len] = datagram;
@@ -66,7 +66,7 @@ pub(crate) fn send<'a>(
     Ok(sent)
 }
 
-/// Lets the system fragment the datagram of `send`.
+/// Allows IP fragmentation while `send` runs.
 pub(crate) fn with_fragments(socket: &Socket, ipv6: bool, send: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     let let_system = |fragment: bool| -> io::Result<()> {
         // Mapped IPv4 addresses follow the IPv4 option.
@@ -85,7 +85,7 @@ pub(crate) fn with_fragments(socket: &Socket, ipv6: bool, send: impl FnOnce() ->
     sent
 }
 
-/// Whether a datagram is longer than the path allows.
+/// Whether a datagram exceeded the path MTU.
 pub(crate) fn is_too_large(error: &io::Error) -> bool {
     Errno::from_io_error(error) == Some(Errno::MSGSIZE)
 }

@@ -9,7 +9,7 @@ use socket2::Socket;
 /// `ENOBUFS` of the BSDs and macOS, and Windows' `WSAENOBUFS`.
 const NO_BUFFERS: i32 = if cfg!(windows) { 10_055 } else { 55 };
 
-/// The calls by which a socket sends and receives.
+/// The system calls that a socket uses to send and receive.
 pub(crate) enum State {
     Quinn(UdpSocketState),
     /// `send_to` and `recv_from` on a copy of the socket. The system chooses the source address of each datagram.
@@ -51,7 +51,7 @@ impl State {
     }
 }
 
-/// Sets the options of a new socket. Falls back to plain calls if the system refuses one, as wine does.
+/// Sets the options of a new socket. Falls back to plain calls if an option is unsupported, as under Wine.
 pub(crate) fn prepare(socket: &Socket) -> io::Result<State> {
     UdpSocketState::new(socket.into()).map(State::Quinn).or_else(|error| {
         tracing::info!("cannot set the options of the UDP socket, which works without them: {error}");
@@ -64,14 +64,14 @@ pub(crate) fn max_run(_: &State) -> usize {
     1
 }
 
-/// Whether an error of a receive call only says that an earlier datagram did not arrive. Windows reports a closed port
-/// as a reset connection, and an expired hop limit as `WSAENETRESET`.
+/// Whether a receive error only means that an earlier datagram was not delivered. Windows reports a closed port as a
+/// connection reset, and an expired hop limit as `WSAENETRESET`.
 pub(crate) fn is_about_unnamed_peer(error: &io::Error) -> bool {
     const WSAENETRESET: i32 = 10_052;
     error.kind() == io::ErrorKind::ConnectionReset || error.raw_os_error() == Some(WSAENETRESET)
 }
 
-/// Does nothing: reports that nobody reads would fill the socket's receive buffer.
+/// Does nothing, because unread reports would fill the socket's receive buffer.
 pub(crate) fn enable_reports(_: &Socket, _: &State) -> io::Result<()> {
     Ok(())
 }
@@ -97,7 +97,7 @@ pub(crate) fn is_congestion(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::OutOfMemory || error.raw_os_error() == Some(NO_BUFFERS)
 }
 
-/// Whether a datagram is longer than the path allows.
+/// Whether a datagram exceeded the path MTU.
 pub(crate) fn is_too_large(error: &io::Error) -> bool {
     /// `EMSGSIZE` of the BSDs and macOS, and Windows' `WSAEMSGSIZE`.
     const TOO_LARGE: i32 = if cfg!(windows) { 10_040 } else { 40 };
@@ -109,7 +109,7 @@ pub(crate) fn with_fragments(_: &Socket, _: bool, _: impl FnOnce() -> io::Result
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Unsupported: elsewhere the last socket gets all datagrams, or the option does not exist.
+/// Unsupported: on other systems, either the last socket receives all datagrams or the option does not exist.
 pub(crate) fn share_port(_: &Socket) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "only Linux lets several sockets share a port: set `shards` to 1"))
 }

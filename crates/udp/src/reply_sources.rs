@@ -1,7 +1,7 @@
-//! The source addresses of a socket that is bound to all addresses.
+//! Source address selection for a socket that is bound to a wildcard address.
 //!
-//! A reply must come from the address that the peer has sent to (RFC 1122, section 4.1.3.5). NAT and firewalls drop any
-//! other. The system chooses by the route alone, which is wrong for a second or floating address.
+//! A reply must come from the address that the peer sent to (RFC 1122, section 4.1.3.5), or NATs and firewalls drop it.
+//! The kernel chooses the source by route alone, which is wrong for a secondary or floating address.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -10,21 +10,22 @@ use gossip_core::PacketError;
 
 use crate::routing::{is_local, route_to};
 
-/// Maximum number of peers. A full table is emptied, and each peer's next datagram restores its entry.
+/// Maximum number of peers. A full table is cleared, and each peer's next datagram restores its entry.
 const MAX_PEERS: usize = 1 << 14;
 
-/// The local address at which each peer has last reached this node.
+/// The local address at which each peer last reached this node.
 #[derive(Default)]
 pub(crate) struct ReplySources(HashMap<SocketAddr, Source>);
 
 struct Source {
-    /// In the form of the socket, so IPv4 may be mapped.
+    /// In the socket's address family, so an IPv4 address may be mapped.
     ip: IpAddr,
     differs_from_route: bool,
 }
 
 impl ReplySources {
-    /// Handles a datagram from `peer` to `ip`. One that the node has dropped may be forged, so it replaces no entry.
+    /// Records a datagram from `peer` to `ip`. A datagram that the node dropped may be spoofed, so it never replaces an
+    /// entry.
     pub(crate) fn handle_received(&mut self, peer: SocketAddr, ip: IpAddr, outcome: Result<(), PacketError>) {
         let may_get_reply = matches!(outcome, Err(PacketError::Replayed | PacketError::UnknownSender));
         if outcome.is_ok() || may_get_reply && self.0.len() < MAX_PEERS && !self.0.contains_key(&peer) {
@@ -32,7 +33,7 @@ impl ReplySources {
         }
     }
 
-    /// Sets the address of `peer`. Only a change makes system calls.
+    /// Sets the source address for `peer`. System calls are only made if it has changed.
     pub(crate) fn note(&mut self, peer: SocketAddr, ip: IpAddr) {
         if self.0.get(&peer).is_some_and(|source| source.ip == ip) {
             return;

@@ -1,4 +1,4 @@
-//! Resolves the contacts of a node. The system's resolver blocks, so each look-up of a name has a thread of its own.
+//! Resolves a node's contacts. The system resolver blocks, so each DNS lookup runs on its own thread.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -13,12 +13,13 @@ use crate::routing::route_to;
 pub(crate) struct Resolver {
     pub(crate) handle: Handle<SocketAddr>,
     pub(crate) bound: SocketAddr,
-    /// The advertised address at the start, if it was a guess. The route to the first contact replaces it.
+    /// The initial advertised address, if it was a guess. It is replaced by the source of the route to the first
+    /// contact.
     pub(crate) guess: Option<SocketAddr>,
 }
 
 impl Resolver {
-    /// Begins a look-up. Its outcome goes to the handle, so the node must not be locked.
+    /// Starts a lookup. The result is passed to the handle, so the caller must not hold the node's lock.
     pub(crate) fn start(&self, text: &str) {
         match Contact::parse(text) {
             Err(error) => self.fail(text, &error),
@@ -39,7 +40,7 @@ impl Resolver {
             Err(error) => return self.fail(&contact.text, &error),
         };
         let advertised = self.handle.inspect(|node, _| advertised(node)).unwrap_or(self.bound);
-        // In the other family the contact would see this node at another address, as if it were behind NAT.
+        // Over the other address family, the contact would see a different source address and assume NAT.
         let is_of_own_family = |addr: &SocketAddr| addr.is_ipv4() == advertised.is_ipv4();
         if found.iter().any(is_of_own_family) {
             found.retain(is_of_own_family);

@@ -1,9 +1,9 @@
-//! Questions to the system's routing table. They connect a UDP socket, which sends nothing.
+//! Queries the system's routing table by connecting a UDP socket, which sends no packets.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
-/// Any port but 0 can be connected to.
+/// Any non-zero port works for `connect`.
 const DISCARD_PORT: u16 = 9;
 /// Addresses for documentation (RFC 5737, RFC 3849), used to find the default routes. Nothing is ever sent there.
 const NOWHERE: [SocketAddr; 2] = [
@@ -34,12 +34,12 @@ pub fn default_source(bind: SocketAddr) -> Option<IpAddr> {
 /// If the system does not tell, for example because no socket can be opened.
 pub fn is_local(mut addr: SocketAddr) -> io::Result<bool> {
     addr.set_port(0);
-    // Binding proves nothing: with `ip_nonlocal_bind` (ip(7)) every address can be bound.
+    // A successful bind proves nothing, because `ip_nonlocal_bind` (ip(7)) allows binding any address.
     let outcome = UdpSocket::bind(addr).and_then(|socket| {
         addr.set_port(DISCARD_PORT);
         match addr.ip() {
             ip if ip.is_unspecified() => Ok(true),
-            // IPv4 has no route from a foreign address.
+            // IPv4 has no route from a non-local address.
             IpAddr::V4(_) => socket.connect(addr).map(|()| true),
             // IPv6 prefers the destination itself as the source (RFC 6724, section 5, rule 1).
             ip @ IpAddr::V6(_) => route_to(addr).map(|source| source == ip),

@@ -9,7 +9,7 @@ use std::thread;
 use crate::runtime::Runtime;
 use crate::signal::Signal;
 
-/// The handle of a node's task. Dropping it ends the task soon.
+/// A handle to one of a node's tasks. Dropping it aborts the task.
 #[derive(Debug)]
 pub(crate) struct Running {
     aborted: Arc<Signal>,
@@ -38,7 +38,7 @@ impl Running {
         running
     }
 
-    /// Makes the task end soon.
+    /// Aborts the task the next time that it is polled.
     pub(crate) fn abort(&self) {
         self.aborted.raise();
     }

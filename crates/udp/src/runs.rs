@@ -1,25 +1,25 @@
-//! Finds *runs*: datagrams for one peer that pass through the system as one buffer (udp(7), `UDP_SEGMENT`). They have
-//! equal lengths, except that the last one may be shorter.
+//! Groups datagrams into *runs* for segmentation offload (GSO; udp(7), `UDP_SEGMENT`). A run goes to one peer and is
+//! passed to the kernel as one buffer. Its datagrams have equal lengths, except that the last may be shorter.
 
 use std::net::SocketAddr;
 
-/// A run needs a system call of its own, which does not pay for fewer datagrams.
+/// Each run needs its own system call, which is not worthwhile for fewer datagrams.
 const MIN_DATAGRAMS: usize = 3;
 /// Maximum length of a run. It has to fit into one IP packet.
 pub(crate) const MAX_BYTES: usize = 65_000;
 
-/// A datagram that waits to be sent.
+/// A datagram that is queued for sending.
 #[derive(Clone, Copy)]
 pub(crate) struct Datagram {
     pub(crate) to: SocketAddr,
     /// The position of its bytes in the outbox.
     pub(crate) at: usize,
     pub(crate) len: usize,
-    /// The number of datagrams in the run that this one begins.
+    /// The number of datagrams in the run that starts with this one.
     pub(crate) run: Option<usize>,
 }
 
-/// Moves the datagrams of each run behind its first one. The order of each peer's datagrams stays.
+/// Reorders the datagrams so that each run is contiguous, preserving the order for each peer.
 pub(crate) fn form(mut datagrams: &mut [Datagram], max_datagrams: usize) {
     while let Some(first) = datagrams.first().copied() {
         let lengths = datagrams.iter().filter(|it| it.to == first.to).map(|it| it.len);
@@ -45,7 +45,7 @@ pub(crate) fn form(mut datagrams: &mut [Datagram], max_datagrams: usize) {
 mod tests {
     use super::*;
 
-    /// Takes ports and lengths. Returns the former position of each datagram, and the size of the run that it begins.
+    /// Takes ports and lengths. Returns each datagram's original position, and the size of the run that starts with it.
     fn formed(list: &[(u16, usize)], max_datagrams: usize) -> Vec<(usize, usize)> {
         let datagram = |(at, &(port, len))| Datagram { to: ([127, 0, 0, 1], port).into(), at, len, run: None };
         let mut datagrams: Vec<_> = list.iter().enumerate().map(datagram).collect();

@@ -28,26 +28,26 @@ pub trait Runtime: Clone + Send + Sync + 'static {
     /// Registers a UDP socket.
     ///
     /// # Errors
-    /// If the runtime cannot wait for the socket.
+    /// Returns an error if the runtime cannot register the socket.
     fn datagrams(&self, socket: UdpSocket) -> io::Result<Self::Datagrams>;
 
     /// Registers a TCP listener.
     ///
     /// # Errors
-    /// If the runtime cannot wait for the listener.
+    /// Returns an error if the runtime cannot register the listener.
     fn listener(&self, listener: TcpListener) -> io::Result<Self::Listener>;
 
     /// Connects a TCP socket, which may already be bound, and waits until it is connected.
     fn connect(&self, socket: socket2::Socket, to: SocketAddr)
     -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
-    /// A timer that is due at `at`.
+    /// Creates a timer that fires at `at`.
     fn timer(&self, at: Instant) -> Self::Timer;
 
     /// Runs a task. The runtime may drop the task at any time, which ends it.
     fn spawn(&self, work: Work);
 
-    /// Lets other tasks and the runtime's own work run first.
+    /// Yields to other tasks and to the runtime.
     fn yield_now(&self) -> impl Future<Output = ()> + Send;
 }
 
@@ -59,14 +59,15 @@ pub trait Datagrams: Send + Sync + 'static {
     /// Ready when there may be datagrams to receive. Only one task calls this.
     fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<()>;
 
-    /// Waits for a report of an undelivered datagram. Never ends if reports make [`Datagrams::poll_readable`] ready.
+    /// Waits for a report of an undelivered datagram. Never completes if such reports make [`Datagrams::poll_readable`]
+    /// ready.
     fn reported(&self) -> impl Future<Output = ()> + Send;
 
     /// Receives through `call`, which returns [`io::ErrorKind::WouldBlock`] if there is nothing. A runtime that already
     /// knows this may skip the call.
     ///
     /// # Errors
-    /// Those of `call`.
+    /// Returns the error of `call`.
     fn try_receive<R>(&self, call: impl FnOnce() -> io::Result<R>) -> io::Result<R>;
 
     /// As [`Datagrams::try_receive`], for a `call` that returns how many buffers it has filled. A number below
@@ -74,7 +75,7 @@ pub trait Datagrams: Send + Sync + 'static {
     /// a further call that fails.
     ///
     /// # Errors
-    /// Those of `call`.
+    /// Returns the error of `call`.
     fn try_receive_batch(&self, full_batch: usize, call: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
         _ = full_batch;
         self.try_receive(call)
@@ -83,7 +84,7 @@ pub trait Datagrams: Send + Sync + 'static {
     /// Reads a report through `call`, in the same way as [`Datagrams::try_receive`].
     ///
     /// # Errors
-    /// Those of `call`.
+    /// Returns the error of `call`.
     fn try_report<R>(&self, call: impl FnOnce() -> io::Result<R>) -> io::Result<R>;
 }
 
@@ -101,7 +102,7 @@ pub trait Stream: Send + Unpin + 'static {
     /// Reads available bytes and returns their number. 0 means the end of the stream.
     fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>>;
 
-    /// Writes as much of `bytes` as there is room for, and returns the number of bytes written.
+    /// Writes as much of `bytes` as possible without blocking, and returns the number of bytes written.
     fn poll_write(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>>;
 }
 
@@ -110,6 +111,6 @@ pub trait Timer: Send + Sync + Unpin + 'static {
     /// Changes the time at which the timer is due.
     fn reset(&mut self, at: Instant);
 
-    /// Ready once the timer is due, and from then on.
+    /// Ready once the timer has fired, and on every later call.
     fn poll_due(&mut self, cx: &mut Context<'_>) -> Poll<()>;
 }

@@ -1,11 +1,11 @@
-//! A flag that one task raises for another.
+//! A flag with which one task wakes another.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use atomic_waker::AtomicWaker;
 
-/// A flag that any task can raise, and one task awaits.
+/// A flag that any task can set, and one task can await.
 #[derive(Debug, Default)]
 pub(crate) struct Signal {
     raised: AtomicBool,
@@ -18,13 +18,13 @@ impl Signal {
         self.waiter.wake();
     }
 
-    /// Ready once the flag is raised, and from then on.
+    /// Ready once the flag is set, and on every later call.
     pub(crate) fn poll_raised(&self, cx: &Context<'_>) -> Poll<()> {
         self.waiter.register(cx.waker());
         if self.is_raised() { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    /// Ready if the flag was raised since the last call. Lowers it.
+    /// Ready if the flag was set since the last call. Clears the flag.
     pub(crate) fn poll_taken(&self, cx: &Context<'_>) -> Poll<()> {
         self.waiter.register(cx.waker());
         if self.raised.swap(false, Ordering::AcqRel) { Poll::Ready(()) } else { Poll::Pending }

@@ -46,7 +46,7 @@ impl<D: Datagrams> Socket<D> {
         Self::adopt(socket, addr, scope, buffer, take_over)
     }
 
-    /// Takes over a socket that is bound to `addr`.
+    /// Adopts a socket that is already bound to `addr`.
     pub(crate) fn adopt(
         socket: socket2::Socket,
         addr: SocketAddr,
@@ -54,7 +54,7 @@ impl<D: Datagrams> Socket<D> {
         buffer: usize,
         take_over: impl FnOnce(UdpSocket) -> io::Result<D>,
     ) -> io::Result<Self> {
-        // The system may cap the size silently, or refuse it.
+        // The system may silently cap the size, or reject it.
         for refused in [socket.set_recv_buffer_size(buffer), socket.set_send_buffer_size(buffer)] {
             if let Err(error) = refused {
                 tracing::debug!(buffer, "cannot set the socket's buffer size: {error}");
@@ -73,7 +73,7 @@ impl<D: Datagrams> Socket<D> {
         self.has_all_addresses
     }
 
-    /// Allows further sockets to join this one. Until now it had the port alone.
+    /// Allows additional sockets to bind this port, which was exclusive until now.
     pub(crate) fn share_port(&self) -> io::Result<()> {
         platform::share_port(&self.io.socket())
     }
@@ -92,18 +92,19 @@ impl<D: Datagrams> Socket<D> {
         self.io.reported().await;
     }
 
-    /// Fills `buffers` with datagrams, or joined datagrams, and `metas` with their lengths and senders.
+    /// Fills `buffers` with single or coalesced datagrams, and `metas` with their lengths and senders.
     pub(crate) fn receive(&self, buffers: &mut [IoSliceMut<'_>], metas: &mut [RecvMeta]) -> io::Result<usize> {
         let socket: SockRef<'_> = self.io.socket();
         let full_batch = buffers.len().min(quinn_udp::BATCH_SIZE);
         self.io.try_receive_batch(full_batch, || self.state.recv(UdpSockRef::from(&*socket), buffers, metas))
     }
 
-    /// Sends at least one of the waiting datagrams and returns how many were sent. An error concerns the first one.
+    /// Sends at least one of the queued datagrams and returns how many were sent. An error refers to the first one.
     ///
-    /// Does not ask the runtime first: some consider a socket writable for good after an error report.
+    /// This does not check readiness first, because some runtimes consider a socket permanently writable after an error
+    /// report.
     pub(crate) fn send(&self, waiting: Waiting<'_>) -> io::Result<usize> {
-        // A batch cannot name source addresses.
+        // A batch cannot specify source addresses.
         if let Some((to, source @ Some(_), bytes)) = waiting.iter().next() {
             return self.send_one(to, source, bytes).map(|()| 1);
         }
@@ -111,7 +112,7 @@ impl<D: Datagrams> Socket<D> {
         platform::send(&self.io.socket(), &self.state, batch.map(|(to, _, bytes)| (self.destination(to), bytes)))
     }
 
-    /// Maximum number of datagrams in a run. It falls to 1 once the system has refused runs.
+    /// Maximum number of datagrams in a run. It drops to 1 once the kernel has rejected GSO.
     pub(crate) fn max_run(&self) -> usize {
         platform::max_run(&self.state)
     }
@@ -129,7 +130,7 @@ impl<D: Datagrams> Socket<D> {
         self.state.try_send(UdpSockRef::from(&*self.io.socket()), &transmit)
     }
 
-    /// Sends one datagram, which is too long for its path, in fragments.
+    /// Sends one datagram that exceeds the path MTU, using IP fragmentation.
     pub(crate) fn send_in_fragments(&self, to: SocketAddr, source: Option<IpAddr>, bytes: &[u8]) -> io::Result<()> {
         platform::with_fragments(&self.io.socket(), self.ipv6, || self.send_one(to, source, bytes))
     }
@@ -151,8 +152,8 @@ impl<D: Datagrams> Socket<D> {
     }
 }
 
-/// Makes a connection give up soon when its path is cut. TCP doubles the wait between retransmissions, so a connection
-/// that outlives a partition stays silent for about as long again. A new one works at once.
+/// Makes a connection fail quickly during a partition. TCP backs off exponentially, so a connection that survives a
+/// partition stays silent for about as long again, whereas a new one works immediately.
 pub(crate) fn limit_retransmission(socket: &socket2::Socket) {
     const MAX_UNACKNOWLEDGED_MS: u32 = 5000;
     if let Err(error) = platform::limit_retransmission(socket, MAX_UNACKNOWLEDGED_MS) {
@@ -176,7 +177,7 @@ pub(crate) fn listen(addr: SocketAddr, scope: Scope) -> io::Result<TcpListener> 
     Ok(socket.into())
 }
 
-/// Takes over a TCP listener, which must have the port of the UDP socket.
+/// Adopts a TCP listener, which must use the same port as the UDP socket.
 pub(crate) fn adopt_listener(listener: TcpListener, port: u16) -> io::Result<TcpListener> {
     let addr = listener.local_addr()?;
     if addr.port() != port {

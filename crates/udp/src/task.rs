@@ -1,4 +1,4 @@
-//! The task of a node: it waits for the socket, the timer and the handles, and moves bytes.
+//! A node's main task. It waits on the socket, the timer and the handles, and moves packets to and from the node.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -22,9 +22,9 @@ use crate::stream::Streams;
 
 /// Maximum number of reports of undelivered datagrams read at a time.
 const MAX_REPORTS: usize = 32;
-/// Number of receive errors after which a turn stops receiving. Each error may belong to a report.
+/// Number of receive errors after which a turn stops receiving. Each error may correspond to an ICMP report.
 const RECEIVE_TRIES: usize = 4;
-/// Pause before a socket is used again that is full or keeps failing.
+/// Delay before retrying a socket that is full or keeps failing.
 const PAUSE: Duration = Duration::from_millis(1);
 /// Timer setting for a node without a deadline.
 const IDLE: Duration = Duration::from_secs(3600);
@@ -82,7 +82,7 @@ struct Worker {
     deadline: Option<Instant>,
     /// Whether a handle or the timer needs a turn, even if nothing was received.
     wanted: bool,
-    /// Whether the last turn left work that can be done at once.
+    /// Whether the last turn left work that can be done immediately.
     busy: bool,
     /// Whether receiving is paused because it keeps failing.
     receive_paused: bool,
@@ -157,7 +157,7 @@ impl Worker {
             match self.inbox.fill(socket) {
                 Ok(()) => break,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => silent += 1,
-                // The error may belong to a report, which is then read here.
+                // The error may correspond to an ICMP report, so read those.
                 Err(error) => {
                     tries -= 1;
                     if !self.read_reports(socket) && !is_about_unnamed_peer(&error) {
@@ -179,7 +179,7 @@ impl Worker {
 
     fn wake_at(&self) -> Instant {
         if self.receive_paused || !self.outbox.is_empty() {
-            // Ignore the node's deadline, which may stay due as long as the node cannot send.
+            // Ignore the node's deadline, which may remain expired for as long as the node cannot send.
             return Instant::now() + PAUSE;
         }
         self.deadline.unwrap_or_else(|| Instant::now() + IDLE)

@@ -1,7 +1,8 @@
-//! The first steps of a member: it meets the cluster, and copies the keys from a member that has them.
+//! Initial synchronisation: a starting node finds its cluster and copies the keys from a member that has them.
 //!
-//! Two members that have just started agree with each other at once, and know nothing. So the keys are compared with a
-//! member that has finished joining. Older members are asked first, but their clocks may be wrong.
+//! Two nodes that have just started are trivially in sync, because both are empty. The keys are therefore compared with
+//! a member that has finished joining. Older members are tried first, but age is only a hint because clocks may be
+//! wrong.
 
 use alloc::collections::BTreeSet;
 use core::time::Duration;
@@ -15,31 +16,31 @@ use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Minimum time between two questions for the keys.
+/// Minimum interval between two sync requests.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
-/// That pause is this part of the time since the first meeting.
+/// The interval is the time since the first peer was found, divided by this number.
 const PAUSE_SHARE: u32 = 4;
-/// Lead in generations, which count milliseconds, from which a member is taken to have the keys.
+/// A member that started this many milliseconds before this node is assumed to have the keys.
 const ESTABLISHED_MS: u64 = 60_000;
-/// Number of joining sources after which the whole cluster is taken to be starting.
+/// If this many sources are still joining themselves, the whole cluster is assumed to be starting.
 const MAX_JOINING_SOURCES: usize = 16;
-/// Time for which contacts and former members that have not answered are awaited, in units of `membership.join_retry`.
+/// How long to wait for unresponsive contacts and former members, in multiples of `membership.join_retry`.
 const SILENCE_WAITS: u32 = 3;
-/// Time without progress after which missing members and metadata are not awaited any more, in the same unit. A slow
-/// network adds twice the time that the progress so far has taken, up to `membership.join_timeout`.
+/// How long to wait for missing members and metadata without progress, in the same unit. To allow for slow networks,
+/// twice the time taken so far is added, up to `membership.join_timeout`.
 const MEMBER_LIST_WAITS: u32 = 8;
 
 #[derive(Debug)]
 pub(super) struct Arrival {
     started: Instant,
-    /// Whether the disk remembers other members.
+    /// Whether the restored state shows that the node has had peers.
     had_company: bool,
     has_fixed_address: bool,
-    /// Time for which a node that is its own only contact waits for others.
+    /// How long a node that is its own only contact waits for other members to find it.
     pub(super) sole_contact_wait: Duration,
     /// Whether the application has joined through an address that is not among the contacts.
     pub(super) awaits_join: bool,
-    /// Number of live members that a contact has reported.
+    /// The highest number of live members that a contact has reported.
     expected_members: usize,
     step: Step,
     check_at: Option<Instant>,
@@ -49,7 +50,7 @@ pub(super) struct Arrival {
 enum Step {
     Meeting,
     Copying(Copying),
-    /// The keys are here, but the members of a large cluster are still coming.
+    /// The keys are synchronised, but the member list of a large cluster is still incomplete.
     Listing(Listing),
     Done,
 }
@@ -59,17 +60,17 @@ struct Copying {
     began: Instant,
     listing: Listing,
     source: Option<Source>,
-    /// Sources that have not answered.
+    /// Sources that have not responded.
     silent: BTreeSet<NodeId>,
-    /// Sources that are joining themselves. Their keys are copied.
+    /// Sources that are still joining themselves, and whose keys have been copied.
     joining: BTreeSet<NodeId>,
 }
 
-/// The progress of the list of members.
+/// Progress in receiving the member list.
 #[derive(Clone, Copy, Debug)]
 struct Listing {
     began: Instant,
-    /// The highest number of members with their metadata so far, and when it was reached.
+    /// The highest number of members with metadata so far. `grown_at` is when it was reached.
     complete: usize,
     grown_at: Instant,
 }
@@ -80,7 +81,7 @@ struct Source {
     id: NodeId,
     answered_at: Instant,
     is_copied: bool,
-    /// The highest number of keys in this node's store so far, and when it was reached.
+    /// The highest number of keys in this node's store so far. `grown_at` is when it was reached.
     keys: usize,
     grown_at: Instant,
 }
@@ -108,7 +109,7 @@ impl Arrival {
         matches!(self.step, Step::Done)
     }
 
-    /// Whether the member has met nobody within `membership.join_timeout`.
+    /// Whether the node has found no peer within `membership.join_timeout`.
     pub(super) fn has_failed<P: Peer>(&self, node: &Node<P>, now: Instant) -> bool {
         self.is_meeting() && now >= self.started + node.config().membership.join_timeout
     }
@@ -123,7 +124,7 @@ impl Arrival {
         self.check_at
     }
 
-    /// Takes the next step, if there is one.
+    /// Advances the state machine if possible.
     pub(super) fn advance<P: Peer>(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, now: Instant) {
         match self.step {
             Step::Done => {}
@@ -147,7 +148,7 @@ impl Arrival {
         node.set_joining(matches!(self.step, Step::Meeting | Step::Copying(_)));
     }
 
-    /// A member without another contact is a cluster of one, unless its former members turn up at once.
+    /// A node with no contact but itself becomes a cluster of one, unless its former peers find it soon.
     fn wait_alone<P: Peer>(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
         let retry = node.config().membership.join_retry;
         let wait = if self.had_company {
@@ -193,8 +194,8 @@ impl Arrival {
 }
 
 impl Listing {
-    /// Whether members or metadata are missing, and still coming. Growth beyond the `expected` members, if that number is
-    /// known, is no progress. A cluster that grows would otherwise keep its joiners waiting.
+    /// Whether members or metadata are missing and still arriving. If `expected` is known, members beyond it do not
+    /// count as progress, because a growing cluster would otherwise keep joining nodes waiting.
     fn is_pending<P: Peer>(&mut self, node: &Node<P>, expected: usize, now: Instant) -> bool {
         let rows = node.members().since_start().len();
         let complete = rows.saturating_sub(node.membership().missing_profiles());
@@ -210,7 +211,8 @@ impl Listing {
 }
 
 impl Copying {
-    /// Asks the best source. Returns whether this member has all keys of that one, or of all if they are all joining.
+    /// Syncs with the best source. Returns whether this node has all of that source's keys or, if every source is still
+    /// joining, the keys of all of them.
     fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         let Some(id) = self.choose_source(node) else {
             let has_keys = !self.joining.is_empty() && now >= self.began + time_to_be_found(node);
@@ -265,22 +267,22 @@ impl Copying {
     }
 }
 
-/// Time in which members find a contact that has restarted. They ask it three times in each `membership.join_retry`.
+/// The time that members need to find a restarted contact. They retry it three times per `membership.join_retry`.
 fn time_to_be_found<P: Peer>(node: &Node<P>) -> Duration {
     node.config().membership.join_retry * 2 / 3
 }
 
-/// The pause before the next question for the keys.
+/// Returns the delay before the next sync request.
 pub(super) fn pause_after<P: Peer>(node: &Node<P>, waited: Duration) -> Duration {
     (waited / PAUSE_SHARE).min(node.config().membership.probe_timeout).max(MIN_PAUSE)
 }
 
-/// A full store takes no more keys. That is a problem of its own.
+/// Whether the store cannot accept more keys. That is reported separately, and must not block readiness.
 pub(super) fn is_full<P: Peer>(node: &Node<P>) -> bool {
     node.lacks_memory_for_keys() || node.kv().len() + node.kv().deleted_counters() >= node.config().kv.max_entries
 }
 
-/// Milliseconds by which a member has started before this one.
+/// Returns how many milliseconds before this node a member started, based on their generations.
 pub(super) fn lead<P: Peer>(node: &Node<P>, id: NodeId) -> u64 {
     let member = node.members().get(id).filter(|member| member.status.is_live());
     member.map_or(0, |member| node.identity().generation.saturating_sub(member.generation))

@@ -1,4 +1,4 @@
-//! One contact: a name, and the addresses of its last look-up.
+//! A single contact: its name, and the addresses that it last resolved to.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,23 +11,23 @@ use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Maximum number of addresses of one name.
+/// Maximum number of addresses per name.
 const MAX_ADDRESSES: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct Contact<P> {
     pub(super) name: String,
-    /// Whether another look-up may have another result. That of an IP address has not.
+    /// Whether resolving the name again may give a different result. This is false for IP addresses.
     pub(super) may_move: bool,
     pub(super) since: Instant,
     pub(super) lookup: Lookup,
-    /// Since when look-ups fail, and the last error.
+    /// When resolution started to fail, and the latest error.
     pub(super) error: Option<(Instant, String)>,
-    /// `None` until a look-up has succeeded. This member's own address is left out.
+    /// `None` until the name has been resolved. Excludes this node's own address.
     pub(super) addresses: Option<Vec<Address<P>>>,
     /// Whether a member was ever seen at one of its addresses.
     pub(super) met: bool,
-    /// Whether one of its addresses sent a packet that is sealed by an unknown key.
+    /// Whether a packet encrypted with an unknown key has arrived from one of its addresses.
     pub(super) foreign_key: bool,
 }
 
@@ -41,9 +41,9 @@ pub(super) enum Lookup {
 #[derive(Debug)]
 pub(super) struct Address<P> {
     pub(super) addr: P,
-    /// Whether it was asked as a way to this member's cluster.
+    /// Whether a join has been started through this address.
     is_joined: bool,
-    /// A copy from the address book.
+    /// Copied from the address book.
     pub(super) missing_since: Option<Instant>,
 }
 
@@ -68,12 +68,12 @@ impl<P: Peer> Contact<P> {
         self.addresses.iter().flatten()
     }
 
-    /// Whether the name stands for this member alone.
+    /// Whether the name resolves only to this node.
     pub(super) fn is_own(&self) -> bool {
         self.addresses.as_ref().is_some_and(Vec::is_empty)
     }
 
-    /// Whether the name is unresolved, or all its addresses are missing.
+    /// Whether the name is unresolved, or none of its addresses belongs to a live member.
     pub(super) fn is_missing(&self) -> bool {
         !self.is_own() && self.addresses().all(|address| address.missing_since.is_some())
     }
@@ -88,10 +88,10 @@ impl<P: Peer> Contact<P> {
         }
     }
 
-    /// Takes the result of a look-up, and joins through new addresses. Returns the addresses that are gone.
+    /// Applies the result of a lookup and joins through new addresses. Returns the addresses that were removed.
     ///
-    /// A name that has led to this cluster may move to a foreign one. So a new address counts as a contact only if the
-    /// same look-up or the next one shows that the name still stands for this cluster.
+    /// A name that once pointed to this cluster may later point to a different one. A new address is therefore only
+    /// used as a contact if this lookup or the next one shows that the name still resolves to a member of this cluster.
     pub(super) fn take_addresses(&mut self, node: &mut Node<P>, now: Instant, mut found: Vec<P>) -> Vec<P> {
         let (membership, mut cx) = node.membership_mut(now);
         let names_this_cluster = found.is_empty() || found.iter().any(|addr| cx.table.find_addr(addr).is_some());
@@ -128,7 +128,7 @@ impl<P: Peer> Contact<P> {
         gone
     }
 
-    /// Copies the states of the addresses from the address book.
+    /// Copies the state of each address from the address book.
     pub(super) fn review(&mut self, node: &Node<P>, outer_address: Option<&P>) {
         for address in self.addresses.iter_mut().flatten() {
             let is_own = Some(&address.addr) == outer_address;

@@ -1,6 +1,7 @@
-//! Tells the cluster from new members that have met only each other. Any silent contact may be the way to the cluster.
+//! Distinguishes the real cluster from a group of new nodes that have only found each other. Any unresponsive contact
+//! may lead to the real cluster.
 //!
-//! A member is ready once it has heard one contact. A committee that is declared by size needs all of them.
+//! A node is ready once one contact has responded. Bootstrapping a committee of a configured size requires all of them.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -16,18 +17,18 @@ use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Lead in generations, which count milliseconds, from which any member counts as a contact.
+/// A member that started this many milliseconds before this node counts as a contact.
 const SENIOR_MS: u64 = 10_000;
-/// Time for which the other addresses of a name are awaited. They may be stale, or of another address family.
+/// How long to wait for a name's remaining addresses, which may be stale or in another address family.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(8);
-/// Time in which the seats of a committee find a contact that has restarted, in units of `membership.join_retry`.
+/// The time that committee seats need to find a restarted contact, in multiples of `membership.join_retry`.
 const CALLER_WAITS: u32 = 6;
-/// Time between two checks while contacts are silent.
+/// Interval between checks while contacts are unresponsive.
 const SILENT_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of members whose keys are copied.
 const MAX_SOURCES: usize = 16;
 
-/// The members that this one has heard. Each step includes the one before.
+/// The members that this node has heard from. Each level includes the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[doc(hidden)]
 #[non_exhaustive]
@@ -35,7 +36,7 @@ pub enum Heard {
     Nobody,
     /// At least one contact.
     Some,
-    /// Also the members that have this one as their contact: they have had time to find it.
+    /// Also the members that list this node as a contact, which have had time to find it.
     Callers,
     /// Also all other contacts.
     All,
@@ -43,14 +44,14 @@ pub enum Heard {
 
 #[derive(Debug)]
 pub(super) struct ContactCheck<P> {
-    /// Whether the disk remembers other members. The contacts may be gone for good then.
+    /// Whether the restored state shows that the node has had peers. If so, its contacts may no longer exist.
     had_company: bool,
-    /// The address of the last join that has succeeded. The application may name others than the contacts.
+    /// The address of the last successful join, which is not necessarily one of the contacts.
     joined_through: Option<P>,
     company_since: Option<Instant>,
-    /// Time after which any company counts as the cluster, because the contacts may be gone for good.
+    /// After this time any peer counts as the cluster, because the contacts may no longer exist.
     pub(super) patience: Duration,
-    /// The contacts whose keys this member has. `None` until it has company or is a cluster of one.
+    /// The contacts whose keys this node has copied. `None` until it has a peer or is a cluster of one.
     heard: Option<Heard>,
     copying: Option<Copying>,
     check_at: Option<Instant>,
@@ -76,7 +77,7 @@ impl<P: Peer> ContactCheck<P> {
         }
     }
 
-    /// Whether the member has company, but none that is known to be the cluster.
+    /// Whether the node has peers, but none that is known to belong to the real cluster.
     pub(super) fn is_stranded(&self) -> bool {
         self.heard == Some(Heard::Nobody)
     }
@@ -99,7 +100,7 @@ impl<P: Peer> ContactCheck<P> {
         self.check_at
     }
 
-    /// Notes the contacts that have answered when the member first has company. Its arrival copies their keys.
+    /// Records which contacts have responded when the node first has a peer. The initial sync copies their keys.
     pub(super) fn begin(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
         if !self.has_begun() {
             self.company_since = Some(now);
@@ -107,12 +108,13 @@ impl<P: Peer> ContactCheck<P> {
         }
     }
 
-    /// Plans a check, because more contacts are wanted than before.
+    /// Schedules a check, because more contacts are now required.
     pub(super) fn resume(&mut self, now: Instant) {
         self.check_at.get_or_insert(now);
     }
 
-    /// Copies the keys of contacts that have answered later. The arrival must be over: a node has one source at a time.
+    /// Copies the keys of contacts that responded later. The initial sync must have finished, because a node syncs with
+    /// one source at a time.
     pub(super) fn advance(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, wanted: Heard, now: Instant) {
         if self.has_heard(wanted) {
             self.check_at = None;
@@ -157,7 +159,7 @@ impl<P: Peer> ContactCheck<P> {
         oldest(node).into_iter().chain(others.map(|member| member.id)).take(MAX_SOURCES).collect()
     }
 
-    /// Behind NAT, the silent contact may be this member itself. The answer to a join tells its outer address.
+    /// Behind NAT, the unresponsive contact may be this node itself. A join response reveals its public address.
     fn ask_for_own_address(&self, node: &mut Node<P>, now: Instant) {
         let is_due = self.check_at <= Some(now) && self.time_in_company(now) < ADDRESS_TIMEOUT;
         if !is_due || !self.is_stranded() {
@@ -176,7 +178,7 @@ impl<P: Peer> ContactCheck<P> {
 }
 
 impl Copying {
-    /// Asks the sources in turn. Returns whether this member has the keys of all.
+    /// Syncs with each source in turn. Returns whether this node has the keys of all of them.
     fn ask<P: Peer>(&mut self, node: &mut Node<P>, sources: &[NodeId], now: Instant) -> bool {
         self.copied.retain(|id| sources.contains(id));
         for source in sources {
@@ -191,7 +193,7 @@ impl Copying {
     }
 }
 
-/// The live member that has run longest, unless that is this one.
+/// Returns the longest-running live member, unless it is this node.
 fn oldest<P: Peer>(node: &Node<P>) -> Option<NodeId> {
     let oldest = node.members().iter().map(|member| member.id).max_by_key(|id| lead(node, *id));
     oldest.filter(|id| lead(node, *id) > 0)

@@ -1,5 +1,5 @@
-//! Looks up the names of contacts, and keeps their addresses in the node's address book. Names may appear late, move, and
-//! stand for several addresses.
+//! Resolves contact names and keeps their addresses in the node's address book. A name may start to resolve late,
+//! change its address, or have several addresses.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -14,13 +14,13 @@ use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::{Instant, earliest};
 
-/// First and longest pause before names are resolved again.
+/// Initial and maximum backoff before names are resolved again.
 const FIRST_LOOKUP_PAUSE: Duration = Duration::from_millis(500);
 const MAX_LOOKUP_PAUSE: Duration = Duration::from_secs(30);
 
-/// The contacts (seed nodes) of a member. Each is asked for as long as it is configured and no member.
+/// The contacts (seed nodes) of a node. Each is retried for as long as it is configured and is not a member.
 ///
-/// The driver resolves the names of [`Self::poll_lookup`], and passes in all events of the node.
+/// The driver must resolve the names returned by [`Self::poll_lookup`], and pass in all of the node's events.
 #[derive(Debug)]
 pub struct Contacts<P = SocketAddr> {
     contacts: Vec<Contact<P>>,
@@ -28,17 +28,17 @@ pub struct Contacts<P = SocketAddr> {
     lookup_pause: Duration,
     /// Whether a contact is missing, or the member is alone.
     is_searching: bool,
-    /// Addresses of removed contacts, which the node may still ask.
+    /// Addresses of removed contacts that the node may still be retrying.
     removed: Vec<P>,
     removed_at: Option<Instant>,
-    /// The address at which others see this member. Behind NAT it may be a contact.
+    /// The address at which other members see this node. Behind NAT it may be one of the contacts.
     outer_address: Option<P>,
     /// Whether the member votes in the committee.
     has_seat: bool,
 }
 
 impl<P: Peer> Contacts<P> {
-    /// Begins with a look-up of each name.
+    /// Creates the list and queues a lookup for each name.
     pub fn new(names: Vec<String>, now: Instant) -> Self {
         let mut contacts = Self {
             contacts: Vec::new(),
@@ -54,7 +54,7 @@ impl<P: Peer> Contacts<P> {
         contacts
     }
 
-    /// Replaces the names and resolves them. Names that stay keep their state.
+    /// Replaces the names and resolves them. Names that remain in the list keep their state.
     pub fn set(&mut self, now: Instant, names: Vec<String>) {
         let removed = self.contacts.iter().filter(|contact| !names.contains(&contact.name));
         self.removed.extend(removed.flat_map(Contact::addresses).map(|address| address.addr.clone()));
@@ -73,29 +73,30 @@ impl<P: Peer> Contacts<P> {
         self.lookup_at = (!self.contacts.is_empty()).then(|| now + FIRST_LOOKUP_PAUSE);
     }
 
-    /// The contacts, as they were configured.
+    /// Returns the contacts as they were configured.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.contacts.iter().map(|contact| contact.name.as_str())
     }
 
-    /// Whether a name is unresolved, or has an address that is no member.
+    /// Returns whether any name is unresolved, or has an address that does not belong to a live member.
     pub fn has_missing(&self) -> bool {
         self.contacts.iter().any(Contact::has_missing)
     }
 
-    /// A seat has to find restarted contacts before they found a second committee. Call [`Self::handle_timeout`] next.
+    /// Sets whether this node is a committee seat, which must find restarted contacts before they bootstrap a second
+    /// committee. Call [`Self::handle_timeout`] afterwards.
     #[doc(hidden)]
     pub fn set_has_seat(&mut self, has_seat: bool) {
         self.has_seat = has_seat;
     }
 
-    /// Whether any contact has ever answered.
+    /// Whether any contact has ever responded.
     #[cfg(feature = "kv")]
     pub(super) fn has_met(&self) -> bool {
         self.contacts.iter().any(|contact| contact.met)
     }
 
-    /// The contacts that have never answered, other than this member itself.
+    /// Returns the contacts that have never responded, excluding this node itself.
     #[doc(hidden)]
     pub fn silent(&self) -> impl Iterator<Item = &str> {
         self.contacts.iter().filter(|contact| !contact.met && contact.is_missing()).map(|contact| contact.name.as_str())
@@ -105,20 +106,21 @@ impl<P: Peer> Contacts<P> {
         self.contacts.iter().flat_map(Contact::addresses).map(|address| &address.addr)
     }
 
-    /// Takes a name to resolve. It is not handed out again before [`Self::handle_resolved`] was called for it.
+    /// Returns the next name to resolve. It is not returned again until you pass its result to
+    /// [`Self::handle_resolved`].
     pub fn poll_lookup(&mut self) -> Option<String> {
         let contact = self.contacts.iter_mut().find(|contact| contact.lookup == Lookup::Queued)?;
         contact.lookup = Lookup::Running;
         Some(contact.name.clone())
     }
 
-    /// Whether [`Self::poll_lookup`] has a name.
+    /// Returns whether [`Self::poll_lookup`] would return a name.
     pub fn has_lookups(&self) -> bool {
         self.contacts.iter().any(|contact| contact.lookup == Lookup::Queued)
     }
 
-    /// Handles the outcome of a look-up, and joins through new addresses. The node's advertised address is skipped. The
-    /// driver removes any other address that leads to this member.
+    /// Handles the result of a lookup, and joins through any new addresses. The node's advertised address is skipped,
+    /// but the driver must remove any other address of this node.
     pub fn handle_resolved(&mut self, node: &mut Node<P>, now: Instant, name: &str, found: Result<Vec<P>, String>) {
         let Some(contact) = self.contacts.iter_mut().find(|contact| contact.name == name) else { return };
         contact.lookup = Lookup::Idle;
@@ -136,7 +138,7 @@ impl<P: Peer> Contacts<P> {
         self.review(node, now);
     }
 
-    /// Follows the members at the contacts' addresses. Call it with every event of the node.
+    /// Tracks the members at the contacts' addresses. Call it with every event of the node.
     pub fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
         match event {
             Event::Members(_) | Event::Join { .. } | Event::Lagged(_) => {}
@@ -159,10 +161,10 @@ impl<P: Peer> Contacts<P> {
         }
     }
 
-    /// Resolves names again, if that is due. It can be called at any time.
+    /// Queues any lookups that are due. It is safe to call at any time.
     pub fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         let (membership, cx) = node.membership_mut(now);
-        // A member that is a contact itself keeps the others from founding a committee.
+        // If this node is itself a contact, its absence already prevents the others from bootstrapping a committee.
         let are_all_elsewhere = self.contacts.iter().all(|contact| !contact.is_own());
         membership.address_book.set_urgent(&cx, self.has_seat && are_all_elsewhere);
         self.removed_at = None;
@@ -181,13 +183,14 @@ impl<P: Peer> Contacts<P> {
         }
     }
 
-    /// The next time to call [`Self::handle_timeout`]. `None` while all contacts are members.
+    /// Returns when to call [`Self::handle_timeout`] next, or `None` while all contacts are members. Prefer
+    /// [`Self::next_timeout`] unless you call `handle_timeout` in every iteration of the event loop.
     pub fn poll_timeout(&self) -> Option<Instant> {
         earliest([self.lookup_at.filter(|_| self.is_searching), self.removed_at])
     }
 
-    /// As [`Self::poll_timeout`], but it includes the routine look-ups of names whose addresses are all members. They find
-    /// other parts of a split cluster. A driver that calls [`Self::handle_timeout`] in each turn does not need this.
+    /// Like [`Self::poll_timeout`], but includes the periodic lookups of names whose addresses are all members. These
+    /// lookups discover other parts of a partitioned cluster.
     pub fn next_timeout(&self) -> Option<Instant> {
         earliest([self.lookup_at, self.removed_at])
     }
@@ -225,7 +228,7 @@ impl<P: Peer> Contacts<P> {
         self.contacts.iter().filter_map(trouble).collect()
     }
 
-    /// Reads the states of the addresses from the address book, and plans the next look-up.
+    /// Reads the state of each address from the address book, and schedules the next lookup.
     fn review(&mut self, node: &Node<P>, now: Instant) {
         for contact in &mut self.contacts {
             contact.review(node, self.outer_address.as_ref());

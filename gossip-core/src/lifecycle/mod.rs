@@ -1,6 +1,7 @@
-//! The start of a member: [`Contacts`] finds the cluster, and `Readiness` tells when its members and keys are here.
+//! Node startup: [`Contacts`] finds the cluster, and `Readiness` reports when its members and keys are synchronised.
 //!
-//! Both are state machines beside the node. The adapters run them. A driver of your own does so in each turn:
+//! Both are state machines that run alongside the node. The adapters drive them for you. A custom driver calls them in
+//! each iteration of its event loop:
 //!
 //! ```
 //! # #[cfg(feature = "kv")] {

@@ -1,4 +1,4 @@
-//! The reasons why a contact does not lead to the cluster.
+//! Reasons why the node cannot join through a contact.
 
 use alloc::string::String;
 use core::fmt;
@@ -9,17 +9,17 @@ use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// A contact that cannot be resolved, or that has never answered.
+/// A contact through which the node cannot join, with the likely cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ContactTrouble {
     /// The contact, as it was configured.
     pub name: String,
-    /// When the trouble began.
+    /// When the problem began.
     pub since: Instant,
     /// The most likely cause.
     pub reason: ContactFault,
-    /// Whether this member has found nobody. Otherwise the cluster works without this contact.
+    /// Whether this node has no peers. If false, it has joined without this contact.
     pub alone: bool,
 }
 
@@ -27,17 +27,18 @@ pub struct ContactTrouble {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ContactFault {
-    /// The look-up failed with this message.
+    /// Name resolution failed with this message.
     Unresolved(String),
-    /// No answer came.
+    /// The contact has not responded.
     Silent,
-    /// No answer came, and this member seals its packets. A contact with another keyring drops them in silence.
+    /// The contact has not responded, and this node encrypts its packets. A contact with a different keyring drops them
+    /// silently.
     SilentSealed,
-    /// The contact seals its packets by a key that this member lacks.
+    /// The contact encrypts its packets with a key that this node does not have.
     ForeignKey,
-    /// This member is alone, and packets came that it could not read.
+    /// This node has no peers, and has received packets that it could not decode.
     Unreadable,
-    /// It was a member, and now neither it nor any other contact is one.
+    /// The contact was a member, but now none of the contacts is.
     Gone,
     /// The cluster has rejected this node's invite. This is reported for all contacts that are not members.
     #[cfg(feature = "access")]
@@ -56,7 +57,7 @@ impl ContactFault {
         None
     }
 
-    /// The next step for the user.
+    /// Returns a suggestion for fixing the problem.
     pub fn hint(&self) -> &'static str {
         match self {
             Self::Unresolved(_) => "check the spelling and the name server, or use its IP address",

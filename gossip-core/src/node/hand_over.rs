@@ -1,5 +1,5 @@
-//! The hand-over before a node leaves: it asks its heirs for receipts of its writes and messages, and sends again what
-//! they lack.
+//! Hand-over of this node's writes and messages, before it leaves or when it is flushed. The node requests receipts
+//! from a few members (the *targets*, see [`Heirs`]) and resends whatever they are missing.
 
 use alloc::boxed::Box;
 use core::fmt;
@@ -15,13 +15,13 @@ use crate::protocol::Source;
 use crate::time::Instant;
 use crate::wire::{self, Section};
 
-/// The writes and messages of a node that no other member is known to have, from [`Node::unconfirmed`].
+/// The writes and messages that no other member has confirmed. Returned by [`Node::unconfirmed`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Unconfirmed {
     /// Number of writes to the key-value store.
     pub writes: u64,
-    /// Number of broadcast messages. One with a large payload also counts while an answering member lacks that.
+    /// Number of broadcast messages. A large message also counts while any responding member is missing its payload.
     pub messages: usize,
 }
 
@@ -37,7 +37,7 @@ type HandleResponse<P> = fn(&mut Node<P>, Instant, &Source<'_, P>, &Section<'_, 
 
 #[derive(Debug)]
 pub(super) struct HandOver<P: Peer> {
-    /// The node calls the hand-over through these pointers, so that a program which never leaves does not link its code.
+    /// The node calls the hand-over through function pointers, so that a program that never leaves does not link it.
     pub(super) handle_timeout: fn(&mut Node<P>, Instant),
     pub(super) handle_response: HandleResponse<P>,
     heirs: Heirs,
@@ -45,11 +45,11 @@ pub(super) struct HandOver<P: Peer> {
     writes: WriteHandOver,
     #[cfg(feature = "broadcast")]
     messages: MessageHandOver,
-    /// The time of the next round of questions. `None` once the hand-over has ended.
+    /// When the next round of requests is due. `None` once the hand-over has ended.
     pub(super) round_at: Option<Instant>,
-    /// When an heir last answered.
+    /// When a target last responded.
     answered_at: Instant,
-    /// When an heir last confirmed something new.
+    /// When a target last confirmed something new.
     progress_at: Instant,
     /// Until this time, the hand-over continues even if the node is alone or no target responds.
     retry_until: Instant,
@@ -87,8 +87,8 @@ impl<P: Peer> HandOver<P> {
 }
 
 impl<P: Peer> Node<P> {
-    /// Begins to make sure that other members have the writes and messages that this node has accepted so far. The node
-    /// goes on taking commands. [`Node::leave`] does the same, so this is only for a caller that has more time than
+    /// Starts delivering the writes and messages that this node has accepted so far, and collects confirmations. The
+    /// node continues to accept commands. [`Node::leave`] does this too, so call it only if you can wait longer than
     /// `membership.leave_timeout`.
     #[inline(never)]
     pub fn hand_over(&mut self, now: Instant) {
@@ -132,12 +132,14 @@ impl<P: Peer> Node<P> {
         hand_over
     }
 
-    /// Whether a hand-over goes on. It ends when the others have everything, or when none of them answers.
+    /// Returns whether a hand-over is in progress. It ends when other members have everything, or none of them
+    /// responds.
     pub fn is_handing_over(&self) -> bool {
         self.hand_over.as_ref().is_some_and(|hand_over| hand_over.round_at.is_some())
     }
 
-    /// The part of the last [`Node::hand_over`] or [`Node::leave`] that no other member has confirmed.
+    /// Returns what no other member has confirmed, out of the data covered by the last [`Node::hand_over`] or
+    /// [`Node::leave`].
     pub fn unconfirmed(&self) -> Unconfirmed {
         let mut unconfirmed = Unconfirmed::default();
         #[cfg(feature = "kv")]
@@ -151,7 +153,7 @@ impl<P: Peer> Node<P> {
         unconfirmed
     }
 
-    /// Asks the heirs again, if that is due.
+    /// Starts the next round of requests if it is due.
     fn continue_hand_over(&mut self, now: Instant) {
         let cx = &mut self.shared.cx(now);
         let Some(hand_over) = &mut self.hand_over else { return };
@@ -167,7 +169,7 @@ impl<P: Peer> Node<P> {
         self.end_hand_over_if_done();
     }
 
-    /// Reads a section if it answers a question of the hand-over.
+    /// Handles a section if it is a response to a hand-over request.
     #[cold]
     fn handle_hand_over_response(&mut self, now: Instant, from: &Source<'_, P>, section: &Section<'_, P>) {
         let cx = &mut self.shared.cx(now);
@@ -203,7 +205,7 @@ impl<P: Peer> Node<P> {
         let config = &self.shared.config.membership;
 
         let is_done = if is_confirmed {
-            // An heir that is dead or slow does not hold the node up. It gets writes and short messages from the others.
+            // A dead or slow target does not delay the node, because it gets writes and small messages from the others.
             now >= hand_over.progress_at + config.probe_timeout
                 || hand_over.heirs.live(table).all(|(heir, _)| hand_over.is_held_by(heir))
         } else if now < hand_over.retry_until {

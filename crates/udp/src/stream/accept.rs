@@ -1,4 +1,4 @@
-//! Connections opened by other members.
+//! Inbound connections.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -12,7 +12,8 @@ use super::links::{Pending, Reservation};
 use super::{End, Received};
 use crate::runtime::{Runtime, Timer};
 
-/// Waits for the preamble. If it names a live member, or the node takes the first frame, carries further frames.
+/// Waits for the preamble. If it identifies a live member, or the node accepts the first frame, the connection is kept
+/// and carries further frames.
 pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, stream: R::Stream, from: SocketAddr, pending: Pending) {
     let mut timer = lane.runtime.timer(Instant::now() + lane.links.options.handshake_timeout);
     let mut incoming = Incoming::new(stream, lane.max_frame);
@@ -38,7 +39,8 @@ pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, stream: R::Stream, from:
     lane.ended(end);
 }
 
-/// Waits for `poll` until the time of the handshake is over. Returns `None` after an eviction, which is counted there.
+/// Waits for `poll` until the handshake times out. Returns `None` if the connection is evicted, which the evicting side
+/// counts.
 async fn greeting<T>(
     pending: &Pending,
     timer: &mut impl Timer,
@@ -56,11 +58,12 @@ async fn greeting<T>(
     .await
 }
 
-/// Shows the node the first frame of a guest: a joiner, or a member behind NAT. Several may share an IP address and the
-/// port of their preambles, so a guest goes by the address of its connection. It gets no byte before the verdict.
+/// Passes the first frame of a *guest* (a joining node, or a member behind NAT) to the node. Several guests may share
+/// an IP address and the port in their preambles, so each is identified by its connection's address. Nothing is sent to
+/// a guest until the node has accepted it.
 async fn welcome<R: Runtime>(lane: &Lane<R>, from: SocketAddr, first: Option<Vec<u8>>) -> Option<Reservation> {
     if let Some(packet) = first {
-        // The answer to the frame waits in the queue of this reservation.
+        // The response to the frame is queued in this reservation.
         let reservation = lane.links.accept_guest(from)?;
         let (verdict, is_taken) = async_channel::bounded(1);
         lane.inbound.send(Received::Guest { from, packet, verdict }).await.ok()?;

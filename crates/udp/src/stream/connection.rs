@@ -1,7 +1,7 @@
-//! One connection: the preambles, then frames in both directions.
+//! A single connection: an exchange of preambles, followed by frames in both directions.
 //!
-//! One task waits for all events at once: room for a received frame, bytes to read, room to write, a frame to send, and
-//! the next deadline. A peer that stalls therefore delays only itself.
+//! One task waits for all of its events: capacity for a received frame, readability, writability, a frame to send, and
+//! the next deadline. A stalled peer therefore only delays its own connection.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -66,7 +66,7 @@ impl<S: Stream> Incoming<S> {
     }
 }
 
-/// A connection in use.
+/// An established connection.
 pub(super) struct Connection<S, T> {
     incoming: Incoming<S>,
     timer: T,
@@ -76,17 +76,17 @@ pub(super) struct Connection<S, T> {
     peer: SocketAddr,
     link: Arc<Link>,
     inbound: Sender<Received>,
-    /// Hands a received frame to the node, which has no room for it yet. Reading pauses until then.
+    /// Delivers a received frame to the node once its queue has capacity. Reading is paused until then.
     received: Option<Handover>,
     /// The bytes to write, and the number already written.
     outgoing: (Vec<u8>, usize),
     /// Deadline for the other end's preamble. None once it has arrived.
     greeting: Option<Instant>,
-    /// Deadline for the end of a frame that has begun to arrive.
+    /// Deadline for completing a partially received frame.
     reading: Option<Instant>,
-    /// Deadline for the bytes to write.
+    /// Deadline for completing the current write.
     writing: Option<Instant>,
-    /// Reading pauses until this time because too much was read.
+    /// Reading is paused until this time because of the rate limit.
     throttled: Option<Instant>,
     active: Instant,
     source: Option<Source>,
@@ -96,7 +96,7 @@ pub(super) struct Connection<S, T> {
 type Handover = Pin<Box<dyn Future<Output = bool> + Send>>;
 
 impl<S: Stream, T: Timer> Connection<S, T> {
-    /// Sets up a connection. `greeting` limits the time for the other end's preamble. None if it has arrived.
+    /// Sets up a connection. `greeting` is the deadline for the peer's preamble, or `None` if it has already arrived.
     pub(super) fn new<R: Runtime>(
         incoming: Incoming<S>,
         timer: T,
@@ -124,7 +124,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
         }
     }
 
-    /// Makes the connection end when the machine loses this local address.
+    /// Makes the connection close if the machine loses this local address.
     pub(super) fn ending_with(self, source: SocketAddr) -> Self {
         Self { source: Some(Source::new(source)), ..self }
     }
@@ -137,7 +137,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
                 Ok(()) => (),
                 // The other end closed the connection before it sent a preamble.
                 Err(End::Closed) if self.greeting.is_some() => return End::Handshake,
-                // Closing a connection that was long unused is not a failure.
+                // It is not a failure if the peer closes a connection that has been idle for a long time.
                 Err(End::Closed) if self.active.elapsed() > self.links.options.idle_timeout / 2 => return End::Idle,
                 Err(end) => return end,
             }
@@ -156,7 +156,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
         if let Some(handover) = &mut self.received
             && let Poll::Ready(taken) = handover.as_mut().poll(cx)
         {
-            // A refused frame means that the node is gone.
+            // The frame is only rejected if the node has stopped.
             if !taken {
                 return Poll::Ready(Err(End::Closed));
             }
@@ -181,7 +181,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
             return Poll::Ready(Ok(()));
         }
         let deadline = self.deadline();
-        // The timer may be due too early. The remaining time is computed again then.
+        // The timer may fire early, in which case the remaining time is recomputed.
         if self.armed.is_none_or(|armed| deadline < armed) {
             self.timer.reset(deadline);
             self.armed = Some(deadline);
@@ -216,7 +216,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
         Ok(())
     }
 
-    /// Passes a frame to the node, now or as soon as it has room.
+    /// Passes a frame to the node, either now or as soon as its queue has capacity.
     fn hand_over(&mut self, packet: Vec<u8>) -> Result<(), End> {
         let frame = Received::Frame { from: self.peer, packet, link: Arc::clone(&self.link) };
         match self.inbound.try_send(frame) {
@@ -230,7 +230,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
         }
     }
 
-    /// Notes that `len` bytes were written.
+    /// Records that `len` bytes were written.
     fn wrote(&mut self, len: usize) {
         self.outgoing.1 += len;
         self.active = Instant::now();
@@ -246,7 +246,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
         self.received.is_none() && self.throttled.is_none()
     }
 
-    /// Restarts the time limit of a frame, since the peer is not to blame for a pause in reading.
+    /// Restarts the frame timeout, because the peer is not responsible for a pause in reading.
     fn restart_reading(&mut self) {
         if let Some(reading) = &mut self.reading {
             *reading = Instant::now() + self.links.options.frame_timeout;

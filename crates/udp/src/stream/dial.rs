@@ -1,4 +1,4 @@
-//! Connections opened by this node.
+//! Outbound connections.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -35,7 +35,8 @@ pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, reservation: Reservation
         }
         None => End::Dial,
     };
-    // Send the hint before the reservation ends. From then on the node uses datagrams, and queues no frames in vain.
+    // Send the hint before releasing the reservation, so that the node switches to datagrams instead of queueing frames
+    // that cannot be sent.
     if end.is_failure() {
         _ = lane.inbound.send(Received::NoStream(peer)).await;
     }
@@ -43,8 +44,8 @@ pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, reservation: Reservation
     lane.ended(end);
 }
 
-/// Connects from the bound address, if there is one: the other end takes the address it sees for this node's.
-/// Also returns the local address.
+/// Connects from the bound address, if there is one, because the peer identifies this node by the source address. Also
+/// returns the local address.
 async fn connect<R: Runtime>(lane: &Lane<R>, peer: SocketAddr) -> io::Result<(R::Stream, SocketAddr)> {
     let to = lane.scope.apply(peer);
     let socket = Socket::new(Domain::for_address(to), Type::STREAM, Some(Protocol::TCP))?;

@@ -52,8 +52,8 @@ impl<R> Lane<R> {
     }
 }
 
-/// Runs until the node's task is gone or this one is aborted. Both end all connections. Each of `successors` replaces
-/// the listener.
+/// Runs until the node's task has ended or this task is aborted. Both close all connections. Each listener received
+/// from `successors` replaces the current one.
 pub(super) async fn run<R: Runtime>(
     lane: Arc<Lane<R>>,
     mut listener: R::Listener,
@@ -92,7 +92,8 @@ pub(super) async fn run<R: Runtime>(
                     accepting.links.counters.connections.take();
                 }));
             }
-            // The system cannot accept connections now, mostly because of too many open files. They stay queued.
+            // The system cannot accept connections now, usually because of too many open files. They remain in the
+            // backlog.
             Next::Accepted(Err(error)) => {
                 lane.links.counters.accept_errors.count();
                 tracing::debug!("cannot accept a connection: {error}");

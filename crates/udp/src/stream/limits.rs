@@ -1,13 +1,13 @@
-//! Limits on the rate at which peers may send.
+//! Rate limits for inbound data.
 
 use std::time::{Duration, Instant};
 
 use gossip_collections::TokenBucket;
 
-/// The tokens that one byte costs. With them a rate in bytes per second is also one in tokens per microsecond.
+/// Tokens per byte. With this scale, a rate in bytes per second equals the rate in tokens per microsecond.
 const BYTE: u64 = 1_000_000;
 
-/// A token bucket that holds the bytes of one second. A read may overdraw it, which delays the next read.
+/// A token bucket with a capacity of one second. A read may overdraw it, which delays the next read.
 #[derive(Debug)]
 pub(super) struct Bucket {
     /// Bytes per second, at least 1.

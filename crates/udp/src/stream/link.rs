@@ -29,7 +29,7 @@ impl Link {
         Self { queue: Mutex::default(), total, changed: Signal::default(), garbage: AtomicBool::new(false) }
     }
 
-    /// Queues a frame. Returns whether there was room.
+    /// Queues a frame. Returns false if the queue is full.
     pub(super) fn push(&self, frame: Vec<u8>, max: usize, max_total: usize) -> bool {
         let mut queue = self.lock();
         let (bytes, total) = (queue.bytes + frame.len(), self.total.load(Relaxed) + frame.len());
@@ -62,7 +62,7 @@ impl Link {
         left
     }
 
-    /// Makes the connection end, because the peer sent something that is no packet of this cluster.
+    /// Closes the connection because the peer sent data that is not a packet of this cluster.
     pub(super) fn refuse(&self) {
         self.garbage.store(true, Relaxed);
         self.changed.raise();
@@ -72,7 +72,7 @@ impl Link {
         self.garbage.load(Relaxed)
     }
 
-    /// Ready if a frame was queued or the peer refused since the last call.
+    /// Ready if a frame was queued or the peer was rejected since the last call.
     pub(super) fn poll_changed(&self, cx: &Context<'_>) -> Poll<()> {
         self.changed.poll_taken(cx)
     }

@@ -25,7 +25,7 @@ pub(super) struct Links {
 
 #[derive(Debug)]
 struct Open {
-    /// The connections of each peer, oldest first. Frames take the oldest one, and the others only receive.
+    /// The connections of each peer, oldest first. Frames are sent on the oldest, and the others only receive.
     by_peer: HashMap<SocketAddr, Vec<Arc<Link>>>,
     hosts: HashMap<IpAddr, Host>,
     all: Bucket,
@@ -87,7 +87,7 @@ impl Links {
     /// Queues a frame for a peer. If the peer has no connection, reserves one, which the caller must open.
     ///
     /// # Errors
-    /// If a limit allows no further connection.
+    /// Returns an error if a connection limit has been reached.
     pub(super) fn send(
         self: &Arc<Self>,
         peer: SocketAddr,
@@ -118,7 +118,8 @@ impl Links {
         self.reserve(&mut self.lock(), peer, Origin::Accepted)
     }
 
-    /// Like [`Self::accept`], for an address that is no member's. A quarter of the connections is kept for members.
+    /// Like [`Self::accept`], for an address that does not belong to a member. A quarter of the connections is reserved
+    /// for members.
     pub(super) fn accept_guest(self: &Arc<Self>, peer: SocketAddr) -> Option<Reservation> {
         let mut open = self.lock();
         if open.accepted >= self.options.max_accepted - self.options.max_accepted / 4 {

@@ -48,7 +48,8 @@ const FRAMES_PER_TURN: usize = 8;
 enum Received {
     /// A received frame.
     Frame { from: SocketAddr, packet: Vec<u8>, link: Arc<Link> },
-    /// The first frame from an address that is no member's. The node decides whether the connection stays.
+    /// The first frame from an address that does not belong to a member. The node decides whether to keep the
+    /// connection.
     Guest { from: SocketAddr, packet: Vec<u8>, verdict: Sender<bool> },
     /// A peer that cannot be reached over TCP.
     NoStream(SocketAddr),
@@ -120,7 +121,7 @@ impl Streams {
         (Self { links, dials, received: Box::pin(received), waiting: Vec::new(), max_frame: setup.max_frame }, task)
     }
 
-    /// Ready when something was received. It waits for [`Streams::drain`].
+    /// Ready when something has been received. It is buffered until [`Streams::drain`] is called.
     pub(crate) fn poll_received(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         while self.waiting.len() < MAX_RECEIVED {
             match self.received.as_mut().poll_next(cx) {
@@ -143,7 +144,7 @@ impl Streams {
             match received {
                 Received::Frame { from, mut packet, link } => {
                     let handled = turn.handle_frame(&from, &mut packet);
-                    // TCP does not corrupt data, so the peer is no member of this cluster.
+                    // TCP does not corrupt data, so the peer is not a member of this cluster.
                     if let Err(PacketError::Checksum | PacketError::Version(_) | PacketError::Malformed(_)) = handled {
                         link.refuse();
                     }
@@ -168,7 +169,7 @@ impl Streams {
             let Some(transmit) = turn.next_frame(scratch) else { return false };
             let frame = encode(&scratch[..transmit.len]);
             match self.links.send(transmit.to, frame) {
-                // The channel has room for all reservations.
+                // The channel has capacity for all reservations.
                 Ok(Some(reservation)) => _ = self.dials.try_send(reservation),
                 Ok(None) => (),
                 Err(LimitReached) => turn.handle_no_stream(&transmit.to),

@@ -1,12 +1,12 @@
-//! The local address of a connection. A machine that moves to another network loses it. The system does not tell the
-//! connection, which would stay silent until its retransmissions run out.
+//! Detects that a connection's local address is gone, for example because the machine has moved to another network. The
+//! kernel does not report this, so the connection would hang until its retransmissions time out.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use crate::routing::is_local;
 
-/// Time without an answer after which the address is checked.
+/// Time without a response after which the address is checked.
 const PATIENCE: Duration = Duration::from_millis(300);
 
 /// Checks the local address of a connection while the other end is silent.
@@ -33,7 +33,7 @@ impl Source {
         self.check_at
     }
 
-    /// Runs a check that is due. Returns whether it shows that the machine has lost the address.
+    /// Runs a check if one is due. Returns whether the machine has lost the address.
     pub(super) fn is_lost(&mut self, now: Instant) -> bool {
         self.check_at.take_if(|at| *at <= now).is_some() && matches!(is_local(self.addr), Ok(false))
     }
