@@ -1,38 +1,38 @@
 #![doc = include_str!("../README.md")]
 //!
 //! # Where to begin
-//! Adapters implement [`runtime::Runtime`] and call [`bind()`], then export the items of [`exports`].
-//! [`Options`] has the settings, [`UdpNode`] is the running node, and applications use its [`Handle`]. This crate only
-//! moves bytes: retries, limits and deadlines are in the core.
+//! An adapter implements [`runtime::Runtime`], calls [`bind()`], and re-exports the items of [`exports`]. [`Options`]
+//! holds the settings, [`UdpNode`] is the running node, and applications use its [`Handle`]. This crate only moves
+//! bytes; retries, limits and deadlines are in the core.
 //!
 //! # Tasks
-//! Each node has one task, which waits for the socket, one timer and the handles. A stream lane adds a task that
-//! accepts and opens connections, and one task per connection. The node's task does not wait for them: excess data is
-//! dropped and counted.
+//! Each node has one task, which waits on the socket, a timer and the handles. The stream lane adds a task that accepts
+//! and opens connections, and one task per connection. The node's task never waits for them, so excess data is dropped
+//! and counted.
 //!
 //! # The stream lane
-//! Large messages travel over TCP, at the same port number, unless `config.transport.stream` is none. [`StreamOptions`]
-//! has the times and limits, [`Handle::transport`] the counters. Peers that cannot be reached over TCP get datagrams.
+//! Large messages are sent over TCP on the same port number, unless `config.transport.stream` is `None`. See
+//! [`StreamOptions`] for timeouts and limits, and [`Handle::transport`] for counters. The node falls back to datagrams
+//! for peers that cannot be reached over TCP.
 //!
 //! # Addresses
-//! A node bound to an IPv4 address speaks IPv4, one bound to an IPv6 address speaks IPv6, and one bound to `[::]`
-//! speaks both. IPv4-mapped addresses stay inside this crate: the node sees and advertises plain IPv4. A node bound to
-//! all addresses needs [`Options::follow_route`], or [`Options::advertise`]: the address at which others reach it.
-//! On a machine with several
-//! addresses, packets should leave from that one, since members believe an address only if packets come from it. The
-//! interface for link-local IPv6 comes from the bound or advertised address, or [`Options::scope_id`].
+//! A node uses the address family that it is bound to, or both if it is bound to `[::]`. IPv4-mapped addresses never
+//! leave this crate: the node sees and advertises plain IPv4. A node bound to a wildcard address needs either
+//! [`Options::follow_route`] or [`Options::advertise`]. On a machine with several addresses, packets should be sent
+//! from the advertised one, because members only trust an address that they receive packets from. The interface for
+//! link-local IPv6 comes from the bound or advertised address, or from [`Options::scope_id`].
 //!
 //! # System calls
-//! [`quinn_udp`] receives many datagrams in one call (`recvmmsg`, GRO) where the system supports it. It also forbids
-//! fragmentation, so that datagrams travel at the size in `transport.datagram_mtu`. Its batches to send (GSO) have a
-//! single destination, though, while a gossip node sends single datagrams to many peers. For an ICMP error it reports
-//! the sender, not the peer concerned. On Linux, [`rustix`] therefore does both: `sendmmsg`, and the socket's error
-//! queue. Datagrams that the system joined (GRO) are split before the node sees them.
+//! [`quinn_udp`] receives many datagrams per call (`recvmmsg`, GRO) where supported, and coalesced datagrams are split
+//! before the node sees them. It also disables fragmentation, so that datagrams travel at the size set by
+//! `transport.datagram_mtu`. However, its send batches (GSO) have a single destination, whereas a gossip node sends
+//! single datagrams to many peers, and it reports the sender of an ICMP error instead of the affected peer. On Linux,
+//! this crate therefore uses [`rustix`] for `sendmmsg` and for the socket's error queue.
 //!
 //! # Network errors
-//! None is fatal. A datagram that cannot be sent is counted. It becomes a hint to the node (`handle_unreachable`), as
-//! does an ICMP error on Linux, and the node checks the peer itself. If the send buffer is full, the task waits a
-//! millisecond. Only one batch is waiting then, since later packets are not built yet.
+//! No network error is fatal. A datagram that cannot be sent is counted and reported to the node as a hint
+//! (`handle_unreachable`), as is an ICMP error on Linux. The node then probes the peer itself. If the send buffer is
+//! full, the task waits for a millisecond. Only one batch is queued meanwhile, because packets are built on demand.
 //!
 //! [`rustix`]: https://docs.rs/rustix
 
