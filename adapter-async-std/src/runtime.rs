@@ -34,7 +34,7 @@ impl Runtime for Reactor {
     type Timer = Alarm;
 
     fn datagrams(&self, socket: UdpSocket) -> io::Result<Socket> {
-        Ok(Socket { io: Async::new_nonblocking(socket)?, unclear: AtomicBool::new(false) })
+        Ok(Socket { io: Async::new_nonblocking(socket)?, may_have_report: AtomicBool::new(false) })
     }
 
     fn listener(&self, listener: TcpListener) -> io::Result<Accepts> {
@@ -43,7 +43,7 @@ impl Runtime for Reactor {
 
     async fn connect(&self, socket: socket2::Socket, to: SocketAddr) -> io::Result<Connection> {
         match socket.connect(&to.into()) {
-            Err(error) if !is_under_way(&error) => return Err(error),
+            Err(error) if !is_in_progress(&error) => return Err(error),
             _ => (),
         }
         let stream = Async::new_nonblocking(TcpStream::from(socket))?;
@@ -68,7 +68,7 @@ impl Runtime for Reactor {
 }
 
 /// Whether the error means that the connection is still being established.
-fn is_under_way(error: &io::Error) -> bool {
+fn is_in_progress(error: &io::Error) -> bool {
     #[cfg(unix)]
     return rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::INPROGRESS);
     #[cfg(not(unix))]
@@ -78,7 +78,7 @@ fn is_under_way(error: &io::Error) -> bool {
 pub(crate) struct Socket {
     io: Async<UdpSocket>,
     /// Whether the last call found no datagram, in which case an error report may have made the socket readable.
-    unclear: AtomicBool,
+    may_have_report: AtomicBool,
 }
 
 impl Datagrams for Socket {
@@ -98,12 +98,12 @@ impl Datagrams for Socket {
 
     fn try_receive<R>(&self, call: impl FnOnce() -> io::Result<R>) -> io::Result<R> {
         let received = call();
-        self.unclear.store(received.is_err(), Relaxed);
+        self.may_have_report.store(received.is_err(), Relaxed);
         received
     }
 
     fn try_report<R>(&self, call: impl FnOnce() -> io::Result<R>) -> io::Result<R> {
-        if self.unclear.load(Relaxed) { call() } else { Err(io::ErrorKind::WouldBlock.into()) }
+        if self.may_have_report.load(Relaxed) { call() } else { Err(io::ErrorKind::WouldBlock.into()) }
     }
 }
 

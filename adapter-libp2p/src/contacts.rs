@@ -29,7 +29,7 @@ const OWN_NAME_DIALS: u8 = 16;
 pub(crate) type Found = Result<Option<Libp2pPeer>, String>;
 
 /// The caller that is waiting for a lookup.
-pub(crate) enum Asker {
+pub(crate) enum Requester {
     Join,
     /// The core, for the contact with this text.
     Core(String),
@@ -38,13 +38,13 @@ pub(crate) enum Asker {
 
 struct Lookup {
     address: Multiaddr,
-    askers: Vec<Asker>,
+    requesters: Vec<Requester>,
     dials: u8,
 }
 
 impl Lookup {
-    fn new(address: Multiaddr, asker: Asker) -> Self {
-        Self { address, askers: vec![asker], dials: 0 }
+    fn new(address: Multiaddr, requester: Requester) -> Self {
+        Self { address, requesters: vec![requester], dials: 0 }
     }
 }
 
@@ -74,8 +74,8 @@ impl Contacts {
             return Ok(());
         }
 
-        let askers = self.lookups.values().flat_map(|lookup| &lookup.askers);
-        if askers.filter(|asker| matches!(asker, Asker::Join)).count() >= MAX_JOINS {
+        let requesters = self.lookups.values().flat_map(|lookup| &lookup.requesters);
+        if requesters.filter(|requester| matches!(requester, Requester::Join)).count() >= MAX_JOINS {
             return Err(CommandError::TooManyContacts { max: MAX_JOINS });
         }
         let text = address.to_string();
@@ -92,7 +92,7 @@ impl Contacts {
             self.joined.push_back(text.clone());
             contacts.push(text);
         });
-        self.look_up(links, address, Asker::Join);
+        self.look_up(links, address, Requester::Join);
         Ok(())
     }
 
@@ -111,24 +111,24 @@ impl Contacts {
         match named_peer(&address)
             .or_else(|| self.addresses.peer_at(&address).filter(is_present).filter(|_| !is_dns_name(&address)))
         {
-            Some(peer) => self.finish(links, Lookup::new(address, Asker::Core(text)), &self.identify(peer)),
-            None => self.look_up(links, address, Asker::Core(text)),
+            Some(peer) => self.finish(links, Lookup::new(address, Requester::Core(text)), &self.identify(peer)),
+            None => self.look_up(links, address, Requester::Core(text)),
         }
     }
 
     /// Dials an address to learn its peer.
-    pub(crate) fn look_up(&mut self, links: &mut Links, address: Multiaddr, asker: Asker) {
+    pub(crate) fn look_up(&mut self, links: &mut Links, address: Multiaddr, requester: Requester) {
         // `gossip-mesh` repeats its lookups, and a connected member does not need a second connection.
         let is_present = |peer| links.is_connected(peer) && self.handle.is_live_at(&peer);
-        let is_repeated = matches!(asker, Asker::Caller(_)) && !is_dns_name(&address);
+        let is_repeated = matches!(requester, Requester::Caller(_)) && !is_dns_name(&address);
         let present =
             self.addresses.peer_at(&address).filter(|peer| is_repeated && (*peer).try_into().is_ok_and(is_present));
         if let Some(peer) = named_peer(&address).filter(|_| address.iter().count() == 1).or(present) {
-            self.finish(links, Lookup::new(address, asker), &self.identify(peer));
+            self.finish(links, Lookup::new(address, requester), &self.identify(peer));
         } else if let Some(running) = self.lookups.values_mut().find(|lookup| lookup.address == address) {
-            running.askers.push(asker);
+            running.requesters.push(requester);
         } else {
-            self.dial(links, Lookup::new(address, asker));
+            self.dial(links, Lookup::new(address, requester));
         }
     }
 
@@ -146,7 +146,7 @@ impl Contacts {
             if let Ok(address) = text.parse()
                 && self.addresses.peer_at(&address) == Some(expected)
             {
-                self.look_up(links, address, Asker::Core(text));
+                self.look_up(links, address, Requester::Core(text));
             }
         }
     }
@@ -165,7 +165,7 @@ impl Contacts {
             (DialError::LocalPeerId { .. }, _) if may_reach_another => return self.dial(links, lookup),
             // The swarm removes its own listen addresses from a dial.
             (DialError::LocalPeerId { .. } | DialError::NoAddresses, _) => Ok(None),
-            (DialError::Denied { cause }, Some(peer)) if limits::lacks_room(cause) => self.identify(peer),
+            (DialError::Denied { cause }, Some(peer)) if limits::is_limit_error(cause) => self.identify(peer),
             (error, _) => Err(error.to_string()),
         };
         self.finish(links, lookup, &found);
@@ -177,7 +177,7 @@ impl Contacts {
     }
 
     fn finish(&mut self, links: &mut Links, lookup: Lookup, found: &Found) {
-        let Lookup { address, askers, .. } = lookup;
+        let Lookup { address, requesters, .. } = lookup;
         // If the name's previous member is still alive, the name has several peers or has moved. The core decides
         // which.
         let is_member = |peer| self.handle.is_live_at(&peer);
@@ -194,14 +194,14 @@ impl Contacts {
             }
         }
 
-        for asker in askers {
-            match asker {
-                Asker::Join => {
+        for requester in requesters {
+            match requester {
+                Requester::Join => {
                     let joined = found.clone().and_then(|peer| self.ask(peer.ok_or("it is this node's own address")?));
                     self.events
                         .extend(joined.err().map(|reason| Event::JoinFailed { contact: address.clone(), reason }));
                 }
-                Asker::Core(text) => {
+                Requester::Core(text) => {
                     // The core would treat a new key as a member of another cluster, but this contact does not pin a
                     // key.
                     if let Some(peer) = new_key
@@ -213,7 +213,7 @@ impl Contacts {
                     }
                     self.handle.handle_resolved(&text, found.clone().map(Vec::from_iter));
                 }
-                Asker::Caller(report) => report(found.clone()),
+                Requester::Caller(report) => report(found.clone()),
             }
         }
     }

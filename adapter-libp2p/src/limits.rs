@@ -17,7 +17,7 @@ impl fmt::Display for BudgetExceeded {
 
 impl error::Error for BudgetExceeded {}
 
-pub(crate) fn lacks_room(cause: &ConnectionDenied) -> bool {
+pub(crate) fn is_limit_error(cause: &ConnectionDenied) -> bool {
     cause.downcast_ref::<BudgetExceeded>().is_some() || cause.downcast_ref::<Exceeded>().is_some()
 }
 

@@ -37,7 +37,7 @@ impl Runtime for Tokio {
     }
 
     fn timer(&self, at: Instant) -> SleepUntil {
-        SleepUntil { at, sleep: Box::pin(sleep_until(by_tokio_clock(at))) }
+        SleepUntil { at, sleep: Box::pin(sleep_until(to_tokio_instant(at))) }
     }
 
     fn spawn(&self, work: Work) {
@@ -119,7 +119,7 @@ pub(crate) struct SleepUntil {
 
 /// Converts a deadline from the system clock to tokio's clock. With paused time, tokio's clock runs ahead, so an
 /// unconverted deadline would always have expired.
-fn by_tokio_clock(at: Instant) -> tokio::time::Instant {
+fn to_tokio_instant(at: Instant) -> tokio::time::Instant {
     let rest = at.saturating_duration_since(Instant::now());
     tokio::time::Instant::now() + rest
 }
@@ -128,7 +128,7 @@ impl Timer for SleepUntil {
     fn reset(&mut self, at: Instant) {
         if at != self.at || self.sleep.is_elapsed() {
             self.at = at;
-            self.sleep.as_mut().reset(by_tokio_clock(at));
+            self.sleep.as_mut().reset(to_tokio_instant(at));
         }
     }
 

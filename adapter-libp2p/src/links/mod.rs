@@ -169,7 +169,7 @@ impl Links {
         link.is_unreachable = false;
         link.connections.push(id);
         if link.connections.len() == 1 {
-            self.actions.extend(link.hand_over(peer));
+            self.actions.extend(link.assign_outbox(peer));
         }
         if std::mem::take(&mut link.is_waiting) {
             self.waiting.retain(|waiting| *waiting != peer);
@@ -190,7 +190,7 @@ impl Links {
         let last_heard = self.pool.connections.get(&link.connections[0]).and_then(|current| current.received);
         if is_first_packet || last_heard.is_none_or(|at| now - at >= self.probe_interval) {
             link.connections[..=place].rotate_right(1);
-            self.actions.extend(link.hand_over(peer));
+            self.actions.extend(link.assign_outbox(peer));
         }
     }
 
@@ -279,7 +279,7 @@ impl Links {
         let Some(place) = link.connections.iter().position(|open| *open == id) else { return false };
         link.connections.remove(place);
         if place == 0 {
-            self.actions.extend(link.hand_over(peer));
+            self.actions.extend(link.assign_outbox(peer));
         }
         link.connections.is_empty()
     }
@@ -368,10 +368,10 @@ impl Links {
         link.is_waiting = false;
         link.dial = Some(opts.connection_id());
         // A dial that will probably fail again must not evict a working connection.
-        let takes_room = !link.is_unreachable;
-        self.pool.dials.insert(opts.connection_id(), takes_room.then_some(now));
+        let uses_budget = !link.is_unreachable;
+        self.pool.dials.insert(opts.connection_id(), uses_budget.then_some(now));
         self.actions.push_back(ToSwarm::Dial { opts });
-        takes_room
+        uses_budget
     }
 }
 
@@ -382,7 +382,7 @@ impl Link {
     }
 
     /// Gives the outbox to the first connection.
-    fn hand_over(&self, peer: Libp2pPeer) -> Option<Action> {
+    fn assign_outbox(&self, peer: Libp2pPeer) -> Option<Action> {
         let first = self.connections.first().copied();
         self.outbox.assign(first);
         Some(notify(peer, first?, Command::Send(Arc::clone(&self.outbox))))

@@ -14,19 +14,19 @@ const MIN_BUDGET: usize = 4;
 /// Number of connections that gossip gets even if other behaviours fill the budget.
 const MIN_OWN: usize = 2;
 /// The budget divided by this number is kept free for inbound connections.
-const SPARE_SHARE: usize = 4;
+const SPARE_DIVISOR: usize = 4;
 /// The budget divided by this number limits concurrent dials.
-const DIAL_SHARE: usize = 3;
+const DIAL_DIVISOR: usize = 3;
 /// A connection is kept for the probe interval divided by this number after its last packet, because a reply may
 /// follow.
-const HOLD_SHARE: u32 = 20;
+const HOLD_DIVISOR: u32 = 20;
 /// The minimum time slice of a connection, in multiples of the dial time.
 const DIALS_PER_TURN: u32 = 4;
 /// Number of probe intervals within which periodic traffic, such as an observer's pings, reuses a connection.
 const REGULAR_INTERVALS: u32 = 7;
 /// Number of vetoed evictions after which a connection is assumed to belong to another behaviour.
-const LASTING_VETOES: u32 = 4;
-const FIRST_VETO_PAUSE: Duration = Duration::from_millis(50);
+const MAX_VETOES: u32 = 4;
+const MIN_VETO_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_VETO_DOUBLINGS: u32 = 10;
 /// Time for which a limit of the swarm is remembered. The application may raise it.
 const SWARM_LIMIT_LIFETIME: Duration = Duration::from_secs(600);
@@ -71,12 +71,12 @@ impl Connection {
         self.is_evicted = false;
         self.closing_since = None;
         self.is_foreign = verdict == Verdict::Foreign;
-        self.kept_until = now + FIRST_VETO_PAUSE * (1 << self.vetoes);
+        self.kept_until = now + MIN_VETO_BACKOFF * (1 << self.vetoes);
         self.vetoes = (self.vetoes + 1).min(MAX_VETO_DOUBLINGS);
     }
 
     fn belongs_to_others(&self) -> bool {
-        self.is_foreign || self.vetoes >= LASTING_VETOES
+        self.is_foreign || self.vetoes >= MAX_VETOES
     }
 }
 
@@ -94,13 +94,13 @@ pub(super) struct Pool {
 
 /// The order in which connections are evicted.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Worth {
+enum EvictionRank {
     Unused {
         used: Instant,
     },
     /// Pings are sent round-robin, so the least recently used connection would be needed next. Both ends keep their
     /// oldest connections instead.
-    Resting {
+    Periodic {
         opened: Reverse<Instant>,
     },
     Active {
@@ -109,7 +109,7 @@ enum Worth {
 }
 
 /// How a budget is divided.
-struct Room {
+struct Capacity {
     limit: usize,
     /// The number of connections that leaves the spare slots free.
     target: usize,
@@ -147,7 +147,7 @@ impl Pool {
     }
 
     pub(super) fn hold_time(&self) -> Duration {
-        (self.probe_interval / HOLD_SHARE).max(self.dial_time)
+        (self.probe_interval / HOLD_DIVISOR).max(self.dial_time)
     }
 
     /// The time after which a busy connection may be evicted, and a hanging dial loses its slot. It grows on a slow
@@ -160,28 +160,28 @@ impl Pool {
     pub(super) fn admits(&self, now: Instant, connection: ConnectionId) -> bool {
         let Some(budget) = self.budget else { return true };
         let reserved = if self.dials.contains_key(&connection) { 0 } else { self.recent_dials(now) };
-        self.connections.len() + reserved < self.room(budget).limit
+        self.connections.len() + reserved < self.capacity(budget).limit
     }
 
     /// Number of dials that may begin now.
     pub(super) fn free_dials(&self, now: Instant) -> usize {
-        let Some(room) = self.limit(now).map(|limit| self.room(limit)) else { return usize::MAX };
+        let Some(capacity) = self.limit(now).map(|limit| self.capacity(limit)) else { return usize::MAX };
         let dials = self.recent_dials(now);
-        let free = room.target.saturating_sub(self.connections.len()).min(room.max_dials);
+        let free = capacity.target.saturating_sub(self.connections.len()).min(capacity.max_dials);
         // One dial may use a spare slot, so that it does not have to wait for an eviction.
-        free.max(usize::from(self.connections.len() < room.limit)).saturating_sub(dials)
+        free.max(usize::from(self.connections.len() < capacity.limit)).saturating_sub(dials)
     }
 
     /// Returns the number of connections to evict if `waiting` peers have no slot yet.
     pub(super) fn excess(&self, now: Instant, waiting: usize) -> usize {
-        let Some(room) = self.limit(now).map(|limit| self.room(limit)) else { return 0 };
+        let Some(capacity) = self.limit(now).map(|limit| self.capacity(limit)) else { return 0 };
         let staying = self.connections.values().filter(|it| !self.closes_soon(now, it)).count();
-        (staying + (self.recent_dials(now) + waiting).min(room.max_dials)).saturating_sub(room.target)
+        (staying + (self.recent_dials(now) + waiting).min(capacity.max_dials)).saturating_sub(capacity.target)
     }
 
     /// Whether connections occupy spare slots, including those that are closing.
     pub(super) fn is_crowded(&self, now: Instant) -> bool {
-        self.limit(now).is_some_and(|limit| self.connections.len() > self.room(limit).target)
+        self.limit(now).is_some_and(|limit| self.connections.len() > self.capacity(limit).target)
     }
 
     /// Chooses a connection to evict.
@@ -195,7 +195,7 @@ impl Pool {
         let is_idle = |it: &Connection| now - it.used >= self.hold_time() && !has_packets(&it.peer);
         let has_had_its_turn = |it: &Connection| now - it.opened >= self.turn_time();
         let candidates = self.connections.iter().filter(|(_, it)| is_free(it) && (is_idle(it) || has_had_its_turn(it)));
-        let id = *candidates.min_by_key(|(id, it)| (self.worth(now, it), **id))?.0;
+        let id = *candidates.min_by_key(|(id, it)| (self.eviction_rank(now, it), **id))?.0;
 
         let connection = self.connections.get_mut(&id)?;
         connection.is_evicted = true;
@@ -203,12 +203,12 @@ impl Pool {
         Some((id, connection.peer))
     }
 
-    fn worth(&self, now: Instant, connection: &Connection) -> Worth {
+    fn eviction_rank(&self, now: Instant, connection: &Connection) -> EvictionRank {
         let Connection { used, opened, .. } = *connection;
         match now - used {
-            pause if pause > self.probe_interval * REGULAR_INTERVALS => Worth::Unused { used },
-            pause if pause > self.probe_interval => Worth::Resting { opened: Reverse(opened) },
-            _ => Worth::Active { used },
+            pause if pause > self.probe_interval * REGULAR_INTERVALS => EvictionRank::Unused { used },
+            pause if pause > self.probe_interval => EvictionRank::Periodic { opened: Reverse(opened) },
+            _ => EvictionRank::Active { used },
         }
     }
 
@@ -226,10 +226,10 @@ impl Pool {
         self.budget.into_iter().chain(swarm_limit).min()
     }
 
-    fn room(&self, limit: usize) -> Room {
+    fn capacity(&self, limit: usize) -> Capacity {
         let others = self.connections.values().filter(|it| it.belongs_to_others()).count();
         let own = limit.saturating_sub(others).max(MIN_OWN);
         let limit = others + own;
-        Room { limit, target: limit - (own / SPARE_SHARE).max(1), max_dials: own.div_ceil(DIAL_SHARE) }
+        Capacity { limit, target: limit - (own / SPARE_DIVISOR).max(1), max_dials: own.div_ceil(DIAL_DIVISOR) }
     }
 }

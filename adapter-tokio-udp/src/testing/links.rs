@@ -67,46 +67,46 @@ impl Links {
         self.names().position(|other| other == name)
     }
 
-    pub(super) fn place(&self, name: &str) -> usize {
+    pub(super) fn index(&self, name: &str) -> usize {
         self.find(name).unwrap_or_else(|| panic!("no member has the name {name}"))
     }
 
     pub(super) fn host(&self, name: &str) -> &Host {
-        &self.hosts[self.place(name)]
+        &self.hosts[self.index(name)]
     }
 
     /// Adds a host, or replaces a stopped one with the same name. Returns its index, or `None` if it is already
     /// running.
     pub(super) fn add(&mut self, host: Host) -> Option<usize> {
-        let Some(place) = self.find(&host.name) else {
+        let Some(index) = self.find(&host.name) else {
             self.hosts.push(host);
             return Some(self.hosts.len() - 1);
         };
-        let former = &mut self.hosts[place];
+        let former = &mut self.hosts[index];
         if !former.inbox.is_closed() {
             return None;
         }
         *former = Host { side: former.side, ..host };
-        Some(place)
+        Some(index)
     }
 
     pub(super) fn stop(&self, name: &str) {
-        if let Some(place) = self.find(name) {
-            self.hosts[place].pause.end();
-            self.hosts[place].stop.notify_one();
+        if let Some(index) = self.find(name) {
+            self.hosts[index].pause.end();
+            self.hosts[index].stop.notify_one();
         }
     }
 
     pub(super) fn partition(&mut self, names: &[&str]) {
         let side = self.hosts.iter().map(|host| host.side + 1).max().unwrap_or(0);
         for name in names {
-            let place = self.place(name);
-            self.hosts[place].side = side;
+            let index = self.index(name);
+            self.hosts[index].side = side;
         }
     }
 
     pub(super) fn cut(&mut self, from: &str, to: &str) {
-        self.cuts.insert((self.place(from), self.place(to)));
+        self.cuts.insert((self.index(from), self.index(to)));
     }
 
     pub(super) fn heal(&mut self) {
@@ -116,7 +116,7 @@ impl Links {
 
     pub(super) fn send(&mut self, from: usize, to: SocketAddr, lane: Lane, bytes: &[u8]) {
         let is_lost = lane == Lane::Datagram && self.random.f64() < self.loss;
-        let Some(to) = (0..self.hosts.len()).find(|place| address(*place) == to) else { return };
+        let Some(to) = (0..self.hosts.len()).find(|index| address(*index) == to) else { return };
         if is_lost || self.hosts[to].side != self.hosts[from].side || self.cuts.contains(&(from, to)) {
             return;
         }
@@ -135,6 +135,6 @@ impl Links {
     }
 }
 
-pub(super) fn address(place: usize) -> SocketAddr {
-    (Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + place as u32), PORT).into()
+pub(super) fn address(index: usize) -> SocketAddr {
+    (Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + index as u32), PORT).into()
 }

@@ -150,8 +150,8 @@ impl Network {
         let (inbox_tx, inbox) = mpsc::unbounded_channel();
         let stop = Arc::new(Notify::new());
         let host = Host { name: name.into(), side: 0, inbox: inbox_tx, stop: Arc::clone(&stop), pause };
-        let place = links.add(host).ok_or_else(|| address(links.place(name)))?;
-        Ok(Socket { network: self.clone(), place, inbox, on_the_way: VecDeque::new(), buffer: Vec::new(), seed, stop })
+        let index = links.add(host).ok_or_else(|| address(links.index(name)))?;
+        Ok(Socket { network: self.clone(), index, inbox, in_flight: VecDeque::new(), buffer: Vec::new(), seed, stop })
     }
 
     /// Returns the time of the nodes, and the Unix time in milliseconds.

@@ -17,10 +17,10 @@ use super::{LIMIT, NODE_START, Network, TICK, lock};
 #[derive(Debug)]
 pub struct Socket {
     pub(super) network: Network,
-    pub(super) place: usize,
+    pub(super) index: usize,
     pub(super) inbox: mpsc::UnboundedReceiver<Packet>,
     /// Packets in flight to this node, sorted by arrival time.
-    pub(super) on_the_way: VecDeque<Packet>,
+    pub(super) in_flight: VecDeque<Packet>,
     pub(super) buffer: Vec<u8>,
     /// The seed for the node.
     pub seed: [u8; 32],
@@ -31,7 +31,7 @@ pub struct Socket {
 impl Socket {
     /// Returns the address of the node.
     pub fn addr(&self) -> SocketAddr {
-        address(self.place)
+        address(self.index)
     }
 
     /// Drives a node until it has left, or is stopped.
@@ -63,10 +63,10 @@ impl Socket {
             self.expect(packet);
         }
         let now = Instant::now();
-        let arrived = self.on_the_way.partition_point(|packet| packet.arrival <= now);
+        let arrived = self.in_flight.partition_point(|packet| packet.arrival <= now);
 
         driver.turn(|turn| {
-            for mut packet in self.on_the_way.drain(..arrived) {
+            for mut packet in self.in_flight.drain(..arrived) {
                 // The node counts the packets that it drops.
                 _ = match packet.lane {
                     Lane::Datagram => turn.handle_packet(&packet.from, &mut packet.bytes),
@@ -78,23 +78,23 @@ impl Socket {
 
             let mut links = lock(&self.network.links);
             while let Some(transmit) = turn.next_transmit(&mut self.buffer) {
-                links.send(self.place, transmit.to, Lane::Datagram, &self.buffer[..transmit.len]);
+                links.send(self.index, transmit.to, Lane::Datagram, &self.buffer[..transmit.len]);
             }
             while let Some(transmit) = turn.next_frame(&mut self.buffer) {
-                links.send(self.place, transmit.to, Lane::Stream, &self.buffer[..transmit.len]);
+                links.send(self.index, transmit.to, Lane::Stream, &self.buffer[..transmit.len]);
             }
             turn.next_timeout().map_or(now + LIMIT, |at| self.network.origin + at.since(NODE_START))
         })
     }
 
     fn expect(&mut self, packet: Packet) {
-        let place = self.on_the_way.partition_point(|other| other.arrival <= packet.arrival);
-        self.on_the_way.insert(place, packet);
+        let index = self.in_flight.partition_point(|other| other.arrival <= packet.arrival);
+        self.in_flight.insert(index, packet);
     }
 
     /// Waits until the deadline, until the next packet arrives, or until a new packet is sent to this node.
     async fn wait(&mut self, deadline: Instant) {
-        let next = self.on_the_way.front().map_or(deadline, |packet| packet.arrival.min(deadline));
+        let next = self.in_flight.front().map_or(deadline, |packet| packet.arrival.min(deadline));
         let sent = async {
             match self.inbox.recv().await {
                 Some(packet) => self.expect(packet),

@@ -11,7 +11,7 @@ use gossip_core::{Event, Instant};
 use crate::filter::EventFilter;
 
 /// All subscriptions to one node.
-pub(crate) struct Hub<P> {
+pub(crate) struct EventHub<P> {
     queues: Vec<Arc<Queue<P>>>,
     limits: Limits,
     closed: bool,
@@ -50,7 +50,7 @@ struct Inner<P> {
     reader: Option<Waker>,
 }
 
-impl<P: Clone> Hub<P> {
+impl<P: Clone> EventHub<P> {
     pub(crate) fn new(limits: Limits) -> Self {
         Self { queues: Vec::new(), limits, closed: false }
     }
@@ -189,11 +189,11 @@ mod tests {
 
     type Peer = u64;
 
-    fn hub() -> Hub<Peer> {
-        Hub::new(Limits::new(&Config::lan()))
+    fn hub() -> EventHub<Peer> {
+        EventHub::new(Limits::new(&Config::lan()))
     }
 
-    fn publish(hub: &mut Hub<Peer>, event: Event<Peer>, woken: &mut Vec<Waker>) {
+    fn publish(hub: &mut EventHub<Peer>, event: Event<Peer>, woken: &mut Vec<Waker>) {
         match event {
             Event::Lagged(missed) => hub.publish_loss(Instant::ZERO, &Loss::new(Kind::Other, missed), woken),
             event => hub.publish(Instant::ZERO, event, woken),

@@ -80,23 +80,23 @@ impl Inboxes {
 
     /// Whether this port has a reader.
     pub(crate) fn is_open(&self, port: u8) -> bool {
-        self.ports.get(usize::from(port)).is_some_and(|queue| queue.as_ref().is_some_and(|queue| queue.is_read()))
+        self.ports.get(usize::from(port)).is_some_and(|queue| queue.as_ref().is_some_and(|queue| queue.has_reader()))
     }
 
     /// Updates the free capacity of each inbox in the node. Call this before each packet that the node handles.
-    pub(crate) fn update_rooms<P: Peer>(&self, node: &mut Node<P>) {
+    pub(crate) fn update_capacities<P: Peer>(&self, node: &mut Node<P>) {
         let max_bytes = node.event_limits().bytes_of(Kind::Direct);
         for (port, queue) in (0..).zip(&self.ports).filter(|(port, _)| !self.delegated[usize::from(*port)]) {
-            let queue = queue.as_ref().filter(|queue| queue.is_read());
+            let queue = queue.as_ref().filter(|queue| queue.has_reader());
             let unread = if self.discarded == Some(port) { usize::MAX } else { 0 };
-            node.set_inbox_room(port, queue.map_or(unread, |queue| queue.room(max_bytes)));
+            node.set_inbox_room(port, queue.map_or(unread, |queue| queue.free_capacity(max_bytes)));
         }
     }
 
     pub(crate) fn deliver(&mut self, message: Direct, woken: &mut Vec<Waker>) {
         // The node only accepts messages while there is free capacity, so this cannot overflow.
         if let Some(Some(queue)) = self.ports.get(usize::from(message.port))
-            && queue.is_read()
+            && queue.has_reader()
         {
             let mut inner = queue.lock();
             inner.bytes += bytes_of(&message);
@@ -162,7 +162,7 @@ impl Queue {
         Poll::Pending
     }
 
-    fn room(&self, max_bytes: usize) -> usize {
+    fn free_capacity(&self, max_bytes: usize) -> usize {
         let inner = self.lock();
         if inner.bytes >= max_bytes {
             return 0;
@@ -171,7 +171,7 @@ impl Queue {
     }
 
     /// Whether the [`Inbox`] still exists.
-    fn is_read(self: &Arc<Self>) -> bool {
+    fn has_reader(self: &Arc<Self>) -> bool {
         Arc::strong_count(self) > 1
     }
 

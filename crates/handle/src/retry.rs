@@ -7,7 +7,7 @@ use std::time::Duration;
 use atomic_waker::AtomicWaker;
 use gossip_core::Instant;
 
-use crate::watchers::Waiting;
+use crate::watchers::WaitList;
 
 /// Bounds on the delay between two attempts. Callers can only estimate when an attempt will succeed.
 const MIN_DELAY: Duration = Duration::from_millis(1);
@@ -15,7 +15,7 @@ const MAX_DELAY: Duration = Duration::from_millis(20);
 
 #[derive(Default)]
 pub(crate) struct RetryTimer {
-    pub(crate) waiting: Waiting<()>,
+    pub(crate) waiting: WaitList<()>,
     pub(crate) retry_at: Option<Instant>,
 }
 

@@ -12,7 +12,7 @@ use gossip_core::{Clock, Event, Instant, Node, NodeId, Peer};
 
 use crate::attached::Layers;
 use crate::calls::Calls;
-use crate::hub::Hub;
+use crate::hub::EventHub;
 use crate::inbox::Inboxes;
 use crate::leaving::HandOverState;
 use crate::readers::Readers;
@@ -52,7 +52,7 @@ pub(crate) struct Shared<P: Peer> {
 /// The data behind the lock.
 pub(crate) struct State<P: Peer> {
     pub(crate) node: Box<dyn Calls<P>>,
-    pub(crate) hub: Hub<P>,
+    pub(crate) hub: EventHub<P>,
     pub(crate) topics: Topics<P>,
     pub(crate) readers: Readers,
     pub(crate) inboxes: Inboxes,
@@ -87,7 +87,7 @@ impl<P: Peer> Shared<P> {
             recorders: Vec::new(),
             woken: Vec::new(),
             node: Box::new(node),
-            hub: Hub::new(limits),
+            hub: EventHub::new(limits),
             topics: Topics::new(),
             readers: Readers::default(),
             inboxes: Inboxes::default(),
@@ -129,7 +129,7 @@ impl<P: Peer> Shared<P> {
         state.update_wall_clock(now, unix_ms);
         state.check_readers(now);
         let State { node, inboxes, layers, .. } = &mut *state;
-        inboxes.update_rooms(node.node_mut());
+        inboxes.update_capacities(node.node_mut());
         layers.open_ports(node.node_mut());
         (state, now)
     }

@@ -14,8 +14,8 @@ pub(crate) struct Startup<P> {
     /// Whether the application has started a join through an address other than the node's own.
     awaits_join: bool,
     /// The deadline for the most recently added contacts to respond.
-    answer_by: Option<Instant>,
-    /// Whether the node has had a live peer since `answer_by` was set.
+    response_deadline: Option<Instant>,
+    /// Whether the node has had a live peer since `response_deadline` was set.
     has_met_peer: bool,
 }
 
@@ -35,7 +35,7 @@ impl<P: Peer> Startup<P> {
             readiness: Readiness::new(node, now),
             is_active: false,
             awaits_join: false,
-            answer_by: None,
+            response_deadline: None,
             has_met_peer: false,
         }
     }
@@ -61,7 +61,7 @@ impl<P: Peer> Startup<P> {
         if node.members().live() > 1 {
             return;
         }
-        self.answer_by = Some(now + node.config().membership.join_timeout);
+        self.response_deadline = Some(now + node.config().membership.join_timeout);
         self.has_met_peer = false;
         self.readiness = Readiness::new(node, now);
         if self.awaits_join {
@@ -92,7 +92,7 @@ impl<P: Peer> Startup<P> {
     }
 
     pub(crate) fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
-        self.answer_by.take_if(|at| *at <= now);
+        self.response_deadline.take_if(|at| *at <= now);
         if self.contacts.next_timeout().is_some_and(|at| at <= now) {
             self.contacts.handle_timeout(node, now);
         }
@@ -102,13 +102,13 @@ impl<P: Peer> Startup<P> {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        [self.answer_by, self.contacts.next_timeout(), self.readiness_timeout()].into_iter().flatten().min()
+        [self.response_deadline, self.contacts.next_timeout(), self.readiness_timeout()].into_iter().flatten().min()
     }
 
     pub(crate) fn progress(&self, node: &Node<P>) -> Progress {
         Progress {
             has_joined: node.members().live() > 1 || !(self.awaits_join || self.contacts.has_missing()),
-            is_overdue: self.answer_by.is_none(),
+            is_overdue: self.response_deadline.is_none(),
             is_ready: self.readiness.is_ready(),
         }
     }
@@ -124,7 +124,7 @@ impl<P: Peer> Startup<P> {
         if self.has_met_peer {
             return None;
         }
-        let for_contacts = self.answer_by.filter(|_| !self.progress(node).has_joined);
+        let for_contacts = self.response_deadline.filter(|_| !self.progress(node).has_joined);
         let retry = node.config().membership.join_retry;
         let for_restored_peers = (node.absent_members() > 0).then(|| now + retry * RESTORED_PEER_ATTEMPTS);
         for_contacts.max(for_restored_peers)

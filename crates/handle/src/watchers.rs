@@ -12,12 +12,12 @@ use crate::startup::Progress;
 
 /// The tasks that wait for one value to change. A task stops waiting by dropping its waker.
 #[derive(Default)]
-pub(crate) struct Waiting<T> {
+pub(crate) struct WaitList<T> {
     value: T,
     wakers: Vec<Weak<AtomicWaker>>,
 }
 
-impl<T: PartialEq> Waiting<T> {
+impl<T: PartialEq> WaitList<T> {
     pub(crate) fn add(&mut self) -> Arc<AtomicWaker> {
         self.wakers.retain(|waker| waker.strong_count() > 0);
         let waker = Arc::default();
@@ -52,9 +52,9 @@ impl KeyWatcher {
 
 #[derive(Default)]
 pub(crate) struct Watchers {
-    pub(crate) progress: Waiting<Progress>,
+    pub(crate) progress: WaitList<Progress>,
     /// The value is the revision of the member table.
-    pub(crate) members: Waiting<u64>,
+    pub(crate) members: WaitList<u64>,
     pub(crate) retries: RetryTimer,
     keys: Vec<Weak<KeyWatcher>>,
 }

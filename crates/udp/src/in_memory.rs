@@ -10,8 +10,8 @@ use crate::create::{create_node, preparation};
 use crate::error::BindError;
 use crate::node::UdpNode;
 use crate::options::Options;
-use crate::running::Running;
 use crate::runtime::{Runtime, Work};
+use crate::task_handle::TaskHandle;
 
 /// `clock` returns the node's time and the Unix time in milliseconds. `drive` makes the task that moves its packets.
 pub fn start(
@@ -30,7 +30,7 @@ pub fn start(
     let (driver, handle) = Driver::with_clock(create_node(options, addr, now, Some(unix_ms))?, clock);
     prepare(&handle);
 
-    let task = Running::start(runtime, drive(driver, handle.clone()));
+    let task = TaskHandle::start(runtime, drive(driver, handle.clone()));
     let timer = Box::new(runtime.timer(std::time::Instant::now()));
     Ok(UdpNode::new(handle, LocalAddr::new(addr), leave_timeout, timer, task, None))
 }

@@ -11,12 +11,12 @@ use crate::address::{LocalAddr, Scope};
 use crate::node::UdpNode;
 use crate::own_address::{Follow, OwnAddress};
 use crate::resolver::Resolver;
-use crate::running::Running;
 use crate::runtime::Runtime;
 use crate::shards::Sockets;
 use crate::socket::{Socket, listen};
 use crate::stream::{self, StreamOptions, Streams};
 use crate::task;
+use crate::task_handle::TaskHandle;
 
 /// The settings with which the sockets of a node are opened.
 pub(crate) struct Opener<R> {
@@ -84,14 +84,14 @@ impl<R: Runtime> Launcher<R> {
                 moved_addr.set(scope.apply(addr));
                 Ok(sockets)
             }),
-            present: if bound.ip().is_unspecified() { advertised.ip() } else { bound.ip() },
+            current: if bound.ip().is_unspecified() { advertised.ip() } else { bound.ip() },
             lost: None,
             checked_at: Instant::now(),
         });
 
         let resolver = Resolver { handle: handle.clone(), bound, guess };
         let work = task::run(runtime.clone(), driver, self.sockets, streams, self.datagram_mtu, resolver, own_address);
-        let task = Running::start(&runtime, work);
+        let task = TaskHandle::start(&runtime, work);
         tracing::debug!(local_addr = %bound, %advertised, "node started");
         UdpNode::new(handle, local_addr, self.leave_timeout, Box::new(runtime.timer(Instant::now())), task, lane)
     }

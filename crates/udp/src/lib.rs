@@ -53,7 +53,6 @@ mod free_port;
 pub mod in_memory;
 mod inbox;
 mod launch;
-mod limit;
 mod node;
 mod options;
 mod outbox;
@@ -67,7 +66,6 @@ mod platform_other;
 mod reply_sources;
 mod resolver;
 pub mod routing;
-mod running;
 mod runs;
 pub mod runtime;
 mod shards;
@@ -75,6 +73,8 @@ mod signal;
 mod socket;
 mod stream;
 mod task;
+mod task_handle;
+mod timeout;
 
 pub use bind::{bind, from_sockets};
 #[doc(inline)]

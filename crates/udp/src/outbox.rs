@@ -78,7 +78,7 @@ impl Outbox {
         }
         let mut tried = false;
         while let Some(Datagram { to, len, run, .. }) = self.datagrams.get(self.sent).copied() {
-            let outcome = if run.is_some() { self.send_run(socket) } else { socket.send(Waiting { outbox: self }) };
+            let outcome = if run.is_some() { self.send_run(socket) } else { socket.send(Unsent { outbox: self }) };
             match outcome {
                 Ok(sent) => {
                     self.sent += sent;
@@ -131,11 +131,11 @@ impl Outbox {
 
 /// The unsent datagrams. There is at least one.
 #[derive(Clone, Copy)]
-pub(crate) struct Waiting<'a> {
+pub(crate) struct Unsent<'a> {
     outbox: &'a Outbox,
 }
 
-impl<'a> Waiting<'a> {
+impl<'a> Unsent<'a> {
     /// The destination, the source and the bytes of each datagram before the next run.
     pub(crate) fn iter(self) -> impl Iterator<Item = (SocketAddr, Option<IpAddr>, &'a [u8])> {
         let Outbox { bytes, datagrams, sent, sources, .. } = self.outbox;

@@ -30,7 +30,7 @@ pub(crate) struct OwnAddress<S> {
     pub(crate) bound: SocketAddr,
     pub(crate) reopen: Reopen<S>,
     /// The tracked address. Behind NAT, the node may advertise its public address instead.
-    pub(crate) present: IpAddr,
+    pub(crate) current: IpAddr,
     /// The first address that the machine lost. The node switches back if it returns, for example when a VPN
     /// reconnects.
     pub(crate) lost: Option<IpAddr>,
@@ -51,11 +51,11 @@ impl<S> OwnAddress<S> {
         // Behind NAT the node may advertise its router's address, which says nothing about this machine.
         let configured = self.handle.inspect(|node, _| *node.configured_address());
         let is_bound_to_all = self.bound.ip().is_unspecified();
-        if is_bound_to_all && configured.ip() != self.present && is_local(configured).unwrap_or(false) {
+        if is_bound_to_all && configured.ip() != self.current && is_local(configured).unwrap_or(false) {
             // The initial address was a guess, and the route to a contact has corrected it.
-            self.present = configured.ip();
+            self.current = configured.ip();
         }
-        let old = self.present;
+        let old = self.current;
         let new = match &self.follow {
             Follow::Route => self.choose_by_route(),
             Follow::With(choose) => choose(old),
@@ -72,7 +72,7 @@ impl<S> OwnAddress<S> {
             self.bound = addr;
         }
         tracing::info!("the address of this member has changed from {old} to {new}");
-        self.present = new;
+        self.current = new;
         if configured.ip() == old {
             self.handle.with(|node, now| node.set_address(now, SocketAddr::new(new, configured.port())));
         }
@@ -85,20 +85,20 @@ impl<S> OwnAddress<S> {
         if let Some(returned) = self.lost.take_if(|lost| is_local((*lost, 0).into()).unwrap_or(false)) {
             return returned;
         }
-        let present = self.present;
-        let is_lost = matches!(is_local((present, 0).into()), Ok(false));
+        let current = self.current;
+        let is_lost = matches!(is_local((current, 0).into()), Ok(false));
         if is_lost {
-            self.lost.get_or_insert(present);
+            self.lost.get_or_insert(current);
         }
 
         let peers: Vec<SocketAddr> = self.handle.inspect(|node, _| {
             let others = node.members().iter().skip(1);
             let addresses =
                 others.filter_map(|member| responding_at(node, &member).or(is_lost.then_some(*member.addr)));
-            addresses.filter(|addr| addr.ip() != present).take(MAX_ROUTES).collect()
+            addresses.filter(|addr| addr.ip() != current).take(MAX_ROUTES).collect()
         });
-        let by_route = choose_source(present, peers.into_iter().filter_map(|peer| route_to(peer).ok()));
-        by_route.or_else(|| is_lost.then(|| default_source(self.bound)).flatten()).unwrap_or(present)
+        let by_route = choose_source(current, peers.into_iter().filter_map(|peer| route_to(peer).ok()));
+        by_route.or_else(|| is_lost.then(|| default_source(self.bound)).flatten()).unwrap_or(current)
     }
 }
 
@@ -112,11 +112,11 @@ fn responding_at(node: &Node<SocketAddr>, member: &Member<'_, SocketAddr>) -> Op
 }
 
 /// Keeps the current address if any route uses it as its source. Only a node on loopback changes its address family.
-fn choose_source(present: IpAddr, sources: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
-    let fits = |source: &IpAddr| source.is_ipv4() == present.is_ipv4() || present.is_loopback();
+fn choose_source(current: IpAddr, sources: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
+    let fits = |source: &IpAddr| source.is_ipv4() == current.is_ipv4() || current.is_loopback();
     let mut usable = sources.filter(|source| !source.is_loopback() && fits(source));
     let first = usable.next()?;
-    Some(if first == present || usable.any(|source| source == present) { present } else { first })
+    Some(if first == current || usable.any(|source| source == current) { current } else { first })
 }
 
 #[cfg(test)]

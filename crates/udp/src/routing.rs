@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 /// Any non-zero port works for `connect`.
 const DISCARD_PORT: u16 = 9;
 /// Addresses for documentation (RFC 5737, RFC 3849), used to find the default routes. Nothing is ever sent there.
-const NOWHERE: [SocketAddr; 2] = [
+const DOCUMENTATION_ADDRS: [SocketAddr; 2] = [
     SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9),
     SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), 9),
 ];
@@ -25,7 +25,7 @@ pub fn route_to(peer: SocketAddr) -> io::Result<IpAddr> {
 /// Returns the local address of a default route that a socket at `bind` can use.
 pub fn default_source(bind: SocketAddr) -> Option<IpAddr> {
     let fits = |addr: &SocketAddr| addr.is_ipv4() == bind.is_ipv4() || bind.ip() == Ipv6Addr::UNSPECIFIED;
-    NOWHERE.into_iter().filter(fits).find_map(|addr| route_to(addr).ok())
+    DOCUMENTATION_ADDRS.into_iter().filter(fits).find_map(|addr| route_to(addr).ok())
 }
 
 /// Returns whether this machine has the IP address of `addr` now.

@@ -8,7 +8,7 @@ use quinn_udp::{RecvMeta, Transmit, UdpSockRef};
 use socket2::{Domain, Protocol, SockRef, Type};
 
 use crate::address::{Scope, canonical, mapped};
-use crate::outbox::Waiting;
+use crate::outbox::Unsent;
 use crate::platform;
 use crate::runtime::Datagrams;
 
@@ -103,7 +103,7 @@ impl<D: Datagrams> Socket<D> {
     ///
     /// This does not check readiness first, because some runtimes consider a socket permanently writable after an error
     /// report.
-    pub(crate) fn send(&self, waiting: Waiting<'_>) -> io::Result<usize> {
+    pub(crate) fn send(&self, waiting: Unsent<'_>) -> io::Result<usize> {
         // A batch cannot specify source addresses.
         if let Some((to, source @ Some(_), bytes)) = waiting.iter().next() {
             return self.send_one(to, source, bytes).map(|()| 1);

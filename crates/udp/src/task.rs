@@ -25,7 +25,7 @@ const MAX_REPORTS: usize = 32;
 /// Number of receive errors after which a turn stops receiving. Each error may correspond to an ICMP report.
 const RECEIVE_TRIES: usize = 4;
 /// Delay before retrying a socket that is full or keeps failing.
-const PAUSE: Duration = Duration::from_millis(1);
+const RETRY_DELAY: Duration = Duration::from_millis(1);
 /// Timer setting for a node without a deadline.
 const IDLE: Duration = Duration::from_secs(3600);
 
@@ -81,7 +81,7 @@ struct Worker {
     lookups: Vec<String>,
     deadline: Option<Instant>,
     /// Whether a handle or the timer needs a turn, even if nothing was received.
-    wanted: bool,
+    needs_turn: bool,
     /// Whether the last turn left work that can be done immediately.
     busy: bool,
     /// Whether receiving is paused because it keeps failing.
@@ -100,7 +100,7 @@ impl Worker {
             unreachable: Vec::new(),
             lookups: Vec::new(),
             deadline: None,
-            wanted: true,
+            needs_turn: true,
             busy: false,
             receive_paused: false,
         }
@@ -116,7 +116,7 @@ impl Worker {
         // Other sockets may have datagrams, too.
         self.busy = self.inbox.is_full() || !self.inbox.is_empty() && sockets.len() > 1;
         let received = self.streams.as_ref().is_some_and(Streams::has_received);
-        if !self.wanted && self.inbox.is_empty() && self.unreachable.is_empty() && !received {
+        if !self.needs_turn && self.inbox.is_empty() && self.unreachable.is_empty() && !received {
             return;
         }
 
@@ -145,8 +145,8 @@ impl Worker {
 
         let more = self.outbox.is_full();
         self.outbox.flush(socket, &mut self.unreachable, &self.counters);
-        self.wanted = more && self.outbox.is_empty() || more_frames;
-        self.busy |= self.wanted || !self.unreachable.is_empty();
+        self.needs_turn = more && self.outbox.is_empty() || more_frames;
+        self.busy |= self.needs_turn || !self.unreachable.is_empty();
     }
 
     fn receive(&mut self, sockets: &Sockets<impl Datagrams>) {
@@ -180,7 +180,7 @@ impl Worker {
     fn wake_at(&self) -> Instant {
         if self.receive_paused || !self.outbox.is_empty() {
             // Ignore the node's deadline, which may remain expired for as long as the node cannot send.
-            return Instant::now() + PAUSE;
+            return Instant::now() + RETRY_DELAY;
         }
         self.deadline.unwrap_or_else(|| Instant::now() + IDLE)
     }
@@ -198,7 +198,7 @@ impl Worker {
             let reported = report.as_mut().poll(cx).is_ready();
             let woken = self.driver.poll_wake(cx).is_ready();
             let due = timer.poll_due(cx).is_ready();
-            self.wanted |= woken || due;
+            self.needs_turn |= woken || due;
             if readable || framed || reported || woken || due { Poll::Ready(reported) } else { Poll::Pending }
         })
         .await

@@ -18,7 +18,7 @@ const MAX_ADDRESSES: usize = 256;
 pub(super) struct Contact<P> {
     pub(super) name: String,
     /// Whether resolving the name again may give a different result. This is false for IP addresses.
-    pub(super) may_move: bool,
+    pub(super) is_dynamic: bool,
     pub(super) since: Instant,
     pub(super) lookup: Lookup,
     /// When resolution started to fail, and the latest error.
@@ -50,11 +50,11 @@ pub(super) struct Address<P> {
 impl<P: Peer> Contact<P> {
     pub(super) fn new(name: String, since: Instant) -> Self {
         let is_multiaddr_without_name = name.starts_with('/') && !name.starts_with("/dns");
-        let may_move =
+        let is_dynamic =
             !is_multiaddr_without_name && name.parse::<SocketAddr>().is_err() && name.parse::<IpAddr>().is_err();
         Self {
             name,
-            may_move,
+            is_dynamic,
             since,
             lookup: Lookup::Idle,
             error: None,
@@ -92,7 +92,7 @@ impl<P: Peer> Contact<P> {
     ///
     /// A name that once pointed to this cluster may later point to a different one. A new address is therefore only
     /// used as a contact if this lookup or the next one shows that the name still resolves to a member of this cluster.
-    pub(super) fn take_addresses(&mut self, node: &mut Node<P>, now: Instant, mut found: Vec<P>) -> Vec<P> {
+    pub(super) fn update_addresses(&mut self, node: &mut Node<P>, now: Instant, mut found: Vec<P>) -> Vec<P> {
         let (membership, mut cx) = node.membership_mut(now);
         let names_this_cluster = found.is_empty() || found.iter().any(|addr| cx.table.find_addr(addr).is_some());
         let seeks_a_cluster = !self.met || cx.table.live().len() == 1;
@@ -129,9 +129,9 @@ impl<P: Peer> Contact<P> {
     }
 
     /// Copies the state of each address from the address book.
-    pub(super) fn review(&mut self, node: &Node<P>, outer_address: Option<&P>) {
+    pub(super) fn refresh(&mut self, node: &Node<P>, public_address: Option<&P>) {
         for address in self.addresses.iter_mut().flatten() {
-            let is_own = Some(&address.addr) == outer_address;
+            let is_own = Some(&address.addr) == public_address;
             if let Some(entry) = node.membership().address_book.get(&address.addr) {
                 address.missing_since = entry.missing_since().filter(|_| !is_own);
                 self.met |= is_own || entry.was_met();

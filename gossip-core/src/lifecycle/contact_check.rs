@@ -7,8 +7,8 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::arrival::{is_full, lead, pause_after};
 use super::contacts::Contacts;
+use super::initial_sync::{head_start_ms, is_full, sync_delay};
 use crate::event::Event;
 use crate::identity::NodeId;
 use crate::kv::CatchUp;
@@ -22,9 +22,9 @@ const SENIOR_MS: u64 = 10_000;
 /// How long to wait for a name's remaining addresses, which may be stale or in another address family.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(8);
 /// The time that committee seats need to find a restarted contact, in multiples of `membership.join_retry`.
-const CALLER_WAITS: u32 = 6;
+const REDISCOVERY_RETRIES: u32 = 6;
 /// Interval between checks while contacts are unresponsive.
-const SILENT_PAUSE: Duration = Duration::from_secs(1);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of members whose keys are copied.
 const MAX_SOURCES: usize = 16;
 
@@ -45,32 +45,32 @@ pub enum Heard {
 #[derive(Debug)]
 pub(super) struct ContactCheck<P> {
     /// Whether the restored state shows that the node has had peers. If so, its contacts may no longer exist.
-    had_company: bool,
+    had_peers: bool,
     /// The address of the last successful join, which is not necessarily one of the contacts.
     joined_through: Option<P>,
-    company_since: Option<Instant>,
+    first_peer_at: Option<Instant>,
     /// After this time any peer counts as the cluster, because the contacts may no longer exist.
-    pub(super) patience: Duration,
+    pub(super) contact_timeout: Duration,
     /// The contacts whose keys this node has copied. `None` until it has a peer or is a cluster of one.
     heard: Option<Heard>,
-    copying: Option<Copying>,
+    copying: Option<ContactSync>,
     check_at: Option<Instant>,
 }
 
 #[derive(Debug)]
-struct Copying {
+struct ContactSync {
     began: Instant,
     copied: BTreeSet<NodeId>,
 }
 
 impl<P: Peer> ContactCheck<P> {
     pub(super) fn new(node: &Node<P>) -> Self {
-        let had_company = node.cluster_id().is_some();
+        let had_peers = node.cluster_id().is_some();
         Self {
-            had_company,
+            had_peers,
             joined_through: None,
-            company_since: None,
-            patience: Duration::MAX,
+            first_peer_at: None,
+            contact_timeout: Duration::MAX,
             heard: None,
             copying: None,
             check_at: None,
@@ -103,8 +103,8 @@ impl<P: Peer> ContactCheck<P> {
     /// Records which contacts have responded when the node first has a peer. The initial sync copies their keys.
     pub(super) fn begin(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
         if !self.has_begun() {
-            self.company_since = Some(now);
-            self.heard = Some(self.count_answers(node, contacts, now).min(Heard::Some));
+            self.first_peer_at = Some(now);
+            self.heard = Some(self.count_responses(node, contacts, now).min(Heard::Some));
         }
     }
 
@@ -120,30 +120,30 @@ impl<P: Peer> ContactCheck<P> {
             self.check_at = None;
             return;
         }
-        let answered = self.count_answers(node, contacts, now).min(wanted);
+        let answered = self.count_responses(node, contacts, now).min(wanted);
         if self.has_heard(answered) {
-            self.ask_for_own_address(node, now);
-            self.check_at = Some(now + SILENT_PAUSE);
+            self.discover_public_address(node, now);
+            self.check_at = Some(now + RECHECK_INTERVAL);
             return;
         }
 
         let sources = self.sources(node, contacts);
-        let copying = self.copying.get_or_insert(Copying { began: now, copied: BTreeSet::new() });
-        self.check_at = Some(now + pause_after(node, now.since(copying.began)));
+        let copying = self.copying.get_or_insert(ContactSync { began: now, copied: BTreeSet::new() });
+        self.check_at = Some(now + sync_delay(node, now.since(copying.began)));
         if copying.ask(node, &sources, now) {
             self.heard = Some(answered);
             self.copying = None;
         }
     }
 
-    fn count_answers(&self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) -> Heard {
-        let awaits_addresses = contacts.has_missing() && self.time_in_company(now) < ADDRESS_TIMEOUT;
+    fn count_responses(&self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) -> Heard {
+        let awaits_addresses = contacts.has_missing() && self.time_with_peers(now) < ADDRESS_TIMEOUT;
         let has_all = contacts.silent().next().is_none() && !awaits_addresses;
-        let has_senior = oldest(node).is_some_and(|id| lead(node, id) >= SENIOR_MS);
-        let has_some = contacts.has_met() || self.had_company || self.joined_through.is_some() || has_senior;
-        if !has_all && !has_some && self.time_in_company(now) < self.patience {
+        let has_senior = oldest(node).is_some_and(|id| head_start_ms(node, id) >= SENIOR_MS);
+        let has_some = contacts.has_met() || self.had_peers || self.joined_through.is_some() || has_senior;
+        if !has_all && !has_some && self.time_with_peers(now) < self.contact_timeout {
             Heard::Nobody
-        } else if self.time_in_company(now) < node.config().membership.join_retry * CALLER_WAITS {
+        } else if self.time_with_peers(now) < node.config().membership.join_retry * REDISCOVERY_RETRIES {
             Heard::Some
         } else if has_all {
             Heard::All
@@ -160,8 +160,8 @@ impl<P: Peer> ContactCheck<P> {
     }
 
     /// Behind NAT, the unresponsive contact may be this node itself. A join response reveals its public address.
-    fn ask_for_own_address(&self, node: &mut Node<P>, now: Instant) {
-        let is_due = self.check_at <= Some(now) && self.time_in_company(now) < ADDRESS_TIMEOUT;
+    fn discover_public_address(&self, node: &mut Node<P>, now: Instant) {
+        let is_due = self.check_at <= Some(now) && self.time_with_peers(now) < ADDRESS_TIMEOUT;
         if !is_due || !self.is_stranded() {
             return;
         }
@@ -172,12 +172,12 @@ impl<P: Peer> ContactCheck<P> {
         }
     }
 
-    fn time_in_company(&self, now: Instant) -> Duration {
-        self.company_since.map_or(Duration::ZERO, |since| now.since(since))
+    fn time_with_peers(&self, now: Instant) -> Duration {
+        self.first_peer_at.map_or(Duration::ZERO, |since| now.since(since))
     }
 }
 
-impl Copying {
+impl ContactSync {
     /// Syncs with each source in turn. Returns whether this node has the keys of all of them.
     fn ask<P: Peer>(&mut self, node: &mut Node<P>, sources: &[NodeId], now: Instant) -> bool {
         self.copied.retain(|id| sources.contains(id));
@@ -195,6 +195,6 @@ impl Copying {
 
 /// Returns the longest-running live member, unless it is this node.
 fn oldest<P: Peer>(node: &Node<P>) -> Option<NodeId> {
-    let oldest = node.members().iter().map(|member| member.id).max_by_key(|id| lead(node, *id));
-    oldest.filter(|id| lead(node, *id) > 0)
+    let oldest = node.members().iter().map(|member| member.id).max_by_key(|id| head_start_ms(node, *id));
+    oldest.filter(|id| head_start_ms(node, *id) > 0)
 }

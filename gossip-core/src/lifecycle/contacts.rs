@@ -15,8 +15,8 @@ use crate::peer::Peer;
 use crate::time::{Instant, earliest};
 
 /// Initial and maximum backoff before names are resolved again.
-const FIRST_LOOKUP_PAUSE: Duration = Duration::from_millis(500);
-const MAX_LOOKUP_PAUSE: Duration = Duration::from_secs(30);
+const MIN_LOOKUP_BACKOFF: Duration = Duration::from_millis(500);
+const MAX_LOOKUP_BACKOFF: Duration = Duration::from_secs(30);
 
 /// The contacts (seed nodes) of a node. Each is retried for as long as it is configured and is not a member.
 ///
@@ -25,14 +25,14 @@ const MAX_LOOKUP_PAUSE: Duration = Duration::from_secs(30);
 pub struct Contacts<P = SocketAddr> {
     contacts: Vec<Contact<P>>,
     lookup_at: Option<Instant>,
-    lookup_pause: Duration,
+    lookup_backoff: Duration,
     /// Whether a contact is missing, or the member is alone.
     is_searching: bool,
     /// Addresses of removed contacts that the node may still be retrying.
     removed: Vec<P>,
     removed_at: Option<Instant>,
     /// The address at which other members see this node. Behind NAT it may be one of the contacts.
-    outer_address: Option<P>,
+    public_address: Option<P>,
     /// Whether the member votes in the committee.
     has_seat: bool,
 }
@@ -43,10 +43,10 @@ impl<P: Peer> Contacts<P> {
         let mut contacts = Self {
             contacts: Vec::new(),
             lookup_at: None,
-            lookup_pause: Duration::ZERO,
+            lookup_backoff: Duration::ZERO,
             is_searching: true,
             removed_at: None,
-            outer_address: None,
+            public_address: None,
             removed: Vec::new(),
             has_seat: false,
         };
@@ -69,8 +69,8 @@ impl<P: Peer> Contacts<P> {
         }
         self.contacts.iter_mut().for_each(Contact::look_up);
         self.is_searching = true;
-        self.lookup_pause = FIRST_LOOKUP_PAUSE;
-        self.lookup_at = (!self.contacts.is_empty()).then(|| now + FIRST_LOOKUP_PAUSE);
+        self.lookup_backoff = MIN_LOOKUP_BACKOFF;
+        self.lookup_at = (!self.contacts.is_empty()).then(|| now + MIN_LOOKUP_BACKOFF);
     }
 
     /// Returns the contacts as they were configured.
@@ -126,7 +126,7 @@ impl<P: Peer> Contacts<P> {
         contact.lookup = Lookup::Idle;
         match found {
             Ok(found) => {
-                for addr in contact.take_addresses(node, now, found) {
+                for addr in contact.update_addresses(node, now, found) {
                     if self.addresses().all(|kept| *kept != addr) {
                         node.membership_mut(now).0.address_book.remove_name(&addr);
                     }
@@ -135,14 +135,14 @@ impl<P: Peer> Contacts<P> {
             Err(error) => contact.error = Some((contact.error.as_ref().map_or(now, |(since, _)| *since), error)),
         }
         self.handle_timeout(node, now);
-        self.review(node, now);
+        self.refresh(node, now);
     }
 
     /// Tracks the members at the contacts' addresses. Call it with every event of the node.
     pub fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
         match event {
             Event::Members(_) | Event::Join { .. } | Event::Lagged(_) => {}
-            Event::SeenAt { observed, .. } => self.outer_address = Some(observed.clone()),
+            Event::SeenAt { observed, .. } => self.public_address = Some(observed.clone()),
             #[cfg(feature = "sealed")]
             Event::ForeignKey { peer, .. } => {
                 for contact in &mut self.contacts {
@@ -154,10 +154,10 @@ impl<P: Peer> Contacts<P> {
         }
 
         let was_searching = self.is_searching;
-        self.review(node, now);
+        self.refresh(node, now);
         if self.is_searching && !was_searching {
-            self.lookup_pause = FIRST_LOOKUP_PAUSE;
-            self.lookup_at = Some(now + FIRST_LOOKUP_PAUSE);
+            self.lookup_backoff = MIN_LOOKUP_BACKOFF;
+            self.lookup_at = Some(now + MIN_LOOKUP_BACKOFF);
         }
     }
 
@@ -176,10 +176,10 @@ impl<P: Peer> Contacts<P> {
 
         if self.lookup_at.take_if(|at| *at <= now).is_some() {
             let alone = is_alone(node);
-            let due = self.contacts.iter_mut().filter(|contact| alone || contact.has_missing() || contact.may_move);
+            let due = self.contacts.iter_mut().filter(|contact| alone || contact.has_missing() || contact.is_dynamic);
             due.for_each(Contact::look_up);
-            self.lookup_pause = gossip_collections::doubled(self.lookup_pause, MAX_LOOKUP_PAUSE);
-            self.review(node, now);
+            self.lookup_backoff = gossip_collections::doubled(self.lookup_backoff, MAX_LOOKUP_BACKOFF);
+            self.refresh(node, now);
         }
     }
 
@@ -229,15 +229,15 @@ impl<P: Peer> Contacts<P> {
     }
 
     /// Reads the state of each address from the address book, and schedules the next lookup.
-    fn review(&mut self, node: &Node<P>, now: Instant) {
+    fn refresh(&mut self, node: &Node<P>, now: Instant) {
         for contact in &mut self.contacts {
-            contact.review(node, self.outer_address.as_ref());
+            contact.refresh(node, self.public_address.as_ref());
         }
 
         let alone = is_alone(node);
         self.is_searching = self.contacts.iter().any(|contact| alone || contact.has_missing());
-        let is_needed = self.is_searching || self.contacts.iter().any(|contact| contact.may_move);
-        self.lookup_at = is_needed.then(|| self.lookup_at.unwrap_or(now + self.lookup_pause));
+        let is_needed = self.is_searching || self.contacts.iter().any(|contact| contact.is_dynamic);
+        self.lookup_at = is_needed.then(|| self.lookup_at.unwrap_or(now + self.lookup_backoff));
     }
 }
 

@@ -29,12 +29,12 @@
 //! # }
 //! ```
 
-#[cfg(feature = "kv")]
-mod arrival;
 mod contact;
 #[cfg(feature = "kv")]
 mod contact_check;
 mod contacts;
+#[cfg(feature = "kv")]
+mod initial_sync;
 #[cfg(feature = "kv")]
 mod readiness;
 mod trouble;

@@ -1,8 +1,8 @@
 //! Determines when a starting node has synchronised with its cluster.
 
-use super::arrival::Arrival;
 use super::contact_check::{ContactCheck, Heard};
 use super::contacts::Contacts;
+use super::initial_sync::InitialSync;
 use crate::event::Event;
 use crate::node::Node;
 use crate::peer::Peer;
@@ -15,7 +15,7 @@ use crate::time::{Instant, earliest};
 /// waits up to `membership.join_timeout` for a contact.
 #[derive(Debug)]
 pub struct Readiness<P> {
-    arrival: Arrival,
+    initial_sync: InitialSync,
     contact_check: ContactCheck<P>,
     /// Set after an event that may allow progress.
     check_at: Option<Instant>,
@@ -26,10 +26,10 @@ impl<P: Peer> Readiness<P> {
     pub fn new(node: &Node<P>, now: Instant) -> Self {
         let mut readiness = Self::for_member(node, true, now);
         let config = &node.config().membership;
-        readiness.contact_check.patience = config.join_timeout;
+        readiness.contact_check.contact_timeout = config.join_timeout;
         // A quick restart goes unnoticed. The cluster finds the node with a regular probe, and then syncs its member
         // list.
-        readiness.arrival.sole_contact_wait = (config.probe_interval + config.sync_pause()) * 2;
+        readiness.initial_sync.sole_contact_wait = (config.probe_interval + config.sync_pause()) * 2;
         readiness
     }
 
@@ -40,7 +40,7 @@ impl<P: Peer> Readiness<P> {
 
     /// Records a call to [`Node::join`]. From then on, the node is not ready while it is alone.
     pub fn expect_join(&mut self) {
-        self.arrival.awaits_join = true;
+        self.initial_sync.awaits_join = true;
     }
 
     /// Handles an event of the node. Call it with every event.
@@ -49,7 +49,7 @@ impl<P: Peer> Readiness<P> {
         match event {
             Event::Join { contact, .. } if is_own(contact) => {}
             Event::Members(_) | Event::Join { .. } | Event::SeenAt { .. } | Event::Lagged(_) => {
-                self.arrival.handle_event(event);
+                self.initial_sync.handle_event(event);
                 self.contact_check.handle_event(event);
                 // Defer the check, because later events from the same packet may report more members.
                 self.check_at = self.is_arriving().then_some(now);
@@ -65,7 +65,7 @@ impl<P: Peer> Readiness<P> {
 
     /// Returns when to call [`Self::advance`] next.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.check_at, self.arrival.poll_timeout(), self.contact_check.poll_timeout()])
+        earliest([self.check_at, self.initial_sync.poll_timeout(), self.contact_check.poll_timeout()])
     }
 }
 
@@ -75,14 +75,18 @@ impl<P: Peer> Readiness<P> {
     /// A full member may bootstrap a committee, so new nodes that find it never substitute for its unresponsive
     /// contacts. If its address is not fixed, no other member can look for it, so it does not wait to be found.
     pub fn for_member(node: &Node<P>, is_fixed: bool, now: Instant) -> Self {
-        Self { arrival: Arrival::new(node, is_fixed, now), contact_check: ContactCheck::new(node), check_at: Some(now) }
+        Self {
+            initial_sync: InitialSync::new(node, is_fixed, now),
+            contact_check: ContactCheck::new(node),
+            check_at: Some(now),
+        }
     }
 
     /// Returns whether this call changed [`Self::is_stranded`] from true to false.
     pub fn advance_until(&mut self, wanted: Heard, node: &mut Node<P>, contacts: &Contacts<P>, now: Instant) -> bool {
         self.check_at = None;
-        self.arrival.advance(node, contacts, now);
-        if !self.arrival.is_meeting() {
+        self.initial_sync.advance(node, contacts, now);
+        if !self.initial_sync.is_discovering() {
             self.contact_check.begin(node, contacts, now);
         }
         let was_stranded = self.is_stranded();
@@ -99,12 +103,12 @@ impl<P: Peer> Readiness<P> {
 
     /// Whether the member has found peers and is copying their keys.
     pub fn is_copying(&self) -> bool {
-        !self.arrival.is_meeting() && !self.arrival.is_done()
+        !self.initial_sync.is_discovering() && !self.initial_sync.is_done()
     }
 
     /// Whether the member has the keys of its peers, or is a cluster of one.
     pub fn knows_cluster(&self) -> bool {
-        self.arrival.is_done()
+        self.initial_sync.is_done()
     }
 
     /// Whether the member has peers, but none that is known to belong to the real cluster.
@@ -114,7 +118,7 @@ impl<P: Peer> Readiness<P> {
 
     /// Whether the member has found no peer within `membership.join_timeout`.
     pub fn has_failed(&self, node: &Node<P>, now: Instant) -> bool {
-        self.arrival.has_failed(node, now)
+        self.initial_sync.has_failed(node, now)
     }
 
     /// Returns false, even for [`Heard::Nobody`], until the member has a peer or is a cluster of one.

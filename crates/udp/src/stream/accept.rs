@@ -17,7 +17,7 @@ use crate::runtime::{Runtime, Timer};
 pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, stream: R::Stream, from: SocketAddr, pending: Pending) {
     let mut timer = lane.runtime.timer(Instant::now() + lane.links.options.handshake_timeout);
     let mut incoming = Incoming::new(stream, lane.max_frame);
-    let Some(preamble) = greeting(&pending, &mut timer, |cx| incoming.poll_preamble(cx)).await else { return };
+    let Some(preamble) = poll_handshake(&pending, &mut timer, |cx| incoming.poll_preamble(cx)).await else { return };
     let Ok(preamble) = preamble else { return lane.ended(End::Handshake) };
 
     let member = SocketAddr::new(from.ip(), preamble.port);
@@ -25,9 +25,9 @@ pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, stream: R::Stream, from:
         drop(pending);
         lane.links.accept(member)
     } else {
-        let Some(first) = greeting(&pending, &mut timer, |cx| incoming.poll_frame(cx)).await else { return };
+        let Some(first) = poll_handshake(&pending, &mut timer, |cx| incoming.poll_frame(cx)).await else { return };
         drop(pending);
-        welcome(&lane, from, first.ok()).await
+        admit_guest(&lane, from, first.ok()).await
     };
     let Some(reservation) = reservation else { return };
     let peer = reservation.peer;
@@ -41,7 +41,7 @@ pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, stream: R::Stream, from:
 
 /// Waits for `poll` until the handshake times out. Returns `None` if the connection is evicted, which the evicting side
 /// counts.
-async fn greeting<T>(
+async fn poll_handshake<T>(
     pending: &Pending,
     timer: &mut impl Timer,
     mut poll: impl FnMut(&mut Context<'_>) -> Poll<Result<T, End>>,
@@ -61,7 +61,7 @@ async fn greeting<T>(
 /// Passes the first frame of a *guest* (a joining node, or a member behind NAT) to the node. Several guests may share
 /// an IP address and the port in their preambles, so each is identified by its connection's address. Nothing is sent to
 /// a guest until the node has accepted it.
-async fn welcome<R: Runtime>(lane: &Lane<R>, from: SocketAddr, first: Option<Vec<u8>>) -> Option<Reservation> {
+async fn admit_guest<R: Runtime>(lane: &Lane<R>, from: SocketAddr, first: Option<Vec<u8>>) -> Option<Reservation> {
     if let Some(packet) = first {
         // The response to the frame is queued in this reservation.
         let reservation = lane.links.accept_guest(from)?;

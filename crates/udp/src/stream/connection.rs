@@ -14,10 +14,10 @@ use std::time::{Duration, Instant};
 use async_channel::{Sender, TrySendError};
 use gossip_handle::frame::{Decoder, FrameError, Item, Preamble};
 
+use super::address_check::AddressCheck;
 use super::lane::Lane;
 use super::link::Link;
 use super::links::{Links, Reservation};
-use super::source::Source;
 use super::{End, Received};
 use crate::runtime::{Runtime, Stream, Timer};
 
@@ -77,11 +77,11 @@ pub(super) struct Connection<S, T> {
     link: Arc<Link>,
     inbound: Sender<Received>,
     /// Delivers a received frame to the node once its queue has capacity. Reading is paused until then.
-    received: Option<Handover>,
+    received: Option<Delivery>,
     /// The bytes to write, and the number already written.
     outgoing: (Vec<u8>, usize),
     /// Deadline for the other end's preamble. None once it has arrived.
-    greeting: Option<Instant>,
+    preamble_deadline: Option<Instant>,
     /// Deadline for completing a partially received frame.
     reading: Option<Instant>,
     /// Deadline for completing the current write.
@@ -89,20 +89,20 @@ pub(super) struct Connection<S, T> {
     /// Reading is paused until this time because of the rate limit.
     throttled: Option<Instant>,
     active: Instant,
-    source: Option<Source>,
+    source: Option<AddressCheck>,
 }
 
 /// Completes when the node has accepted the frame, or with false if the node is gone.
-type Handover = Pin<Box<dyn Future<Output = bool> + Send>>;
+type Delivery = Pin<Box<dyn Future<Output = bool> + Send>>;
 
 impl<S: Stream, T: Timer> Connection<S, T> {
-    /// Sets up a connection. `greeting` is the deadline for the peer's preamble, or `None` if it has already arrived.
+    /// Sets up a connection. `preamble_deadline` is the deadline for the peer's preamble, or `None` if it has already arrived.
     pub(super) fn new<R: Runtime>(
         incoming: Incoming<S>,
         timer: T,
         lane: &Lane<R>,
         reservation: &Reservation,
-        greeting: Option<Duration>,
+        preamble_deadline: Option<Duration>,
     ) -> Self {
         let now = Instant::now();
         Self {
@@ -115,7 +115,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
             inbound: lane.inbound.clone(),
             received: None,
             outgoing: (lane.preamble.encode().to_vec(), 0),
-            greeting: greeting.map(|limit| now + limit),
+            preamble_deadline: preamble_deadline.map(|limit| now + limit),
             reading: None,
             writing: Some(now + lane.links.options.write_timeout),
             throttled: None,
@@ -126,7 +126,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
 
     /// Makes the connection close if the machine loses this local address.
     pub(super) fn ending_with(self, source: SocketAddr) -> Self {
-        Self { source: Some(Source::new(source)), ..self }
+        Self { source: Some(AddressCheck::new(source)), ..self }
     }
 
     /// Carries frames until the connection ends. Returns the reason.
@@ -136,7 +136,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
                 Ok(()) if self.link.is_refused() => return End::Garbage,
                 Ok(()) => (),
                 // The other end closed the connection before it sent a preamble.
-                Err(End::Closed) if self.greeting.is_some() => return End::Handshake,
+                Err(End::Closed) if self.preamble_deadline.is_some() => return End::Handshake,
                 // It is not a failure if the peer closes a connection that has been idle for a long time.
                 Err(End::Closed) if self.active.elapsed() > self.links.options.idle_timeout / 2 => return End::Idle,
                 Err(end) => return end,
@@ -199,10 +199,10 @@ impl<S: Stream, T: Timer> Connection<S, T> {
             source.heard();
         }
         match item {
-            Some(Item::Preamble(_)) => self.greeting = None,
+            Some(Item::Preamble(_)) => self.preamble_deadline = None,
             Some(Item::Frame(packet)) => {
                 self.reading = None;
-                self.hand_over(packet)?;
+                self.deliver(packet)?;
             }
             None if self.incoming.decoder.is_inside() => {
                 self.reading.get_or_insert(now + self.links.options.frame_timeout);
@@ -217,7 +217,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
     }
 
     /// Passes a frame to the node, either now or as soon as its queue has capacity.
-    fn hand_over(&mut self, packet: Vec<u8>) -> Result<(), End> {
+    fn deliver(&mut self, packet: Vec<u8>) -> Result<(), End> {
         let frame = Received::Frame { from: self.peer, packet, link: Arc::clone(&self.link) };
         match self.inbound.try_send(frame) {
             Ok(()) => Ok(()),
@@ -257,8 +257,8 @@ impl<S: Stream, T: Timer> Connection<S, T> {
         // Received data has no deadline while reading is paused.
         let reads = self.reads();
         let reading = self.reading.filter(|_| reads);
-        let check = self.source.as_ref().and_then(Source::deadline);
-        let all = [self.greeting.filter(|_| reads), reading, self.writing, self.throttled, check];
+        let check = self.source.as_ref().and_then(AddressCheck::deadline);
+        let all = [self.preamble_deadline.filter(|_| reads), reading, self.writing, self.throttled, check];
         all.into_iter().flatten().fold(self.active + self.links.options.idle_timeout, Instant::min)
     }
 
@@ -276,7 +276,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
             Err(End::Closed)
         } else if due(self.writing) {
             Err(End::NotReading)
-        } else if reads && due(self.greeting) {
+        } else if reads && due(self.preamble_deadline) {
             Err(End::Handshake)
         } else if reads && due(self.reading) {
             Err(End::FrameTimeout)

@@ -11,15 +11,15 @@ use super::connection::{Connection, Incoming};
 use super::lane::Lane;
 use super::links::Reservation;
 use super::{End, Received};
-use crate::limit;
 use crate::runtime::Runtime;
 use crate::socket::limit_retransmission;
+use crate::timeout;
 
 /// Opens the reserved connection and carries frames over it.
 pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, reservation: Reservation) {
     let peer = reservation.peer;
     let mut timer = lane.runtime.timer(Instant::now() + lane.links.options.dial_timeout);
-    let end = match limit::until(&mut timer, connect(&lane, peer)).await {
+    let end = match timeout::until(&mut timer, connect(&lane, peer)).await {
         Some(Ok((stream, source))) => {
             lane.links.counters.dialed.count();
             lane.links.counters.connections.count();

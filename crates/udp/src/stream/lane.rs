@@ -16,11 +16,11 @@ use gossip_handle::frame::Preamble;
 use super::links::{Links, Reservation};
 use super::{End, Received, accept, dial};
 use crate::address::{LocalAddr, Scope, canonical};
-use crate::running::Running;
 use crate::runtime::{Listener as _, Runtime, Timer as _};
+use crate::task_handle::TaskHandle;
 
 /// Pause after the listener fails to accept a connection.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Data shared by the connections of a node.
 pub(super) struct Lane<R> {
@@ -78,15 +78,15 @@ pub(super) async fn run<R: Runtime>(
             listener.poll_accept(cx).map(|accepted| Some(Next::Accepted(accepted)))
         });
         let Some(next) = next.await else { return };
-        connections.retain(|connection: &Running| !connection.has_ended());
+        connections.retain(|connection: &TaskHandle| !connection.has_ended());
         match next {
             Next::Dial(reservation) => {
-                connections.push(Running::start(&lane.runtime, dial::run(Arc::clone(&lane), reservation)));
+                connections.push(TaskHandle::start(&lane.runtime, dial::run(Arc::clone(&lane), reservation)));
             }
             Next::Accepted(Ok((stream, from))) => {
                 lane.links.counters.accepted.count();
                 let (pending, accepting) = (lane.links.add_pending(), Arc::clone(&lane));
-                connections.push(Running::start(&lane.runtime, async move {
+                connections.push(TaskHandle::start(&lane.runtime, async move {
                     accepting.links.counters.connections.count();
                     accept::run(Arc::clone(&accepting), stream, canonical(from), pending).await;
                     accepting.links.counters.connections.take();
@@ -98,7 +98,7 @@ pub(super) async fn run<R: Runtime>(
                 lane.links.counters.accept_errors.count();
                 tracing::debug!("cannot accept a connection: {error}");
                 paused = true;
-                pause.reset(Instant::now() + PAUSE);
+                pause.reset(Instant::now() + ACCEPT_BACKOFF);
             }
             Next::Again => paused = false,
         }

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_used_up_a_second_s_worth_waits_for_more() {
+    fn an_empty_bucket_delays_the_next_read() {
         let start = Instant::now();
         let mut bucket = Bucket::new(1000, start);
         assert_eq!(bucket.spend(start, 1000), Duration::ZERO);

@@ -10,6 +10,7 @@
 //! queue are dropped and counted. The protocols repair that in the same way as lost datagrams.
 
 mod accept;
+mod address_check;
 mod connection;
 mod dial;
 mod lane;
@@ -17,7 +18,6 @@ mod limits;
 mod link;
 mod links;
 mod options;
-mod source;
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -35,8 +35,8 @@ use self::link::Link;
 use self::links::{LimitReached, Links, Reservation};
 pub use self::options::StreamOptions;
 use crate::address::{LocalAddr, Scope};
-use crate::running::Running;
 use crate::runtime::Runtime;
+use crate::task_handle::TaskHandle;
 
 /// Maximum number of frames queued for the node. At the limit, reading from their senders pauses.
 const MAX_RECEIVED: usize = 16;
@@ -95,7 +95,7 @@ pub(crate) struct Streams {
 }
 
 impl Streams {
-    /// Starts to accept connections at `listener`. Dropping the returned [`Running`] ends the lane's task.
+    /// Starts to accept connections at `listener`. Dropping the returned [`TaskHandle`] ends the lane's task.
     pub(crate) fn start<R: Runtime>(
         runtime: &R,
         setup: Setup,
@@ -103,7 +103,7 @@ impl Streams {
         successors: Receiver<R::Listener>,
         handle: Handle<SocketAddr>,
         counters: Arc<TransportCounters>,
-    ) -> (Self, Running) {
+    ) -> (Self, TaskHandle) {
         let (inbound, received) = async_channel::bounded(MAX_RECEIVED);
         let (dials, requests) = async_channel::bounded(setup.options.max_dialed.max(1));
         let links = Arc::new(Links::new(setup.options, counters));
@@ -117,7 +117,7 @@ impl Streams {
             bound: setup.bound,
             scope: setup.scope,
         };
-        let task = Running::start(runtime, lane::run(Arc::new(lane), listener, successors, requests));
+        let task = TaskHandle::start(runtime, lane::run(Arc::new(lane), listener, successors, requests));
         (Self { links, dials, received: Box::pin(received), waiting: Vec::new(), max_frame: setup.max_frame }, task)
     }
 

@@ -11,7 +11,7 @@ use crate::signal::Signal;
 
 /// A handle to one of a node's tasks. Dropping it aborts the task.
 #[derive(Debug)]
-pub(crate) struct Running {
+pub(crate) struct TaskHandle {
     aborted: Arc<Signal>,
     ended: Arc<Signal>,
 }
@@ -20,10 +20,10 @@ pub(crate) struct Running {
 #[derive(Debug, Default)]
 struct Ended(Arc<Signal>);
 
-impl Running {
+impl TaskHandle {
     pub(crate) fn start(runtime: &impl Runtime, task: impl Future<Output = ()> + Send + 'static) -> Self {
         let (aborted, ended) = (Arc::<Signal>::default(), Ended::default());
-        let running = Self { aborted: Arc::clone(&aborted), ended: Arc::clone(&ended.0) };
+        let task_handle = Self { aborted: Arc::clone(&aborted), ended: Arc::clone(&ended.0) };
         let work = async move {
             // Dropped last, after the task has closed its sockets.
             let _ended = ended;
@@ -35,7 +35,7 @@ impl Running {
             .await;
         };
         runtime.spawn(Box::pin(tracing::Instrument::in_current_span(work)));
-        running
+        task_handle
     }
 
     /// Aborts the task the next time that it is polled.
@@ -53,7 +53,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for TaskHandle {
     fn drop(&mut self) {
         self.abort();
     }

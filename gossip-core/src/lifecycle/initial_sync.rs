@@ -17,24 +17,24 @@ use crate::peer::Peer;
 use crate::time::Instant;
 
 /// Minimum interval between two sync requests.
-const MIN_PAUSE: Duration = Duration::from_millis(10);
+const MIN_SYNC_DELAY: Duration = Duration::from_millis(10);
 /// The interval is the time since the first peer was found, divided by this number.
-const PAUSE_SHARE: u32 = 4;
+const SYNC_DELAY_DIVISOR: u32 = 4;
 /// A member that started this many milliseconds before this node is assumed to have the keys.
 const ESTABLISHED_MS: u64 = 60_000;
 /// If this many sources are still joining themselves, the whole cluster is assumed to be starting.
 const MAX_JOINING_SOURCES: usize = 16;
 /// How long to wait for unresponsive contacts and former members, in multiples of `membership.join_retry`.
-const SILENCE_WAITS: u32 = 3;
+const CONTACT_RETRIES: u32 = 3;
 /// How long to wait for missing members and metadata without progress, in the same unit. To allow for slow networks,
 /// twice the time taken so far is added, up to `membership.join_timeout`.
-const MEMBER_LIST_WAITS: u32 = 8;
+const MEMBER_LIST_RETRIES: u32 = 8;
 
 #[derive(Debug)]
-pub(super) struct Arrival {
+pub(super) struct InitialSync {
     started: Instant,
     /// Whether the restored state shows that the node has had peers.
-    had_company: bool,
+    had_peers: bool,
     has_fixed_address: bool,
     /// How long a node that is its own only contact waits for other members to find it.
     pub(super) sole_contact_wait: Duration,
@@ -48,7 +48,7 @@ pub(super) struct Arrival {
 
 #[derive(Debug)]
 enum Step {
-    Meeting,
+    Discovering,
     Copying(Copying),
     /// The keys are synchronised, but the member list of a large cluster is still incomplete.
     Listing(Listing),
@@ -86,23 +86,23 @@ struct Source {
     grown_at: Instant,
 }
 
-impl Arrival {
+impl InitialSync {
     pub(super) fn new<P: Peer>(node: &Node<P>, has_fixed_address: bool, now: Instant) -> Self {
-        let had_company = node.cluster_id().is_some();
+        let had_peers = node.cluster_id().is_some();
         Self {
             started: now,
-            had_company,
+            had_peers,
             has_fixed_address,
-            sole_contact_wait: time_to_be_found(node),
+            sole_contact_wait: rediscovery_time(node),
             awaits_join: false,
             expected_members: 0,
-            step: Step::Meeting,
+            step: Step::Discovering,
             check_at: None,
         }
     }
 
-    pub(super) fn is_meeting(&self) -> bool {
-        matches!(self.step, Step::Meeting)
+    pub(super) fn is_discovering(&self) -> bool {
+        matches!(self.step, Step::Discovering)
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -111,7 +111,7 @@ impl Arrival {
 
     /// Whether the node has found no peer within `membership.join_timeout`.
     pub(super) fn has_failed<P: Peer>(&self, node: &Node<P>, now: Instant) -> bool {
-        self.is_meeting() && now >= self.started + node.config().membership.join_timeout
+        self.is_discovering() && now >= self.started + node.config().membership.join_timeout
     }
 
     pub(super) fn handle_event<P>(&mut self, event: &Event<P>) {
@@ -131,7 +131,7 @@ impl Arrival {
             #[cfg(feature = "access")]
             _ if node.awaits_key() => self.check_at = Some(now + node.config().membership.probe_timeout),
             _ if node.members().live() <= 1 => self.wait_alone(node, contacts, now),
-            Step::Meeting => {
+            Step::Discovering => {
                 self.step = Step::Copying(Copying {
                     began: now,
                     listing: Listing { began: now, complete: 0, grown_at: now },
@@ -145,24 +145,24 @@ impl Arrival {
             Step::Copying(_) => {}
             Step::Listing(listing) => self.await_members(listing, node, now),
         }
-        node.set_joining(matches!(self.step, Step::Meeting | Step::Copying(_)));
+        node.set_joining(matches!(self.step, Step::Discovering | Step::Copying(_)));
     }
 
     /// A node with no contact but itself becomes a cluster of one, unless its former peers find it soon.
     fn wait_alone<P: Peer>(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
         let retry = node.config().membership.join_retry;
-        let wait = if self.had_company {
-            retry * SILENCE_WAITS
+        let wait = if self.had_peers {
+            retry * CONTACT_RETRIES
         } else if contacts.names().next().is_some() {
             self.sole_contact_wait
         } else if self.has_fixed_address {
-            time_to_be_found(node)
+            rediscovery_time(node)
         } else {
             Duration::ZERO
         };
         self.check_at = Some(self.started + wait).filter(|end| *end > now);
-        let expects_company = self.check_at.is_some() || self.awaits_join || contacts.has_missing();
-        self.step = if expects_company { Step::Meeting } else { Step::Done };
+        let expects_peers = self.check_at.is_some() || self.awaits_join || contacts.has_missing();
+        self.step = if expects_peers { Step::Discovering } else { Step::Done };
     }
 
     fn copy<P: Peer>(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, now: Instant) {
@@ -174,15 +174,15 @@ impl Arrival {
         let waited = now.since(copying.began);
         let lacks_members = copying.listing.is_pending(node, self.expected_members, now);
         let may_find_older =
-            contacts.has_missing() && members.iter().all(|member| lead(node, member.id) < ESTABLISHED_MS);
-        let waits = lacks_members && waited < config.join_retry * MEMBER_LIST_WAITS
-            || may_find_older && waited < config.join_retry * SILENCE_WAITS;
+            contacts.has_missing() && members.iter().all(|member| head_start_ms(node, member.id) < ESTABLISHED_MS);
+        let waits = lacks_members && waited < config.join_retry * MEMBER_LIST_RETRIES
+            || may_find_older && waited < config.join_retry * CONTACT_RETRIES;
 
         if has_keys && !waits {
             let listing = copying.listing;
             self.await_members(listing, node, now);
         } else {
-            self.check_at = Some(now + pause_after(node, waited));
+            self.check_at = Some(now + sync_delay(node, waited));
         }
     }
 
@@ -206,7 +206,8 @@ impl Listing {
 
         let config = &node.config().membership;
         let for_slow_network = (self.grown_at.since(self.began) * 2).min(config.join_timeout);
-        complete < rows.max(expected) && now < self.grown_at + config.join_retry * MEMBER_LIST_WAITS + for_slow_network
+        complete < rows.max(expected)
+            && now < self.grown_at + config.join_retry * MEMBER_LIST_RETRIES + for_slow_network
     }
 }
 
@@ -215,7 +216,7 @@ impl Copying {
     /// joining, the keys of all of them.
     fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         let Some(id) = self.choose_source(node) else {
-            let has_keys = !self.joining.is_empty() && now >= self.began + time_to_be_found(node);
+            let has_keys = !self.joining.is_empty() && now >= self.began + rediscovery_time(node);
             if !has_keys {
                 self.silent.clear();
                 self.joining.clear();
@@ -263,18 +264,18 @@ impl Copying {
         let others = node.members().iter().filter(|member| member.id != me && member.status == Status::Alive);
         let candidates =
             others.map(|member| member.id).filter(|id| !self.silent.contains(id) && !self.joining.contains(id));
-        candidates.max_by_key(|id| (lead(node, *id).min(ESTABLISHED_MS), Some(*id) == current))
+        candidates.max_by_key(|id| (head_start_ms(node, *id).min(ESTABLISHED_MS), Some(*id) == current))
     }
 }
 
 /// The time that members need to find a restarted contact. They retry it three times per `membership.join_retry`.
-fn time_to_be_found<P: Peer>(node: &Node<P>) -> Duration {
+fn rediscovery_time<P: Peer>(node: &Node<P>) -> Duration {
     node.config().membership.join_retry * 2 / 3
 }
 
 /// Returns the delay before the next sync request.
-pub(super) fn pause_after<P: Peer>(node: &Node<P>, waited: Duration) -> Duration {
-    (waited / PAUSE_SHARE).min(node.config().membership.probe_timeout).max(MIN_PAUSE)
+pub(super) fn sync_delay<P: Peer>(node: &Node<P>, waited: Duration) -> Duration {
+    (waited / SYNC_DELAY_DIVISOR).min(node.config().membership.probe_timeout).max(MIN_SYNC_DELAY)
 }
 
 /// Whether the store cannot accept more keys. That is reported separately, and must not block readiness.
@@ -283,7 +284,7 @@ pub(super) fn is_full<P: Peer>(node: &Node<P>) -> bool {
 }
 
 /// Returns how many milliseconds before this node a member started, based on their generations.
-pub(super) fn lead<P: Peer>(node: &Node<P>, id: NodeId) -> u64 {
+pub(super) fn head_start_ms<P: Peer>(node: &Node<P>, id: NodeId) -> u64 {
     let member = node.members().get(id).filter(|member| member.status.is_live());
     member.map_or(0, |member| node.identity().generation.saturating_sub(member.generation))
 }

@@ -7,22 +7,22 @@ use std::time::{Duration, Instant};
 use crate::routing::is_local;
 
 /// Time without a response after which the address is checked.
-const PATIENCE: Duration = Duration::from_millis(300);
+const CHECK_DELAY: Duration = Duration::from_millis(300);
 
 /// Checks the local address of a connection while the other end is silent.
 #[derive(Debug)]
-pub(super) struct Source {
+pub(super) struct AddressCheck {
     addr: SocketAddr,
     check_at: Option<Instant>,
 }
 
-impl Source {
+impl AddressCheck {
     pub(super) fn new(addr: SocketAddr) -> Self {
         Self { addr, check_at: None }
     }
 
     pub(super) fn wrote(&mut self, now: Instant) {
-        self.check_at.get_or_insert(now + PATIENCE);
+        self.check_at.get_or_insert(now + CHECK_DELAY);
     }
 
     pub(super) fn heard(&mut self) {
@@ -46,16 +46,17 @@ mod tests {
     #[test]
     fn an_address_is_lost_if_a_write_gets_no_answer_and_the_machine_does_not_have_it() {
         let start = Instant::now();
-        let [mut own, mut foreign] = ["127.0.0.1:1", "203.0.113.77:1"].map(|addr| Source::new(addr.parse().unwrap()));
+        let [mut own, mut foreign] =
+            ["127.0.0.1:1", "203.0.113.77:1"].map(|addr| AddressCheck::new(addr.parse().unwrap()));
         foreign.wrote(start);
         foreign.heard();
-        assert!(!foreign.is_lost(start + PATIENCE), "answered");
-        for now in [start, start + PATIENCE / 2] {
+        assert!(!foreign.is_lost(start + CHECK_DELAY), "answered");
+        for now in [start, start + CHECK_DELAY / 2] {
             own.wrote(now);
             foreign.wrote(now);
             assert!(!foreign.is_lost(now), "too early");
         }
-        assert_eq!([own.is_lost(start + PATIENCE), foreign.is_lost(start + PATIENCE)], [false, true]);
+        assert_eq!([own.is_lost(start + CHECK_DELAY), foreign.is_lost(start + CHECK_DELAY)], [false, true]);
         assert_eq!(own.deadline(), None);
     }
 }
