@@ -47,6 +47,8 @@ impl io::Write for Log {
 
 /// Shuts a node down, and returns the warnings that the call has logged.
 async fn shutdown_warnings(node: UdpNode) -> String {
+    // With only one dispatcher, `tracing` lets the first thread that reaches a call site disable it for all threads.
+    let _second_dispatcher = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
     let log = Log::default();
     let writer = log.clone();
     let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(move || writer.clone());
@@ -54,7 +56,6 @@ async fn shutdown_warnings(node: UdpNode) -> String {
     String::from_utf8(log.0.lock().unwrap().clone()).unwrap()
 }
 
-/// All cases share one test, because `tracing` caches per call site whether any subscriber is interested.
 #[tokio::test(start_paused = true)]
 async fn shutdown_warns_only_if_data_may_be_lost() {
     let net = Network::new(1);
