@@ -1,6 +1,7 @@
-//! Keeps changes of large keys that have arrived before their base.
+//! Buffers incremental changes to large keys that arrive before the state that they apply to (their *base*).
 //!
-//! A busy key changes while it is fetched. Without those changes the fetched state would be behind again, for ever.
+//! A frequently written key changes while it is being downloaded. Without those changes, every download would be out of
+//! date by the time it finished, and the key would never catch up.
 
 use core::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Maximum memory of the changes, unless a budget lowers it.
+/// Maximum size of the buffer in bytes, unless the memory budget lowers it.
 const MAX_BYTES: usize = 1 << 20;
 const MAX_AGE: Duration = Duration::from_secs(60);
 
@@ -28,7 +29,7 @@ struct Early {
     bytes: usize,
 }
 
-/// The changes in the order of their arrival.
+/// The buffered changes, in order of arrival.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct EarlyChanges {
     queue: VecDeque<Early>,
@@ -61,7 +62,8 @@ impl EarlyChanges {
         self.queue = VecDeque::new();
     }
 
-    /// Takes a change whose base is known now, and returns the state after it.
+    /// Removes a change that can be applied to `known`, and returns the resulting state. Also discards changes that
+    /// `known` already includes.
     fn take(&mut self, key: &Key, known: &Item) -> Option<Item> {
         let mut next = None;
         self.queue.retain(|early| {
@@ -82,7 +84,7 @@ impl EarlyChanges {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Returns the state of a key after its next early change.
+    /// Returns the state of a key after applying its next buffered change, if there is one.
     pub(in crate::kv) fn next_early_change(&mut self, key: &Key) -> Option<Item> {
         self.early_changes.queue.iter().find(|early| early.key == *key)?;
         self.early_changes.take(key, &self.store.get(key)?.open())

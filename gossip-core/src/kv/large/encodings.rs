@@ -1,4 +1,5 @@
-//! The encodings of the large keys that other members fetch. An encoding stays while its key changes, so that a fetch ends.
+//! Caches the encoded snapshots of large keys that other members are downloading in parts. A snapshot is retained even
+//! if its key changes, so that the download can complete.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -10,18 +11,18 @@ use crate::identity::Identity;
 use crate::time::Instant;
 
 const MAX_ENCODINGS: usize = 8;
-/// Time without a request after which an encoding is dropped.
+/// An encoding is evicted after this long without a request.
 const IDLE_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct Encoding {
-    /// The write that names the key.
+    /// The write that identifies the key.
     pub(super) dot: Dot<Identity>,
     pub(super) bytes: Vec<u8>,
     pub(super) sum: u64,
     pub(super) expires: Option<Instant>,
     pub(super) used_at: Instant,
-    /// Whether a member has requested parts of it, and not yet the last one.
+    /// Whether a member has started requesting parts but has not yet requested the last one.
     pub(super) is_in_transfer: bool,
 }
 
@@ -33,7 +34,7 @@ impl Encodings {
         self.0.iter_mut().find(|encoding| encoding.dot == *dot)
     }
 
-    /// Keeps an encoding. One that is only announced displaces none that is in transfer.
+    /// Caches an encoding. One that has only been announced never evicts one that is being transferred.
     pub(super) fn insert(&mut self, new: Encoding, budget: &Budget) {
         let may_go = |encoding: &Encoding| new.is_in_transfer || !encoding.is_in_transfer;
         self.0.retain(|encoding| encoding.dot != new.dot || !may_go(encoding));

@@ -1,5 +1,7 @@
-//! Fetches keys that fit no packet. Another member announces such a key, and this node requests its parts, a window of
-//! all announced keys at once. It merges a key when all parts are there.
+//! Downloads keys that are larger than a packet.
+//!
+//! Another member announces such a key, and this node requests its parts. All downloads share one congestion window.
+//! The key is merged into the store once all of its parts have arrived.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -22,38 +24,40 @@ use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
 use crate::wire::kv::{Fetch, Part};
 
-/// Number of parts that may be on their way at once: at first and at most. With their headers the first ones
-/// are about as long as the first window of a TCP connection (RFC 6928).
+/// The initial and maximum number of parts in flight. Including headers, the initial window is about the size of TCP's
+/// (RFC 6928).
 const INITIAL_WINDOW: usize = 32;
 const MAX_WINDOW: usize = 256;
-/// The limit holds for each such time of the round trip, up to `MAX_STRETCH` times. So the rate does not fall with it.
+/// The maximum window is multiplied by the round-trip time in these units, up to `MAX_STRETCH`, so that throughput does
+/// not drop on long paths.
 const SHORT_PATH_MILLIS: usize = 32;
-/// Builds for small devices keep the plain limit.
+/// Builds for small devices do not scale the window.
 const MAX_STRETCH: usize = if cfg!(feature = "fast") { 8 } else { 1 };
-/// Number of requests in vain after which a member's keys are given up. The wait doubles up to `MAX_DOUBLINGS` times.
+/// Number of unanswered retries after which a member's keys are abandoned. The timeout doubles up to `MAX_DOUBLINGS`
+/// times.
 const TRIES: u32 = 6;
 const MAX_DOUBLINGS: u32 = 4;
-/// Maximum number of keys queued for fetching. Anti-entropy finds the others again.
+/// Maximum number of keys queued for download. Anti-entropy rediscovers the others.
 const MAX_WAITING: usize = 64;
-/// Maximum number of bytes for what is known of a key besides its values.
+/// Maximum size in bytes of a key's metadata.
 const HEAD: usize = 1 << 16;
-/// Under a budget, a key with its ledgers may take one in so many bytes of the store.
+/// With a memory budget, a key and its ledgers may use the store's capacity divided by this number.
 const LEDGER_SHARE: usize = 4;
 
-/// The keys to fetch.
+/// The active and queued downloads.
 #[derive(Debug)]
 pub(in crate::kv) struct Fetching<P> {
     waiting: VecDeque<Wanted<P>>,
     open: Vec<Open<P>>,
     refusals: Refusals,
-    /// Number of requests so far.
+    /// Number of requests sent so far.
     requests: u64,
-    /// Limits the bytes of the parts on their way.
+    /// The congestion window, in bytes.
     limit: Limit,
     sensor: QueueSensor,
 }
 
-/// A key that another member has, named by one of the writes that it shows.
+/// A key that another member has announced, identified by one of its writes.
 #[derive(Clone, Debug, PartialEq)]
 struct Wanted<P> {
     dot: Dot<Identity>,
@@ -62,22 +66,22 @@ struct Wanted<P> {
     sum: u64,
 }
 
-/// A key of which parts were requested.
+/// An active download.
 #[derive(Debug)]
 struct Open<P> {
     wanted: Wanted<P>,
     bytes: Vec<u8>,
     has: Vec<bool>,
-    /// Number of parts that were requested so far, from the first on, and how many of them are missing.
+    /// Number of parts requested so far, starting from the first, and how many of those are still missing.
     asked: usize,
     missing: usize,
     request: Request,
-    /// When the missing parts count as lost.
+    /// When the missing parts are considered lost.
     due: Instant,
     tries: u32,
 }
 
-/// The last request for parts of a key.
+/// The latest request for parts of a key.
 #[derive(Clone, Copy, Debug, Default)]
 struct Request {
     number: u64,
@@ -92,17 +96,17 @@ impl<P> Open<P> {
         Self { wanted, bytes, has, asked: 0, missing: 0, request: Request::default(), due: now, tries: 0 }
     }
 
-    /// Whether its member has not answered two requests. Then the missing parts are hardly on their way.
+    /// Whether two requests have gone unanswered, in which case the missing parts are unlikely to be in flight.
     fn is_stalled(&self) -> bool {
         self.tries > 1
     }
 
-    /// When the missing parts count as lost, if there are any.
+    /// Returns the timeout for the missing parts, if there are any.
     fn due(&self) -> Option<Instant> {
         (self.missing > 0).then_some(self.due)
     }
 
-    /// Adds a part. Returns whether it was requested and missing.
+    /// Stores a part. Returns whether it was requested and still missing.
     fn add(&mut self, number: usize, bytes: &[u8]) -> bool {
         let at = number.saturating_mul(PART);
         let len = PART.min(self.wanted.total.saturating_sub(at));
@@ -130,7 +134,8 @@ impl<P> Default for Fetching<P> {
 }
 
 impl<P> Fetching<P> {
-    /// Whether announced keys wait for a link that is full. A further request would only announce them again.
+    /// Whether announced keys are queued behind a saturated link. Another anti-entropy request would only announce them
+    /// again.
     pub(in crate::kv) fn has_backlog(&self) -> bool {
         !self.waiting.is_empty() && self.parts_in_flight() > 0 && self.limit.bytes() < MAX_WINDOW * PART
     }
@@ -139,7 +144,7 @@ impl<P> Fetching<P> {
         self.open.iter().filter(|open| !open.is_stalled()).map(|open| open.missing).sum()
     }
 
-    /// Whether a member does not answer, so that its keys must not hold up those of others.
+    /// Whether a member is unresponsive. Its keys must not block downloads from other members.
     fn is_silent(&self, with: &P) -> bool
     where
         P: PartialEq,
@@ -147,13 +152,13 @@ impl<P> Fetching<P> {
         self.open.iter().any(|open| open.is_stalled() && open.wanted.with == *with)
     }
 
-    /// Gives up the keys of members that are gone. Anti-entropy finds them at others.
+    /// Cancels downloads from departed members. Anti-entropy finds the keys on other members.
     pub(in crate::kv) fn give_up(&mut self, is_gone: &dyn Fn(&P) -> bool) {
         self.open.retain(|open| !is_gone(&open.wanted.with));
         self.waiting.retain(|wanted| !is_gone(&wanted.with));
     }
 
-    /// Whether a key is still to be fetched that such a write names.
+    /// Whether an active or queued download is identified by a write that matches `is_it`.
     #[cfg(feature = "reports")]
     pub(in crate::kv) fn wants(&self, is_it: impl Fn(&Dot<Identity>) -> bool) -> bool {
         self.open.iter().map(|open| &open.wanted).chain(self.waiting.iter()).any(|wanted| is_it(&wanted.dot))
@@ -173,7 +178,7 @@ impl<P: Peer> KvState<P> {
             return self.note_refusal(cx.now, dot);
         }
         if part.total == 0 {
-            // The other member has replaced this write. Anti-entropy finds the one that did.
+            // The write has been superseded on the other member. Anti-entropy will find the newer one.
             self.fetching.open.retain(|open| !is_named(&open.wanted));
             return;
         }
@@ -185,13 +190,14 @@ impl<P: Peer> KvState<P> {
         if self.is_refused(cx, &part) {
             return self.note_refusal(cx.now, dot);
         }
-        // The key has changed, and may no longer have the requested parts. Nobody would ever answer, so begin again.
+        // The key has changed and may no longer have the requested parts, in which case no response would ever arrive.
+        // Restart the download.
         self.fetching.open.retain(|open| !(open.is_stalled() && open.wanted.dot == dot && open.wanted.sum != part.sum));
         let is_same = |other: &Wanted<P>| other.dot == dot || (other.total, other.sum) == (part.total, part.sum);
         let waits = self.fetching.waiting.iter().position(is_same);
         if let Some(open) = self.fetching.open.iter_mut().find(|open| is_same(&open.wanted)) {
             if open.is_stalled() && open.wanted.with != wanted.with {
-                // The member that was asked does not answer, so ask this one.
+                // The current source is unresponsive, so switch to this member.
                 (open.wanted.with, open.tries, open.due) = (wanted.with, 0, cx.now);
             }
         } else if let Some(at) = waits {
@@ -205,19 +211,21 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Whether a key was refused before, and would be again. A comparison for the application still needs its name.
+    /// Whether a key was rejected before and would be rejected again. Always false during a comparison requested by the
+    /// application, which needs the key's name.
     fn is_refused(&self, cx: &Cx<'_, P>, part: &Part<'_>) -> bool {
         let needs_names = self.comparison.running.as_ref().is_some_and(|running| running.report.is_some());
         let lacks_bytes = !self.has_room_for_remote(cx.budget, part.total);
         let is_full = lacks_bytes || self.store.size().keys >= cx.config.kv.max_entries;
         let refusals = &self.fetching.refusals;
-        // A refusal that cannot be remembered would be repeated without end.
+        // If the rejection cannot be remembered, skip the download, or it would be repeated forever.
         !needs_names
             && (refusals.holds(cx.now, part.sum, is_full) || lacks_bytes && refusals.is_full(cx.now, cx.budget))
     }
 
-    /// Whether this node has seen the write that names a key. Members may differ although they have seen the same. So
-    /// once no writes are missing any more, the encodings must be equal as well.
+    /// Whether this node already has an announced key. Normally it is enough to have seen the identifying write.
+    /// However, members that have seen the same writes can still differ, so the checksums must also match once
+    /// anti-entropy finds no more missing writes.
     fn has_whole(&self, cx: &Cx<'_, P>, wanted: &Wanted<P>) -> bool {
         if !self.pull.is_idle() {
             return self.is_sure(&wanted.dot);
@@ -238,7 +246,7 @@ impl<P: Peer> KvState<P> {
         }
         let open = &mut self.fetching.open[at];
         if open.wanted != of {
-            // The key has changed at the other member, which goes on with the new state. Begin again.
+            // The key has changed on the other member, which is now sending the new state. Restart the download.
             let (asked, request) = (open.asked, open.request);
             *open = Open::new(of, cx.now);
             (open.asked, open.request) = (asked.min(open.has.len()), request);
@@ -250,7 +258,7 @@ impl<P: Peer> KvState<P> {
         open.tries = 0;
         let answers_last = part.number >= open.request.first;
         let asked_at = (answers_last && !open.request.is_repeat).then_some(open.request.at);
-        // Parts come in the order of the requests. So the missing parts of older requests are lost.
+        // Parts are served in request order, so any parts still missing from earlier requests were lost.
         let answered = if answers_last { open.request.number } else { 0 };
         if let Some(asked_at) = asked_at {
             self.fetching.sensor.sample(cx.now.since(asked_at));
@@ -282,8 +290,8 @@ impl<P: Peer> KvState<P> {
         self.answer_states(cx, from.addr.clone(), told);
     }
 
-    /// Requests more parts when enough of the window is free. `is_arriving` says whether a message with writes of this
-    /// member is arriving in parts: it likely has the announced key.
+    /// Requests more parts once enough of the window is free. `is_arriving` returns whether a large broadcast of a
+    /// member's writes is being received, which probably contains the announced key.
     pub(in crate::kv) fn request_more_parts(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -310,7 +318,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Begins with the next announced key. Returns its place, or none if there is no key or no memory for it.
+    /// Starts downloading the next announced key. Returns its index in `open`, or `None` if there is no eligible key or
+    /// not enough memory.
     fn open_next(&mut self, cx: &Cx<'_, P>, is_arriving: &impl Fn(&Cx<'_, P>, NodeId) -> bool) -> Option<usize> {
         loop {
             let may_begin =
@@ -329,7 +338,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Requests the missing parts of a key, from this one to the last that is due.
+    /// Requests the missing parts of a key, from part `first` up to the last one admitted by the window.
     fn ask_for_parts(&mut self, cx: &mut Cx<'_, P>, at: usize, mut first: usize) {
         let wait = packet_timeout(cx, &self.fetching.open[at].wanted.with);
         let Fetching { open, requests, .. } = &mut self.fetching;
@@ -347,7 +356,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Requests the parts again that are late.
+    /// Requests parts again if they have timed out.
     pub(in crate::kv) fn fetch_if_due(&mut self, cx: &mut Cx<'_, P>) {
         while let Some(at) = self.fetching.open.iter().position(|open| open.due().is_some_and(|at| at <= cx.now)) {
             let open = &mut self.fetching.open[at];
@@ -364,13 +373,13 @@ impl<P: Peer> KvState<P> {
     }
 }
 
-/// Returns how many parts may be on their way from a member.
+/// Returns the maximum number of parts in flight from a member.
 fn max_window<P: Peer>(cx: &Cx<'_, P>, from: Option<MemberIndex>) -> usize {
     let millis = from.map_or(0, |row| cx.table.round_trip(row).as_millis() as usize);
     MAX_WINDOW * (millis / SHORT_PATH_MILLIS).clamp(1, MAX_STRETCH)
 }
 
-/// Returns the maximum length of a key, and of all keys that are fetched at once.
+/// Returns the maximum encoded length of a key, which also limits the total length of concurrent downloads.
 fn max_len<P>(cx: &Cx<'_, P>) -> usize {
     let ledgers = max_ledger_bytes(cx.config).saturating_mul(2);
     (MAX_ITEM_SIZE_FACTOR * cx.config.kv.max_value + HEAD)

@@ -1,4 +1,5 @@
-//! Sends a key that fits no packet in parts. A member announces the key, and others request its parts (see `fetch`).
+//! Serves keys that are larger than a packet. This node announces such a key, and other members then request its parts
+//! (see `fetch`).
 
 use alloc::vec::Vec;
 
@@ -17,19 +18,20 @@ use crate::time::Instant;
 use crate::wire::kv::{Fetch, Part};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
-/// Number of bytes in each part but the last. Two parts fit into a packet of 1 200 bytes, one into the smallest packet.
+/// Size in bytes of every part except the last. Two parts fit in a 1 200-byte packet, and one in the smallest packet.
 pub(in crate::kv) const PART: usize = 400;
-/// Size of a key in bytes above which its siblings are sent one by one. Shorter keys take one round trip.
+/// Size in bytes above which a key's siblings (concurrent values) are sent separately. Smaller keys take one round
+/// trip.
 const LONG: usize = 32 * PART;
 
-/// Maximum number of requests that wait for their parts.
+/// Maximum number of queued requests.
 const MAX_FETCHES: usize = 256;
 
-/// Requests for parts, and the encodings of the keys that were last requested.
+/// The queued requests for parts, and the encodings of recently requested keys.
 #[derive(Debug)]
 pub(in crate::kv) struct Serving<P> {
-    /// Requests in their order. Each is answered whole before the next, so that its sender soon has parts for others.
-    /// An intent for the first one is queued.
+    /// Requests in order of arrival. Each is served completely before the next, so that the requester can soon serve
+    /// the parts to others. Only the first one has an intent queued.
     fetches: VecDeque<(Target<P>, Fetch)>,
     pub(in crate::kv) encodings: Encodings,
 }
@@ -41,7 +43,7 @@ impl<P> Default for Serving<P> {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Announces a key that does not fit into the packet, so that the receiver can ask for its parts.
+    /// Announces a key that does not fit in the packet, so that the receiver can request its parts.
     pub(in crate::kv) fn announce_parts(
         &mut self,
         cx: &Cx<'_, P>,
@@ -54,12 +56,12 @@ impl<P: Peer> KvState<P> {
         let expires = expires_in(item.expires, cx.now);
         let part = Part { expires, total: encoding.bytes.len(), sum: encoding.sum, ..nothing(dot.writer, dot.counter) };
         packet.section(tag::KV_PART, |w| part.write(w))?;
-        // The write may be replaced before the first request arrives.
+        // Cache the encoding now, because the write may be superseded before the first request arrives.
         self.serving.encodings.insert(encoding, cx.budget);
         Ok(())
     }
 
-    /// Queues the answer to a request, without parts that are queued already.
+    /// Queues the response to a request, omitting any parts that are already queued.
     pub(in crate::kv) fn handle_fetch(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, mut fetch: Fetch) {
         let fetches = &mut self.serving.fetches;
         for (other, queued) in fetches.iter() {
@@ -83,7 +85,7 @@ impl<P: Peer> KvState<P> {
     fn serve_next(&mut self, cx: &mut Cx<'_, P>) {
         let Some((to, _)) = self.serving.fetches.front() else { return };
         if self.intents.is_full(to.lane) {
-            // The members will ask again.
+            // The members will retry.
             cx.stats.kv_unfetched += self.serving.fetches.len() as u64;
             self.serving.fetches.clear();
             return;
@@ -96,7 +98,7 @@ impl<P: Peer> KvState<P> {
         let Some((to, fetch)) = self.serving.fetches.pop_front() else { return };
         let mask = fetch.mask;
         match self.write_requested(cx, fetch, packet) {
-            // Not even one part fits. The next packet would have no more room.
+            // Not even one part fits, and the next packet would be no larger.
             Some(rest) if rest.mask == mask => cx.stats.kv_unfetched += 1,
             Some(rest) => self.serving.fetches.push_front((to, rest)),
             None => (),
@@ -104,10 +106,10 @@ impl<P: Peer> KvState<P> {
         self.serve_next(cx);
     }
 
-    /// Writes as many of the requested parts as fit, and returns the others.
+    /// Writes as many of the requested parts as fit, and returns a request for the rest.
     fn write_requested(&mut self, cx: &Cx<'_, P>, mut fetch: Fetch, packet: &mut Writer<'_>) -> Option<Fetch> {
         let Some(encoding) = self.encoding(cx, Dot::new(fetch.writer, fetch.counter)) else {
-            // A later write has replaced this one. The receiver need not wait.
+            // The write has been superseded. Tell the receiver to stop waiting.
             _ = packet.section(tag::KV_PART, |w| nothing(fetch.writer, fetch.counter).write(w));
             return None;
         };
@@ -130,7 +132,8 @@ impl<P: Peer> KvState<P> {
         None
     }
 
-    /// Returns the encoding that a write names. None if there is none, and no key shows that write.
+    /// Returns the encoding of the key that a write identifies, or `None` if it is not cached and no key contains that
+    /// write.
     fn encoding(&mut self, cx: &Cx<'_, P>, dot: Dot<Identity>) -> Option<&mut Encoding> {
         if self.serving.encodings.get(&dot).is_none() {
             let (key, item) = self.store.find(&Version::from(&dot))?;
@@ -147,24 +150,24 @@ fn encoding_of<P>(cx: &Cx<'_, P>, key: &Key, item: &Item, dot: Dot<Identity>) ->
     Encoding { dot, bytes, sum, expires: item.expires, used_at: cx.now, is_in_transfer: false }
 }
 
-/// Returns the requested parts as a mask that begins with the part `first`.
+/// Returns the requested parts as a bitmask whose lowest bit is part `first`.
 fn mask_from(fetch: &Fetch, first: usize) -> u32 {
     let bits = u32::try_from(fetch.first.abs_diff(first)).unwrap_or(u32::BITS);
     let shifted = if fetch.first >= first { fetch.mask.checked_shl(bits) } else { fetch.mask.checked_shr(bits) };
     shifted.unwrap_or(0)
 }
 
-/// A section that says nothing about a write but that no key shows it.
+/// Returns an empty part, which tells the receiver that no key contains this write.
 fn nothing(writer: Identity, counter: u64) -> Part<'static> {
     Part { writer, counter, expires: None, total: 0, sum: 0, number: 0, bytes: &[] }
 }
 
-/// Returns one sibling of a long key. So a member fetches only those that it lacks, however many the key has.
+/// Returns one sibling of a long key, so that a member downloads only the siblings that it is missing.
 pub(in crate::kv) fn sibling(item: &Item, head: &Dot<Identity>) -> Option<Item> {
     (item.size() > LONG).then(|| item.alone(head)).flatten()
 }
 
-/// Encodes a key as in a snapshot, but without its remaining lifetime, which would differ from part to part.
+/// Encodes a key in the snapshot format, but without its remaining TTL, which would change between parts.
 pub(in crate::kv) fn encode(key: &Key, item: &Item, named: &Dot<Identity>) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut item = sibling(item, named).unwrap_or_else(|| item.clone());

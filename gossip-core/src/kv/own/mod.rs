@@ -1,6 +1,9 @@
-//! Values of own keys. While all members have key pairs, the owner signs each: the value is followed by its public key, the
-//! signature and a mark. So all paths of the key-value store carry the signature, snapshots too, and readers see the
-//! value alone.
+//! *Own keys* are the keys in one member's namespace, which only that member may write. `run` implements ephemeral own
+//! keys, and `signed` authenticates their values.
+//!
+//! This file defines the format of a signed value. When all members have key pairs, the owner appends its public key, a
+//! signature and a marker to each value. The signature is therefore replicated and persisted along with the value, and
+//! is stripped before readers see it.
 
 pub(super) mod run;
 #[cfg(feature = "identities")]
@@ -11,23 +14,23 @@ pub(super) mod signed;
 
 use super::data::content::{Blob, Content};
 
-/// The end of a signed value.
+/// The suffix that marks a signed value.
 const MARK: [u8; 8] = *b"\0signed\0";
-/// Length of the public key, the signature and the mark.
+/// Combined length of the public key, signature and marker.
 pub(super) const LEN: usize = 32 + 64 + MARK.len();
 
-/// Splits a value into the part that readers see and the public key with the signature, if there is one.
+/// Splits a stored value into its payload and, if it is signed, the public key and signature.
 pub(super) fn split(value: &[u8]) -> (&[u8], Option<&[u8; 96]>) {
     let signature = value.strip_suffix(&MARK).and_then(<[u8]>::last_chunk);
     (if signature.is_some() { &value[..value.len() - LEN] } else { value }, signature)
 }
 
-/// The value that readers see. `own` says that the key has an owner.
+/// Returns the value as readers see it. `own` indicates whether the key has an owner.
 pub(super) fn seen(own: bool, value: &[u8]) -> &[u8] {
     if own { split(value).0 } else { value }
 }
 
-/// The content of an own key that readers see.
+/// Returns the content of an own key with the signatures stripped.
 pub(super) fn content(mut content: Content) -> Content {
     if content.siblings().is_some() {
         content.register().replace(|value| {
@@ -38,7 +41,7 @@ pub(super) fn content(mut content: Content) -> Content {
     content
 }
 
-/// Adds the public key with the signature, and the mark.
+/// Appends the public key, signature and marker to a value.
 #[cfg(feature = "identities")]
 pub(super) fn join(value: &[u8], signature: &[u8; 96]) -> Blob {
     Blob::from(&*[value, signature, &MARK].concat())

@@ -1,7 +1,10 @@
-//! Ties own keys to the runs of their owner.
+//! Ephemeral keys, which last for one *run* of their owner's process, from start to stop.
 //!
-//! The plain value of a later run replaces those of earlier runs. A key with the lifetime [`THIS_RUN`] ends with its run:
-//! its owner deletes it when it leaves, or in its next run. Other members drop and doubt it while the owner is not alive.
+//! The owner deletes a key with the lifetime [`THIS_RUN`] when it leaves, or else in its next run. While the owner is
+//! not alive, other members drop their copies but *doubt* them, which means that they accept the key again if it
+//! returns.
+//!
+//! For any key in a member's own namespace, a plain value from a later run also replaces those from earlier runs.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -21,17 +24,18 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Time for which the keys of a run outlast an owner that is down or unknown.
+/// How long ephemeral keys outlive an owner that is down or unknown.
 const GRACE: Duration = Duration::from_secs(60);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(in crate::kv) struct RunKeys {
-    /// The writers under which this process has written such keys. Its generation may rise meanwhile.
+    /// The writer identities under which this process has written ephemeral keys. There can be several, because its
+    /// generation may increase while it runs.
     writers: Vec<Identity>,
-    /// The own keys to write: with the state that this run gave them, or with none if they are to be deleted.
+    /// Own keys that need a write: `Some` restores the state that this run gave them, and `None` deletes them.
     pending: BTreeMap<Key, Option<Item>>,
-    /// The other members that may have such keys, each with the last time at which it was alive.
+    /// The other members that may have ephemeral keys, and when each was last known to be alive.
     owners: BTreeMap<NodeId, Instant>,
     check_at: Instant,
 }
@@ -54,7 +58,7 @@ fn is_alive<P: Peer>(cx: &Cx<'_, P>, member: NodeId) -> bool {
     cx.table.find(member).is_some_and(|index| cx.table.row(index).status.is_live())
 }
 
-/// Removes the plain values of earlier runs from `merged`, the join of two states of an own key.
+/// Removes the plain values of earlier runs from `merged`, the result of merging two states of an own key.
 pub(in crate::kv) fn keep_last_run(merged: &mut Item, sides: [&Item; 2]) {
     let Some((&last, _)) = merged.content().as_register().and_then(|register| winner(register, true)) else { return };
     let is_earlier =
@@ -66,20 +70,20 @@ pub(in crate::kv) fn keep_last_run(merged: &mut Item, sides: [&Item; 2]) {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Whether this node has dropped a key because of its owner, which is still not alive.
+    /// Whether this node dropped an ephemeral key because its owner was not alive, and the owner has not returned.
     pub(in crate::kv) fn is_of_ended_run(&self, cx: &Cx<'_, P>, key: &Key, item: &Item) -> bool {
         ends_with_run(item, cx.now)
             && key.owner().is_some_and(|owner| !is_alive(cx, owner))
             && item.heads().iter().all(|head| self.context.contains(head) && !self.is_sure(head))
     }
 
-    /// Notes that this process has written a key of its run.
+    /// Records that this process has written an ephemeral key as `writer`.
     pub(in crate::kv) fn note_run_writer(&mut self, writer: Identity) {
         self.run_keys.writers.retain(|known| *known != writer && self.store.shows(*known));
         self.run_keys.writers.push(writer);
     }
 
-    /// Notes a change that has come from another member, or from the disk.
+    /// Tracks a change to an own key that came from another member or from disk.
     pub(in crate::kv) fn watch_run(&mut self, cx: &Cx<'_, P>, key: &Key, before: &Item, after: &Item) {
         let Some(owner) = key.owner() else { return };
         let run = &mut self.run_keys;
@@ -91,7 +95,7 @@ impl<P: Peer> KvState<P> {
             run.pending.entry(key.clone()).or_insert(Some(before.clone()));
             run.check_at = cx.now;
         } else if ends_with_run(after, cx.now) && !run.is_of_this_run(after) {
-            // A run with a clock that is behind must not lose its value to an earlier one.
+            // If this run's clock is behind, its value must still win over that of an earlier run.
             let is_local =
                 before.is_visible() && before.heads().iter().all(|head| head.writer == self.last_write.writer);
             run.pending.entry(key.clone()).or_insert(is_local.then(|| before.clone()));
@@ -126,8 +130,9 @@ impl<P: Peer> KvState<P> {
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Ends the keys of runs that are over, and restores those of this run. A write fails only if the node is leaving, or
-    /// has no room for another writer. The keys then end with their owner.
+    /// Removes the ephemeral keys of finished runs, and restores those of this run. Write errors are ignored: they
+    /// occur only if the node is leaving or has no capacity for another writer, and the keys then disappear with their
+    /// owner.
     pub(in crate::kv) fn tend_run_keys(&mut self) {
         self.state.run_keys.check_at = self.cx.now + CHECK_INTERVAL;
         self.state.drop_ended_runs(&mut self.cx);
@@ -152,7 +157,7 @@ impl<P: Peer> KvMut<'_, P> {
         }
     }
 
-    /// Deletes the keys of this run, before the node leaves.
+    /// Deletes this run's ephemeral keys before the node leaves.
     pub(crate) fn end_run(&mut self) {
         for key in self.state.keys_of_run(self.cx.me.id, self.cx.now) {
             _ = self.delete(key.scope(), key.name());

@@ -1,5 +1,7 @@
-//! Own keys that only their owner can write. Each value is signed together with its write. Others can still hide a key, or
-//! delete it. The owner then writes it anew.
+//! Authenticates the keys in a member's own namespace, so that only their owner can write them.
+//!
+//! Each value is signed together with its key and version. Other members can still hide or delete a key, in which case
+//! the owner rewrites it.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -18,42 +20,44 @@ use crate::seal::KeyPair;
 use crate::time::Instant;
 use crate::wire::ClusterKey;
 
-/// Maximum number of signatures checked in a second. Keys beyond that come again.
+/// Maximum number of signatures verified per second. Further keys are rejected, and anti-entropy resends them.
 const MAX_CHECKS: u32 = 4000;
-/// Maximum number of keys written anew in a minute, because others deleted them.
+/// Maximum number of keys rewritten per minute, for example because other members deleted them.
 const MAX_REPAIRS: u32 = 1000;
-/// Time before each search for unsigned keys of others. A member whose signature was late can return meanwhile.
+/// Delay before each scan for other members' unsigned keys. It gives an owner whose signature is late time to return.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The state of own keys; without a key pair while members without one are accepted.
+/// The signing state. It has no key pair as long as the cluster accepts members without one.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct OwnKeys {
     key: Option<KeyPair>,
-    /// The generation of this node when it got the key pair, or restored a snapshot after that.
+    /// This node's generation when it received the key pair, or when it last restored a snapshot after that.
     born: u64,
-    /// A second, and the number of signatures checked in it.
+    /// The current second, and the number of signatures verified in it.
     checks: (u64, u32),
-    /// Keys of this node that others changed, with the values to bring back.
+    /// This node's keys that other members have changed, with the values to restore.
     lost: VecDeque<(Key, Item)>,
-    /// Keys of this node that may be unsigned or of an earlier life. Their values are read when their turn comes.
+    /// This node's keys that may be unsigned or from an earlier run. Their values are read only when they are
+    /// processed.
     inherited: Vec<Key>,
-    /// Whether `inherited` has to be listed again.
+    /// Whether `inherited` must be rebuilt.
     relist: bool,
-    /// When to search for unsigned keys of others; `None` once there are none. The node's next timeout is soon enough.
+    /// When to scan for other members' unsigned keys, or `None` if none remain. This sets no timer, because the node's
+    /// next timeout is soon enough.
     review_at: Option<Instant>,
-    /// When to write keys anew, and how many more may be written until `next`.
+    /// When to rewrite keys, and how many more may be rewritten before the rate limit resets at `next`.
     due: Instant,
     left: u32,
     next: Instant,
 }
 
 impl OwnKeys {
-    /// Whether own keys hold signed values alone.
+    /// Whether own keys must be signed.
     pub(in crate::kv) fn are_signed(&self) -> bool {
         self.key.is_some()
     }
 
-    /// Signs a value if all own keys are signed.
+    /// Signs a value if it belongs to an own key and signing is enabled.
     pub(in crate::kv) fn sign(&self, hashes: &ClusterKey, name: &Key, dot: &Dot<Identity>, value: Blob) -> Blob {
         match &self.key {
             Some(key) if matches!(name.scope(), Scope::Own(_)) => {
@@ -67,13 +71,13 @@ impl OwnKeys {
         (self.relist || !self.lost.is_empty() || !self.inherited.is_empty()).then_some(self.due)
     }
 
-    /// Whether an item has only writes of this life.
+    /// Whether all of an item's latest writes are from this run.
     fn is_mine(&self, item: &Item) -> bool {
         item.heads().iter().all(|dot| generation_of(dot.writer.generation) >= self.born)
     }
 
-    /// Lets this node's deletion of a key cover the writes of its earlier lives. Such a life may have written the key anew
-    /// by itself, and ended before its disk had that write.
+    /// Extends this node's deletion of a key to the writes of its earlier runs. An earlier run may have rewritten the
+    /// key automatically and stopped before that write reached its disk.
     pub(in crate::kv) fn keep_deleted(&self, me: NodeId, key: &Key, known: &mut Item, other: &Item) {
         if self.are_signed() && key.scope() == Scope::Own(me) && known.is_deletion() {
             let last = known.heads().last().map_or(0, |head| head.writer.generation);
@@ -81,8 +85,8 @@ impl OwnKeys {
         }
     }
 
-    /// Notes a key of this node that others have changed. A member without a key pair cannot tell who wrote. Neither can
-    /// this node for the writes of its earlier lives.
+    /// Schedules a rewrite if another member has changed one of this node's keys. Without a key pair, a node cannot
+    /// tell who made a write, and the same is true of writes from its earlier runs.
     pub(in crate::kv) fn schedule_rewrite_if_changed(
         &mut self,
         (now, me): (Instant, NodeId),
@@ -107,22 +111,24 @@ impl OwnKeys {
 const PROTOCOL: &str = "own key";
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// The bytes that the owner signs. The label keeps members of two clusters apart that have the same key pairs.
+/// Returns the bytes that the owner signs. They depend on the cluster label, so a signature is not valid in another
+/// cluster that uses the same key pairs.
 fn message(hashes: &ClusterKey, name: &Key, dot: &Dot<Identity>, value: &[u8]) -> Vec<u8> {
     let numbers = [hashes.body(b"sealed"), dot.writer.generation, dot.counter, name.name().len() as u64];
     [numbers.map(u64::to_be_bytes).as_flattened(), name.name(), value].concat()
 }
 
-/// Whether an item has only plain values, each with a signature.
+/// Whether an item contains only plain values, each with a signature.
 fn has_signatures(item: &Item) -> bool {
     let register = item.content().as_register();
     register.is_some_and(|register| register.values().all(|(_, _, value)| own::split(value).1.is_some()))
 }
 
 impl<P: Peer> KvState<P> {
-    /// Sets the key pair by which this node signs its own keys. From now on it takes those of others only with a signature.
-    /// `None` if members without a key pair are accepted. This node's keys that are unsigned or of an earlier life
-    /// are written anew.
+    /// Sets the key pair that signs this node's own keys, or `None` if the cluster accepts members without one.
+    ///
+    /// With a key pair, the node accepts other members' own keys only if they are signed, and rewrites any of its own
+    /// that are unsigned or from an earlier run.
     pub(crate) fn set_own_key_pair(&mut self, cx: &Cx<'_, P>, key: Option<KeyPair>) {
         let begins = key.is_some() && !self.own.are_signed();
         if self.own.born == 0 {
@@ -134,7 +140,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Runs `restore`. The writes and deletions that it brings are this node's own, so none of them is undone.
+    /// Runs `restore` with signature checks disabled. The restored writes and deletions are this node's own, so none of
+    /// them must be reverted.
     pub(in crate::kv) fn trusting(&mut self, cx: &mut Cx<'_, P>, restore: impl FnOnce(&mut Self, &mut Cx<'_, P>)) {
         let key = self.own.key.take();
         restore(self, cx);
@@ -153,7 +160,7 @@ impl<P: Peer> KvState<P> {
         self.own.review_at = Some(cx.now + REVIEW_INTERVAL);
     }
 
-    /// Returns the stored keys of others that [`Self::is_by_owner`] would refuse as unsigned, if a search is due.
+    /// If a scan is due, returns other members' stored keys that [`Self::is_by_owner`] would reject as unsigned.
     pub(crate) fn poll_unsigned_keys(&mut self, now: Instant, me: NodeId) -> Vec<(NodeId, Vec<u8>)> {
         let mut unsigned = Vec::new();
         if !self.own.are_signed() || self.own.review_at.is_none_or(|at| now < at) {
@@ -172,8 +179,8 @@ impl<P: Peer> KvState<P> {
         unsigned
     }
 
-    /// Takes a key of this node that has to be written anew: others have deleted it, or it was written before all own keys
-    /// were signed, or by an earlier life.
+    /// Returns the next of this node's keys to rewrite: one that another member deleted, or that was written before
+    /// signing was enabled or by an earlier run.
     pub(crate) fn take_lost(&mut self, now: Instant, me: NodeId) -> Option<(Vec<u8>, Vec<u8>, WriteOptions)> {
         if core::mem::take(&mut self.own.relist) {
             self.own.inherited =
@@ -197,7 +204,7 @@ impl<P: Peer> KvState<P> {
     }
 
     fn next_lost(&mut self) -> Option<(Key, Item)> {
-        // This node may have set the key again meanwhile.
+        // Skip keys that this node has set again in the meantime.
         let last = |item: &Item| item.heads().iter().map(|head| (head.writer.generation, head.counter)).max();
         core::iter::from_fn(|| self.own.lost.pop_front()).find(|(key, item)| {
             !self.store.open(key).is_some_and(|present| present.is_visible() && last(&present) > last(item))
@@ -217,8 +224,8 @@ impl<P: Peer> KvState<P> {
         None
     }
 
-    /// Whether the owner of a key has made these writes, as far as they are new. Writes that nobody can check now count as
-    /// foreign, and come again.
+    /// Verifies that the new writes in an item were made by the key's owner. If the rate limit prevents verification,
+    /// they are rejected, and anti-entropy resends them.
     pub(in crate::kv) fn is_by_owner(&mut self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> bool {
         let Scope::Own(owner) = key.scope() else { return true };
         if !self.own.are_signed() || item.content().is_empty() {

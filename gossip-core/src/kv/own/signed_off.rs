@@ -1,4 +1,5 @@
-//! In place of signed own keys, without the feature `identities`.
+//! No-op replacement for `signed`, which authenticates the keys in a member's own namespace. It is used when the
+//! `identities` feature is disabled.
 
 use gossip_crdt::Dot;
 

@@ -1,4 +1,5 @@
-//! Applies a delta: merges its entries, and adds its range of counters to the causal context.
+//! Applies a received *delta*, which contains the surviving writes in a range of one writer's counters. Its entries are
+//! merged into the store, and the whole range is added to the causal context (the set of writes seen).
 
 use gossip_collections::{SmallVec, sort};
 use gossip_crdt::Dot;
@@ -15,7 +16,7 @@ use crate::protocol::{Cx, Source};
 use crate::wire::kv::{Delta, Entry, State};
 
 impl<P: Peer> KvState<P> {
-    /// Applies a delta that another member has sent directly, and records the progress of the anti-entropy request.
+    /// Applies a delta received directly from another member, and records the progress of the anti-entropy request.
     pub(in crate::kv) fn handle_repair_delta(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, delta: Delta<'_>) {
         let fingerprint_before = self.context.fingerprint();
         let depends_on_missing_writes = self.handle_delta(cx, delta);
@@ -30,8 +31,8 @@ impl<P: Peer> KvState<P> {
         self.note_part(cx, from.addr, has_new_writes, delta.more, missing_predecessor);
     }
 
-    /// Merges the entries of a delta, and marks its range of counters as seen. Returns whether an entry was a change
-    /// that builds on writes which this node lacks.
+    /// Merges the entries of a delta and marks its range of counters as seen. Returns whether any entry was an
+    /// incremental change that depends on missing writes.
     pub(in crate::kv) fn handle_delta(&mut self, cx: &mut Cx<'_, P>, delta: Delta<'_>) -> bool {
         let writer = delta.writer;
         self.check_identity_conflict(cx, writer, delta.through);
@@ -41,7 +42,7 @@ impl<P: Peer> KvState<P> {
 
         let unseen = self.unseen((writer, delta.after + 1, delta.through));
         let depends_on_missing_writes = self.merge_delta(cx, delta);
-        // The writes that replaced the skipped ones may never arrive.
+        // Doubt the writes that the delta skipped, because the writes that superseded them may never arrive.
         for (first, last) in unseen {
             if !self.store.holds_all(writer, first, last) && *self.unseen((writer, first, last)) != [(first, last)] {
                 self.doubt_skipped((writer, first, last));
@@ -55,12 +56,13 @@ impl<P: Peer> KvState<P> {
         let mut first_unmarked = delta.after + 1;
         let mut were_all_readable = true;
         let mut depends_on_missing_writes = false;
-        // The counters of the writes in refused entries. They stay unseen, so that anti-entropy sends them again.
+        // The counters of the writes in rejected entries. They remain unseen, so that anti-entropy resends them.
         let mut refused: SmallVec<[u64; 4]> = SmallVec::new();
         for entry in delta.entries() {
-            // Both paths need expired keys to be gone. The previous entry may have had no lifetime left.
+            // Both paths below assume that expired keys have been removed, and the previous entry may have arrived
+            // already expired.
             self.expire(cx);
-            // Plain values in a row are marked as one range.
+            // Consecutive plain values are marked as seen in a single range.
             if were_all_readable && refused.is_empty() && self.try_short_path(cx, &entry, first_unmarked) {
                 continue;
             }
@@ -71,7 +73,7 @@ impl<P: Peer> KvState<P> {
             }
             match self.read_unseen_entry(cx, &entry) {
                 Ok(None) => (),
-                // An unreadable entry may hold any of the later writes in the range, so none of them counts as seen.
+                // A malformed entry could contain any later write in the range, so none of those is marked as seen.
                 Err(Refused::Unreadable) => were_all_readable = false,
                 Err(Refused::Ahead(counters)) => {
                     depends_on_missing_writes = true;
@@ -80,8 +82,9 @@ impl<P: Peer> KvState<P> {
                     sort(&mut refused);
                 }
                 Ok(Some((key, item))) => {
-                    // An item is stale if this node has seen all its latest writes. Its other writes stay unseen: the
-                    // write that replaced the item may still be in flight, and brings those that are still valid.
+                    // An item is stale if this node has seen all of its heads. Its other writes remain unseen, because
+                    // the write that superseded the item may still be in flight and will carry those that are still
+                    // valid.
                     let is_stale =
                         !item.heads().is_empty() && item.heads().iter().all(|head| self.context.contains(head));
                     if self.join_remote(cx, &key, &item).is_rejected() || is_stale {
@@ -99,7 +102,8 @@ impl<P: Peer> KvState<P> {
         depends_on_missing_writes
     }
 
-    /// Stores or skips a plain value, if a range that begins with `first_unmarked` will fit the context.
+    /// Fast path that stores a plain value or skips a duplicate. Returns false if the entry needs the general path, for
+    /// example because a range starting at `first_unmarked` would not fit in the context.
     fn try_short_path(&mut self, cx: &mut Cx<'_, P>, entry: &Entry<'_>, first_unmarked: u64) -> bool {
         if !cfg!(feature = "fast") || cx.budget.is_set() || !matches!(entry.state, State::Value { .. }) {
             return false;
@@ -112,7 +116,7 @@ impl<P: Peer> KvState<P> {
             && self.try_join_plain(cx, key_of(entry), entry)
     }
 
-    /// Whether the context has room for the writer of a write. Counts a refusal.
+    /// Returns whether the context has capacity for the writer of `write`, and records a rejection if it does not.
     pub(super) fn admits_writer(&mut self, cx: &mut Cx<'_, P>, write: Dot<Identity>) -> bool {
         let has_room = self.context.has_room_for_writer(max_writers(cx.config, cx.budget), write.writer);
         if !has_room {
@@ -122,7 +126,7 @@ impl<P: Peer> KvState<P> {
         has_room
     }
 
-    /// Marks a writer's counters from `first` to `last` as seen, without those in `excluded`, which must be sorted.
+    /// Marks a writer's counters from `first` to `last` as seen, except those in `excluded`, which must be sorted.
     pub(super) fn mark_range_seen(&mut self, cx: &mut Cx<'_, P>, (writer, mut first, last): Range, excluded: &[u64]) {
         let max_writers = max_writers(cx.config, cx.budget);
         let holes = excluded.iter().copied().filter(|hole| (first..=last).contains(hole));

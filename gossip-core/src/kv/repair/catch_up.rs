@@ -1,9 +1,10 @@
-//! Finds out when this node has all writes that another member had.
+//! Detects when this node has caught up with the key-value store of another member, the *source*.
 //!
-//! Equal fingerprints show that at once, but are rare under constant writes. Differing ones make the other member send
-//! the pages of its context. The writes that these pages list are then awaited.
+//! Equal fingerprints prove this immediately, but are rare under continuous writes. If they differ, the source sends
+//! its causal context (the set of writes it has seen), and this node waits until it has seen those writes too.
 //!
-//! A node with older state may then still hold a value that one of these writes has replaced. So it also compares entries.
+//! A node that started with old state may then still hold a value that one of those writes superseded, so it also runs
+//! a key-by-key comparison.
 
 use alloc::boxed::Box;
 
@@ -16,31 +17,33 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Source};
 use crate::wire::kv::Section;
 
-/// Number of round trips for the exchange of differing entries. One that fits no packet is announced, and then fetched.
+/// Number of round trips allowed for exchanging the entries that differ. An entry larger than a packet is first
+/// announced and then fetched.
 const EXCHANGE_ROUNDS: u8 = 3;
-/// Nothing acknowledges that exchange, so a further comparison checks it. Under constant writes each one finds more.
+/// Maximum number of comparisons. The exchange is not acknowledged, so another comparison verifies it, but under
+/// continuous writes every comparison finds new differences.
 const MAX_COMPARISONS: u8 = 3;
 
 /// The state of [`Node::catch_up`](crate::Node::catch_up).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CatchUp {
-    /// The member has not answered since the last call.
+    /// The member has not responded since the previous call.
     Silent,
-    /// The member answers, and may have writes that this node lacks.
+    /// The member is responding, and may have writes that this node is missing.
     Behind,
-    /// This node has all writes that the member had at the first call.
+    /// This node has all the writes that the member had at the time of the first call.
     Done,
-    /// The same, but that member is still joining, and may lack writes itself.
+    /// Like [`Done`](Self::Done), but the member is still joining and may be missing writes itself.
     Joining,
 }
 
-/// The progress of the comparison of entries.
+/// The progress of the key-by-key comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Entries {
     Unchecked,
     Comparing,
-    /// The entries that differ are in flight, until this many more fingerprints have come.
+    /// The differing entries are assumed to be in flight until this many more fingerprints have arrived.
     Exchanging(u8),
     Checked,
 }
@@ -49,11 +52,12 @@ type Track<P> = fn(&mut KvState<P>, &mut Cx<'_, P>, &Source<'_, P>, &Section<'_>
 
 #[derive(Debug)]
 pub(in crate::kv) struct CatchingUp<P> {
-    /// Reads a section. It is a pointer, so that a program which never catches up does not link that code.
+    /// Inspects a received section. This is a function pointer so that programs that never catch up do not link the
+    /// code.
     pub(in crate::kv) track: Track<P>,
     source: Identity,
     has_answered: bool,
-    /// Whether the source is joining. `None` before its first fingerprint, which tells that.
+    /// Whether the source is joining. `None` until its first fingerprint arrives, which carries this information.
     is_joining: Option<bool>,
     coverage: Coverage,
     entries: Entries,
@@ -91,7 +95,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Reads the fingerprints and pages of the source.
+    /// Updates the progress from a fingerprint or context page that the source has sent.
     #[cold]
     fn track_catch_up(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: &Section<'_>) {
         let own_fingerprint = self.fingerprint();
@@ -107,7 +111,7 @@ impl<P: Peer> KvState<P> {
             }
             Section::Summary(_) if is_first_answer && state.coverage.is_complete() => self.check_entries(cx, from),
             Section::Summary(_) if is_first_answer => {
-                // Under steady writes, only a joining member gets pages without asking.
+                // Under steady writes, the source sends unsolicited pages only to a joining member.
                 if let Some(span) = state.coverage.unlisted().filter(|_| !self.is_joining) {
                     self.send_inquiry(cx, from.addr, Intent::AskPage(span.after));
                 }
@@ -121,7 +125,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Takes the next step of the comparison with the source. Only one comparison runs at a time.
+    /// Advances the comparison with the source. Only one comparison can run at a time.
     fn check_entries(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         let Some(state) = &mut self.catching_up else { return };
         match state.entries {

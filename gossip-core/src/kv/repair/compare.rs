@@ -1,6 +1,8 @@
-//! Repairs members that have seen the same writes but hold different entries: state was lost, or tombstones were
-//! forgotten before every member knew of them. `gossip-reconcile` finds these keys at a cost that follows the
-//! difference. Then each side sends what it knows of them. Only the side that asks keeps track.
+//! Key-by-key comparison, which repairs members that have seen the same writes but hold different entries. This happens
+//! if state was lost, or if tombstones were garbage-collected before every member received them.
+//!
+//! `gossip-reconcile` finds the differing keys at a cost proportional to the difference, and then both sides send their
+//! state of those keys. Only the initiator keeps session state.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -25,44 +27,44 @@ use crate::time::{Instant, earliest};
 use crate::wire::kv::States;
 use crate::wire::{NoSpace, Writer, tag};
 
-/// Number of times that an unanswered question is repeated. From the second time on, the wait doubles.
+/// Maximum number of retries of an unanswered query. The timeout doubles from the second retry on.
 const RETRIES: u8 = 4;
-/// Maximum number of entries that answer a request, or that a comparison sends. The next comparison finds the rest.
+/// Maximum number of entries sent in one response or one step of a comparison. The next comparison finds the rest.
 pub(in crate::kv) const MAX_STATES: usize = 8192;
-/// Maximum length of a question, an answer or a request.
+/// Maximum length in bytes of a reconciliation query, its response, or a request for keys.
 const MAX_BYTES: usize = 1400;
 
-/// A message of a comparison.
+/// A queued message of a comparison.
 #[derive(Clone, Debug)]
 pub(crate) enum Intent {
     Question,
     Answer(SmallVec<[u8; 64]>),
     Wants(Vec<Want>),
-    /// Keys to send, from the last one on, and whether the receiver is to report which of their writes are gone.
+    /// Keys to send, in reverse order, and whether the receiver should report which of their writes were superseded.
     States {
         told: Vec<State>,
         wants_answer: bool,
     },
 }
 
-/// Content of an entry to send.
+/// What to send about a key.
 #[derive(Clone, Debug)]
 pub(crate) enum State {
-    /// All that is known of the key in this slot.
+    /// The full state of the key in this slot.
     At(Slot),
-    /// All that is known of the key, or its tombstone.
+    /// The full state of the key, or its tombstone.
     Of(Key),
-    /// That this write is gone. The write that replaced it is not known here.
+    /// A notice that this write was superseded. This node does not have the write that superseded it.
     Gone(Key, Dot<Identity>),
 }
 
-/// The role of a message in the comparison that this node has begun.
+/// The role of a message in a comparison, for traffic accounting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::kv) enum Part {
     Question,
-    /// A consequence of the differences that were found.
+    /// A request for differing keys, or their entries.
     Exchange,
-    /// An answer to the other member.
+    /// A response to the other member.
     Answer,
 }
 
@@ -76,13 +78,13 @@ impl Intent {
     }
 }
 
-/// The comparison that this node has begun.
+/// The comparison that this node has initiated, if any.
 #[derive(Debug)]
 pub(in crate::kv) struct Comparison<P> {
     pub(in crate::kv) running: Option<Box<Running<P>>>,
-    /// Whether a comparison has found entries that only this node has. They may be outdated. Catching up clears it.
+    /// Whether a comparison found entries that only this node has, which may be stale. Catch-up resets this flag.
     pub(in crate::kv) has_found_own: bool,
-    /// A comparison that the application has requested. It waits until no other one runs.
+    /// A comparison requested by the application, which starts once no other comparison is running.
     #[cfg(feature = "reports")]
     pub(in crate::kv) asked_for: Option<(P, Box<Report>)>,
     /// Number of comparisons that the application has requested.
@@ -114,7 +116,8 @@ impl<P> Default for Comparison<P> {
 }
 
 impl<P: Peer> Comparison<P> {
-    /// Lets a comparison with a member that is gone time out now, unless the application waits for its report.
+    /// Makes a comparison with a departed member time out immediately, unless the application is waiting for its
+    /// report.
     pub(in crate::kv) fn give_up(&mut self, now: Instant, is_gone: &dyn Fn(&P) -> bool) {
         if let Some(running) = self.running.as_mut().filter(|it| it.report.is_none() && is_gone(&it.with)) {
             running.retries = RETRIES;
@@ -132,7 +135,7 @@ impl<P: Peer> Comparison<P> {
         ])
     }
 
-    /// Returns the report on the running comparison with a member.
+    /// Returns the report of the running comparison, if that is with the given member.
     #[cfg(feature = "reports")]
     pub(in crate::kv) fn report(&mut self, with: &P) -> Option<&mut Report> {
         self.running.as_mut().filter(|running| running.with == *with)?.report.as_deref_mut()
@@ -140,7 +143,7 @@ impl<P: Peer> Comparison<P> {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Begins to compare entries with a member, unless a comparison is running.
+    /// Starts a comparison with a member, unless one is already running.
     pub(in crate::kv) fn compare(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if self.comparison.running.is_some() {
             return;
@@ -157,7 +160,7 @@ impl<P: Peer> KvState<P> {
         self.send(cx, to, Intent::Question);
     }
 
-    /// Asks for the keys that a node without any writes needs first.
+    /// Requests the keys under `kv.priority`, which a node with an empty store needs first.
     pub(in crate::kv) fn ask_for_priority(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         let want = |prefix: &String| Want::Range {
             range: Key::range(Scope::Shared, prefix.as_bytes()),
@@ -266,7 +269,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Takes what another member knows of keys that differ, and reports which of its writes are gone here.
+    /// Merges another member's state of the differing keys, and reports which of its writes were superseded here.
     pub(in crate::kv) fn handle_states(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, states: States<'_>) {
         let mut told = Vec::new();
         let mut offered_again = Vec::new();
@@ -285,7 +288,8 @@ impl<P: Peer> KvState<P> {
                 self.adopt_expiry(cx, &key, &item);
             }
 
-            // The sender tells which writes are gone once it sees that its state has arrived.
+            // The sender reports superseded writes only after it sees that its state has arrived, so send the merged
+            // key back.
             let is_taken = !states.wants_answer && outcome == JoinOutcome::Changed && !item.is_deletion();
             if is_taken && !self.store.dots(&key).iter().all(|dot| item.covers(dot)) {
                 offered_again.extend(self.store.index().slot(key.as_ref()));
@@ -302,7 +306,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Merges what another member knows of a key. Adds answers about writes that are gone here to `told`.
+    /// Merges another member's state of a key. Appends notices about its superseded writes to `told`.
     pub(in crate::kv) fn take_state(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -327,17 +331,18 @@ impl<P: Peer> KvState<P> {
         let replaced = item.dots().into_iter().filter(|dot| judged.contains(dot) && !self.store.holds(dot));
         let (outlived, gone): (SmallVec<[_; 2]>, SmallVec<[_; 2]>) = replaced.partition(|dot| known.covers(dot));
 
-        // "Gone" follows this node's state of the key. Without that state the other member might be left with nothing.
-        // An answer shows that the member has been given it.
+        // Send `Gone` only after the peer has this node's state of the key, or it could be left with no value at all.
+        // If this message is itself a response, the peer has already been sent that state.
         let lacks_state = wants_answer && !known.is_deletion() && !known.heads().iter().all(|head| item.covers(head));
         let is_behind = !outlived.is_empty() || lacks_state && !gone.is_empty() || self.store.is_hidden(key);
         if !lacks_state && !item.is_deletion() {
-            // A head that is gone may have prolonged the key. This state is sent after "gone", with the right expiry.
+            // A superseded head may have extended the key's TTL. Sending this state after `Gone` restores the correct
+            // expiry.
             let has_expiry = known.is_visible() && known.expires.is_some() && !self.expiring_by_date.contains(key);
             if wants_answer && has_expiry && !gone.is_empty() {
                 told.push(State::Of(key.clone()));
             }
-            // The member ignores a tombstone that a delta has skipped.
+            // The peer ignores a tombstone whose write a delta skipped, so report the deleted writes explicitly.
             let deleted = outlived.into_iter().filter(|_| known.is_deletion());
             for dot in gone.into_iter().chain(deleted) {
                 told.push(State::Gone(key.clone(), dot));
@@ -367,7 +372,7 @@ impl<P: Peer> KvState<P> {
                 let running = self.comparison.running.as_mut().filter(|running| running.with == to.addr);
                 let Some(len) = running.and_then(|running| running.session.poll_question(index, buf)) else { return };
                 _ = packet.section(tag::KV_QUESTION, |w| w.bytes(&buf[..len]));
-                // There may be another question before the answer comes.
+                // The session may have another query ready before the response arrives.
                 self.send(cx, to.addr.clone(), Intent::Question);
             }
             Intent::Answer(question) => match index.answer(&question, buf) {
@@ -385,7 +390,8 @@ impl<P: Peer> KvState<P> {
             Intent::States { mut told, wants_answer } => {
                 let before = told.len();
                 self.write_states(cx, &mut told, wants_answer, packet);
-                // If not even the section fits into the caller's buffer, the next packet would have no more room.
+                // Requeue only after progress. If not even the section header fits in the caller's buffer, it will not
+                // fit in the next packet either.
                 if (1..before).contains(&told.len()) {
                     self.send(cx, to.addr.clone(), Intent::States { told, wants_answer });
                 }
@@ -393,7 +399,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Writes as many entries as fit. An entry that fits no empty packet is announced, to be sent in parts.
+    /// Writes as many entries as fit. An entry that does not fit in an empty packet is announced for fetching in parts.
     fn write_states(&mut self, cx: &mut Cx<'_, P>, told: &mut Vec<State>, wants_answer: bool, packet: &mut Writer<'_>) {
         let (mut written, mut too_long) = (false, None);
         _ = packet.section(tag::KV_STATES, |w| {
@@ -420,14 +426,14 @@ impl<P: Peer> KvState<P> {
         });
         if let Some((key, item, dot)) = too_long.as_ref().and_then(|told| self.known(told)) {
             let key = &key.clone();
-            // Not all siblings may fit, so the first one is drawn.
+            // Start at a random sibling, because the announcements may not all fit.
             let count = sibling(&item, &dot).map_or(1, |_| item.heads().len());
             let heads = item.heads().iter().cycle().skip(cx.rng.below(count));
             _ = heads.take(count).try_for_each(|head| self.announce_parts(cx, key, &item, head, packet));
         }
     }
 
-    /// Returns what to send about a key, and a write that names it.
+    /// Resolves a [`State`] to the key, the item to send, and a write that identifies the entry.
     fn known<'a>(&'a self, told: &'a State) -> Option<(&'a Key, Item, Dot<Identity>)> {
         let (key, item) = match told {
             State::At(slot) => (self.store.index().key(*slot)?, self.store.at(*slot)?.open()),

@@ -1,4 +1,5 @@
-//! Finds out when this node has seen all writes that the pages of another member's context have listed.
+//! Detects when this node has seen every write in another member's causal context (the set of writes that member has
+//! seen). The context arrives in pages, each of which lists a range of writers.
 
 use alloc::vec::Vec;
 
@@ -7,10 +8,10 @@ use crate::identity::Identity;
 use crate::kv::data::context::{Context, missing};
 use crate::wire::kv::ContextPage;
 
-/// Maximum number of runs that are awaited for one writer. A writer that was killed may leave gaps between its writes.
+/// Maximum number of counter ranges awaited per writer. A writer that was killed may leave gaps between its writes.
 const MAX_RUNS: usize = 8;
 
-/// The part of the member's writers that its pages have listed.
+/// How much of the member's writer list has been received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Listed {
     Through(Option<Identity>),
@@ -20,7 +21,7 @@ enum Listed {
 #[derive(Debug)]
 pub(in crate::kv) struct Coverage {
     listed: Listed,
-    /// Listed writers, each with the first and the last counter of a run of writes that the member has.
+    /// The ranges of writes that the member has and this node is waiting for: writer, first counter and last counter.
     awaited: Vec<(Identity, (u64, u64))>,
 }
 
@@ -33,7 +34,7 @@ impl Coverage {
         self.listed == Listed::All && self.awaited.is_empty()
     }
 
-    /// Ends the wait, because both fingerprints are equal.
+    /// Marks the coverage as complete, because the fingerprints are equal.
     pub(in crate::kv) fn complete(&mut self) {
         self.listed = Listed::All;
         self.awaited.clear();
@@ -45,12 +46,12 @@ impl Coverage {
         Some(Span { after, through: None })
     }
 
-    /// Drops the awaited writes that have arrived.
+    /// Stops waiting for the writes that have arrived.
     pub(in crate::kv) fn update(&mut self, context: &Context) {
         self.awaited.retain(|(writer, run)| !missing(&[*run], context.seen(*writer).into_iter()).is_empty());
     }
 
-    /// Awaits the writes of a page. Returns whether the page continues the list.
+    /// Starts waiting for the writes in a page. Returns whether the page extended the list of writers.
     pub(in crate::kv) fn note_page(&mut self, page: &ContextPage<'_>, max_writers: usize) -> bool {
         let listed = self.listed;
         if Listed::Through(page.after) > listed {

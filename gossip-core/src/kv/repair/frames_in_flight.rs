@@ -1,7 +1,7 @@
-//! Answers that went as frames, and may not have arrived yet.
+//! Tracks anti-entropy responses that were sent over a stream and may not have arrived yet.
 //!
-//! A member repeats its request when the answer is late. More frames would queue up behind the first ones, with the same
-//! content, until the transport drops them. So such a request is answered by datagrams.
+//! A member repeats its request if the response is late. Responding with more frames would queue duplicates behind the
+//! first ones until the transport drops them, so a repeated request is answered with datagrams instead.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,9 +12,9 @@ use super::sync::Range;
 use crate::identity::Identity;
 use crate::time::Instant;
 
-/// Time after which a frame counts as lost.
+/// Time after which a frame is considered lost.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum number of members with frames in flight. At the limit, the oldest entry is dropped.
+/// Maximum number of members tracked. At the limit, the oldest entry is evicted.
 const MAX_MEMBERS: usize = 16;
 
 #[derive(Debug)]
@@ -40,12 +40,13 @@ impl<P: Clone + Eq> FramesInFlight<P> {
         self.0.push(LastFrame { to: to.clone(), last_write, lost_at: now + FRAME_TIMEOUT });
     }
 
-    /// Whether a member that lacks these ranges is still waiting for its last frame.
+    /// Whether a member that is missing these ranges has yet to receive the last frame sent to it.
     pub(super) fn is_awaited(&mut self, now: Instant, by: &P, lacking: &[Range]) -> bool {
         let Some(at) = self.0.iter().position(|frame| frame.to == *by) else { return false };
         let Dot { writer, counter } = self.0[at].last_write;
         let is_lacking = lacking.iter().any(|(of, first, last)| *of == writer && (*first..=*last).contains(&counter));
-        // A lost frame counts this once more. Otherwise a member that asks rarely would get nothing but lost frames.
+        // A frame that has timed out still counts for this request. Otherwise, a member that sends requests
+        // infrequently would only ever be sent frames, even if they are all lost.
         if self.0[at].lost_at <= now {
             self.0.remove(at);
         }

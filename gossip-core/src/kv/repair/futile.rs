@@ -1,7 +1,8 @@
-//! Slows down repairs that cannot succeed, such as those of a member whose limits are too low for some keys.
+//! Backoff for anti-entropy that cannot succeed, for example because a member's limits are too low for some keys.
 //!
-//! Such a member's fingerprint differs for good. A *stalemate* is a difference that requests have not changed on either
-//! side. Its requests become rare. Any change of either store ends it, so news and new room take effect at once.
+//! The fingerprint of such a member differs permanently. A *stalemate* is a difference that repeated requests have not
+//! changed on either side, and its requests back off exponentially. Any change to either store resets the backoff, so
+//! new writes and freed capacity take effect immediately.
 
 use core::time::Duration;
 
@@ -11,19 +12,20 @@ use gossip_collections::map::BTreeMap;
 use crate::budget::Budget;
 use crate::time::Instant;
 
-/// A difference is a stalemate after this many tries and this time. Until then, lost packets may explain it.
+/// A difference becomes a stalemate after both this many attempts and this much time. Until then, packet loss could
+/// explain it.
 const FREE_TRIES: u32 = 8;
 const FREE_TIME: Duration = Duration::from_secs(10);
-/// The first interval between the tries of a stalemate, and the number of times that it doubles.
+/// The initial backoff of a stalemate, and the maximum number of times that it doubles.
 const FIRST_INTERVAL: Duration = Duration::from_secs(4);
 const MAX_DOUBLINGS: u32 = 4;
 /// Maximum number of differing fingerprints that are tracked.
 const MAX_DIFFERENCES: usize = 256;
-/// Maximum number of contexts of other members that are tracked.
+/// Maximum number of other members' contexts that are tracked.
 const MAX_ANSWERED: usize = 32;
-/// Maximum number of refused keys that are remembered.
+/// Maximum number of rejected keys that are remembered.
 const MAX_REFUSED: usize = 4096;
-/// Time for which a refusal is remembered. A set or a map may fit later, after its local part has shrunk.
+/// How long a rejection is remembered. A set or map may fit later, once the local copy has shrunk.
 const REFUSAL_LIFETIME: Duration = Duration::from_secs(3600);
 
 #[derive(Debug)]
@@ -33,26 +35,28 @@ struct Difference {
     next_try: Instant,
 }
 
-/// The differences to other stores since this node's store last changed.
+/// The differing fingerprints seen since the local store last changed.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Stalemates {
     own_fingerprints: (u64, u64),
     by_fingerprint: BTreeMap<u64, Difference>,
-    /// When a member with this context was first sent writes. Changes of this node's store do not reset it.
+    /// When writes were first sent to a member with each context fingerprint. Local changes do not reset this.
     answered: BTreeMap<u64, Instant>,
 }
 
 impl Stalemates {
-    /// Notes an answer to a member with this context. Returns whether answers have long left that context unchanged.
+    /// Records a response to a member with this context fingerprint. Returns whether responses have left that context
+    /// unchanged for a long time.
     pub(in crate::kv) fn is_repeated(&mut self, now: Instant, context: u64) -> bool {
         if self.answered.len() > MAX_ANSWERED {
             self.answered.clear();
         }
-        // All new members have the empty context.
+        // An empty context is exempt, because all new members share it.
         context != 0 && now >= *self.answered.entry(context).or_insert(now) + FREE_TIME
     }
 
-    /// Returns whether a repair with a store of the fingerprint `theirs` is worth a try now, and counts that try.
+    /// Returns whether the backoff allows a repair with a store whose fingerprint is `theirs`, and if so counts the
+    /// attempt.
     pub(in crate::kv) fn try_repair(&mut self, now: Instant, own: (u64, u64), theirs: u64, budget: &Budget) -> bool {
         if self.own_fingerprints != own || self.by_fingerprint.len() > budget.cap(MAX_DIFFERENCES) {
             self.own_fingerprints = own;
@@ -67,7 +71,7 @@ impl Stalemates {
         if difference.tries < FREE_TRIES {
             difference.tries += 1;
         } else if now >= difference.since + FREE_TIME {
-            // A node with a memory budget is meant to lack keys, so its tries become rare twice as fast.
+            // A node with a memory budget is expected to be missing keys, so it backs off twice as fast.
             let pace = 1 + u32::from(budget.is_set());
             let doublings = (difference.tries - FREE_TRIES).saturating_mul(pace);
             difference.next_try = now + backoff(FIRST_INTERVAL, doublings, MAX_DOUBLINGS * pace);
@@ -85,7 +89,7 @@ pub(in crate::kv) enum Limit {
     Size,
 }
 
-/// The large keys that were fetched and then refused, by their checksums.
+/// The checksums of large keys that were downloaded and then rejected.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Refusals {
     by_checksum: BTreeMap<u64, Limit>,
@@ -107,7 +111,7 @@ impl Refusals {
         now < self.forget_at && self.by_checksum.len() >= budget.cap_small(MAX_REFUSED)
     }
 
-    /// Whether a key would be refused again.
+    /// Whether the key with this checksum would be rejected again.
     pub(in crate::kv) fn holds(&self, now: Instant, checksum: u64, is_store_full: bool) -> bool {
         let limit = self.by_checksum.get(&checksum).filter(|_| now < self.forget_at);
         limit.is_some_and(|limit| *limit != Limit::Entries || is_store_full)

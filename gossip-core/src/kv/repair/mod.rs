@@ -1,4 +1,14 @@
-//! Anti-entropy, which finds and fetches the writes that a member missed.
+//! Anti-entropy for the key-value store: finds and fetches the writes that a member missed.
+//!
+//! Probes carry a fingerprint of the store. If two fingerprints differ, one member sends its causal context (the set of
+//! writes it has seen) in *pages*, and the other responds with *deltas* that contain the missing writes. See
+//! [`crate::kv`] for the other terms.
+//!
+//! - `pull` schedules requests, `sync` responds to them, and `apply` and `news` process the responses.
+//! - `compare` reconciles individual keys when the contexts do not explain a difference.
+//! - `futile`, `steady`, `arrival` and `frames_in_flight` throttle redundant repairs.
+//! - `partial` repairs a replica that is too small to hold every key.
+//! - `catch_up` and `coverage` detect when this node has all of another member's writes.
 
 mod apply;
 pub(super) mod arrival;

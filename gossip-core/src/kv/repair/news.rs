@@ -1,4 +1,4 @@
-//! Reads received entries: all that is known of a key, or only what changed.
+//! Decodes received updates to keys. An entry contains either the full state of a key or an incremental change to it.
 
 use gossip_collections::SmallVec;
 use gossip_crdt::{Change, Codec as _, Dot};
@@ -12,17 +12,17 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::wire::kv::{Entry, State};
 
-/// The reason why nothing can be taken from an entry.
+/// The reason why an entry cannot be applied.
 #[derive(Clone, Debug)]
 pub(in crate::kv) enum Refused {
     /// The entry is malformed.
     Unreadable,
-    /// The entry changes a state that this node does not know. These writes stay unseen.
+    /// The entry is a change to a state that this node does not have. The writes with these counters remain unseen.
     Ahead(SmallVec<[u64; 2]>),
 }
 
 impl<P: Peer> KvState<P> {
-    /// Reads an entry. Returns none if all writes that it shows were seen.
+    /// Decodes an entry. Returns `None` if this node has already seen all of its writes.
     pub(in crate::kv) fn read_unseen_entry(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -41,7 +41,7 @@ impl<P: Peer> KvState<P> {
             cx.stats.kv_malformed += 1;
             return Err(Refused::Unreadable);
         };
-        // The entry may show later writes than the one that names it.
+        // An entry can contain writes later than the one that identifies it, so check them all.
         if is_full && item.dots().iter().all(|dot| self.context.contains(dot)) {
             cx.stats.kv_duplicates += 1;
             return Ok(None);
@@ -49,7 +49,8 @@ impl<P: Peer> KvState<P> {
         Ok(Some((key, item)))
     }
 
-    /// Completes a change with what this node knows of the key. Returns none if the change cannot be read.
+    /// Reconstructs the full item from a change and the local state of the key. Returns `None` if the change is
+    /// malformed.
     fn read_change(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -1,5 +1,8 @@
-//! A node that has refused keys has a *partial view*. Its context never catches up, so it needs two repairs of its own.
-//! It asks for the reserved keys by name, and it compares keys now and then, for deletions whose tombstones are gone.
+//! Anti-entropy for a *partial replica*: a node that has rejected keys because of its storage limits.
+//!
+//! Such a node never sees all writes, so it needs two additional repairs, both rate-limited. It requests the reserved
+//! keys, which tasks and the committee depend on, by name. It also compares keys periodically, to learn of deletions
+//! whose tombstones have been garbage-collected.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -17,23 +20,24 @@ use crate::protocol::{Cx, Source};
 use crate::reserved;
 use crate::time::Instant;
 
-/// Maximum number of writers whose refused writes are remembered.
+/// Maximum number of writers whose rejected writes are remembered.
 const MAX_WRITERS: usize = 8;
-/// A refused write that no member has offered for this time may be lost for good.
+/// A rejected write that no member has offered for this long may be permanently lost.
 const MAX_SILENCE: Duration = Duration::from_secs(3600);
-/// The least time between two requests for reserved keys, and the number of members whose keys one request names.
+/// The minimum interval between requests for reserved keys, and the number of members whose keys each request covers.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(5);
 const MEMBERS_PER_REQUEST: usize = 16;
-/// A comparison sends the refused keys again. So the next one waits for this time, and longer for each missing write.
+/// A comparison transfers the rejected keys again, so comparisons are at least this far apart. The interval grows with
+/// the number of missing writes.
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(120);
 const INTERVAL_PER_WRITE: Duration = Duration::from_millis(250);
 const MAX_COMPARISON_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 
 #[derive(Debug, Default)]
 pub(in crate::kv) struct PartialView {
-    /// The first and the last refused write of some writers.
+    /// The first and last rejected write of up to `MAX_WRITERS` writers.
     pub(in crate::kv) refused: Vec<Range>,
-    /// Whether they have changed since the last record of the journal.
+    /// Whether `refused` has changed since the last journal record.
     pub(in crate::kv) is_unsaved: bool,
     refused_at: Instant,
     request_at: Instant,
@@ -41,8 +45,9 @@ pub(in crate::kv) struct PartialView {
 }
 
 impl PartialView {
-    /// Keys that the others have deleted may fill the store, and one comparison may find only some of them. So the long
-    /// pause follows only a comparison that has removed no key.
+    /// Brings the next comparison forward. The store may be full of keys that other members have deleted, and one
+    /// comparison may find only some of them, so the long interval applies only after a comparison that removed
+    /// nothing.
     pub(super) fn compare_soon(&mut self, now: Instant) {
         self.compare_at = now + REQUEST_INTERVAL;
     }
@@ -54,12 +59,12 @@ fn want(key: &Key) -> Want {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Whether this node has refused writes for one of its limits, and still lacks them.
+    /// Whether this node has rejected writes because of its limits, and is still missing them.
     pub(crate) fn has_refused_keys(&self) -> bool {
         self.partial.refused.iter().any(|range| !self.unseen(*range).is_empty())
     }
 
-    /// Notes a write that exceeds a limit.
+    /// Records that a write was rejected because it exceeds a limit.
     pub(in crate::kv) fn note_refusal(&mut self, now: Instant, Dot { writer, counter }: Dot<Identity>) {
         let partial = &mut self.partial;
         partial.refused_at = now;
@@ -77,15 +82,15 @@ impl<P: Peer> KvState<P> {
         partial.refused.push((writer, counter, counter));
     }
 
-    /// Forgets the refusals that are over. `is_same` says that no member is left, or that one has just shown an equal
-    /// fingerprint. That proves little, since it may have refused the same keys.
+    /// Clears the rejections once they no longer apply. `is_same` means that no other member is left, or that one has
+    /// just sent an equal fingerprint. That alone is not proof, because the member may have rejected the same keys.
     pub(in crate::kv) fn review_refusals(&mut self, now: Instant, is_same: bool) {
         if !self.has_refused_keys() || is_same && now >= self.partial.refused_at + MAX_SILENCE {
             self.partial.refused.clear();
         }
     }
 
-    /// Starts the repairs of a partial view that are due, with a member whose page shows `lacking` missing writes.
+    /// Starts any repairs that are due, with a member whose context page shows that `lacking` writes are missing here.
     pub(super) fn repair_partial_view(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, lacking: u64) {
         if lacking == 0 || !self.has_refused_keys() {
             return;

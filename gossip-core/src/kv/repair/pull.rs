@@ -1,8 +1,9 @@
-//! Requests for missing writes: which member is asked, and when.
+//! Schedules the key-value store's anti-entropy requests: which member to query for missing writes, and when. A request
+//! consists of this node's causal context (the set of writes it has seen), in one or more *pages*.
 //!
-//! One request is open at a time. The next one waits until the answer has ended, or is late by the measured round
-//! trips. So requests slow down with the path, and a full link carries fewer of them. A request that brings nothing new
-//! doubles the time to the next one, and news reset it (Trickle, RFC 6206).
+//! At most one request is outstanding. The next one waits until the response is complete or times out, based on the
+//! measured round-trip time, so a slow or saturated link carries fewer requests. A request that returns nothing new
+//! doubles the interval to the next one, and new writes reset it (Trickle, RFC 6206).
 
 use core::time::Duration;
 
@@ -20,23 +21,24 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::{Instant, earliest};
 
-/// Maximum number of times that the interval doubles while requests bring nothing.
+/// Maximum number of times that the request interval doubles while requests return nothing new.
 pub(in crate::kv) const MAX_DOUBLINGS: u32 = 2;
-/// Maximum number of datagrams in a request. Each lists a page of the context.
+/// Maximum number of datagrams in a request. Each contains one page of the context.
 const MAX_PAGES: u8 = 8;
-/// Maximum number of times that the wait for an answer doubles.
+/// Maximum number of times that the response timeout doubles.
 const MAX_BACKOFF: u32 = 2;
-/// Number of new ranges in an answer after which another member is asked next, because it may lack or hold more.
+/// Number of new ranges in a response that triggers a request to another member, which may have more writes or be
+/// missing these.
 const MUCH_NEWS: u32 = 2;
-/// Size in bytes above which a context counts as large. It fits no datagram.
+/// Size in bytes above which a context is considered large. It does not fit in a datagram.
 const LARGE: usize = 1536;
-/// Time after a large message with writes in which more of them are expected.
+/// How long after a large broadcast of writes more of them are expected.
 #[cfg(feature = "broadcast")]
 const BULK_WRITES_PAUSE: Duration = Duration::from_secs(3);
-/// Number of members that are tried as a nearer source.
+/// Number of members sampled when looking for a closer source.
 const NEAR_CANDIDATES: usize = 16;
 
-/// The writers that a page of the context lists: those after `after`, and at least up to `through`.
+/// The writers that a context page covers: those after `after`, at least up to `through`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Span {
     pub(in crate::kv) after: Option<Identity>,
@@ -44,7 +46,7 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// Returns the span from one writer to another, both included.
+    /// Returns the span from `first` to `last`, inclusive.
     pub(in crate::kv) fn of(first: Identity, last: Identity) -> Self {
         let before = first.generation.checked_sub(1).map(|generation| Identity { generation, ..first });
         Self { after: before, through: Some(last) }
@@ -60,15 +62,15 @@ impl Span {
 enum Why {
     /// A fingerprint differs.
     Summary,
-    /// This fingerprint differs under steady writes. The writes in flight may lead to it.
+    /// This fingerprint differs under steady writes, so the writes in flight may explain the difference.
     Steady(u64),
-    /// A write of this writer is here, but earlier ones are missing.
+    /// A write from this writer has arrived, but earlier ones are missing.
     Gap(Identity),
-    /// The last page showed no difference, but did not list all writers.
+    /// The last page revealed no difference, but did not cover all writers.
     Page,
-    /// The answer to the last page said that there is more, or packets of it were lost.
+    /// The last response indicated that more writes remain, or some of its packets were lost.
     More,
-    /// The last answer brought many new writes. Other members may have more of them, or lack them.
+    /// The last response contained many new writes. Other members may have more, or be missing these.
     News,
 }
 
@@ -79,34 +81,34 @@ struct Next<P> {
     why: Why,
 }
 
-/// A request whose answer is awaited.
+/// An outstanding request.
 #[derive(Debug)]
 struct Open<P> {
     with: P,
-    /// When the answer has ended, or counts as lost.
+    /// When the response is considered complete or lost.
     until: Instant,
     is_heard: bool,
-    /// Whether the member is known to hold writes that are missing here. Otherwise it may have nothing to say.
+    /// Whether the member is known to have writes that are missing here. If not, it may have nothing to send.
     is_promising: bool,
-    /// Number of ranges in the answer that held anything new.
+    /// Number of ranges in the response that contained new writes.
     news: u32,
-    /// The writer after which the first page began.
+    /// The writer after which the first page started.
     after: Option<Identity>,
-    /// Number of further pages that the request may have.
+    /// Number of additional pages that the request may send.
     pages: u8,
     owed: Option<Owed>,
 }
 
-/// The writes that the asked member is known to hold. If they do not come, a packet was lost.
+/// Writes that the queried member is known to have. If they do not arrive, a packet was lost.
 #[derive(Clone, Copy, Debug)]
 enum Owed {
-    /// The last answer said that there is more, or a page of the member showed them.
+    /// The last response indicated that more writes remain, or the member's own page listed them.
     Answer,
-    /// A part of the answer came without the part before it, which ends with this write.
+    /// Part of the response arrived without the preceding part, which ends with this write.
     Part(Dot<Identity>),
 }
 
-/// The open request and the next one.
+/// The outstanding request and the next scheduled one.
 #[derive(Debug)]
 pub(in crate::kv) struct Pull<P> {
     next: Option<Next<P>>,
@@ -114,25 +116,28 @@ pub(in crate::kv) struct Pull<P> {
     /// When the last request was sent.
     last: Instant,
     arrival: Option<Arrival>,
-    /// Number of requests in a row that brought nothing, up to [`MAX_DOUBLINGS`].
+    /// Number of consecutive requests that returned nothing new, up to [`MAX_DOUBLINGS`].
     pub(in crate::kv) idle: u32,
-    /// Number of requests in a row that had no answer, up to [`MAX_BACKOFF`].
+    /// Number of consecutive requests without a response, up to [`MAX_BACKOFF`].
     pub(in crate::kv) unheard: u32,
-    /// Number of pages that a request may have. It doubles after each one with news, and is 1 after an unanswered one.
+    /// Maximum number of pages in the next request. It doubles after a request that returns new writes, and resets to 1
+    /// after an unanswered one.
     pages: u8,
-    /// The writer after which the next page begins.
+    /// The writer after which the next page starts.
     after: Option<Identity>,
-    /// Whether the keys under `kv.priority` were requested, or need not be.
+    /// Whether the keys under `kv.priority` have been requested, or do not need to be.
     met: bool,
-    /// Whether this node is leaving. Its requests show the others what they lack, so none waits for its turn.
+    /// Whether this node is leaving. Its requests show other members which writes they are missing, so they are not
+    /// paced.
     is_leaving: bool,
-    /// When a large message with writes last made progress.
+    /// When a large broadcast of writes last made progress.
     #[cfg(feature = "broadcast")]
     pub(in crate::kv) bulk_writes_at: Option<Instant>,
-    /// Whether broadcast has incomplete payloads.
+    /// Whether the broadcast protocol is still downloading payloads.
     #[cfg(feature = "broadcast")]
     pub(in crate::kv) is_fetching_payloads: bool,
-    /// Since when requests have been left out for broadcast. Writes that it has lost need one after a while.
+    /// When this node started skipping requests in favour of broadcast. It eventually sends one anyway, in case
+    /// broadcast has lost writes.
     #[cfg(feature = "broadcast")]
     yields_since: Option<Instant>,
 }
@@ -164,23 +169,24 @@ impl<P: Peer> Pull<P> {
         earliest([self.next.as_ref().map(|next| next.at), owed.map(|open| open.until)])
     }
 
-    /// Whether the last few requests brought nothing.
+    /// Whether the last few requests returned nothing new.
     pub(in crate::kv) fn is_idle(&self) -> bool {
         self.idle == MAX_DOUBLINGS
     }
 
-    /// Gives up the requests to members that are gone. The next one may have been put off until the open one ends.
+    /// Cancels requests to departed members. Cancelling the outstanding request also cancels the next one, which may
+    /// have been deferred until its timeout.
     pub(in crate::kv) fn give_up(&mut self, is_gone: &dyn Fn(&P) -> bool) {
         let was_open = self.open.take_if(|open| is_gone(&open.with)).is_some();
         self.next.take_if(|next| was_open || is_gone(&next.with));
     }
 
-    /// Returns the least time between two requests that differing fingerprints cause.
+    /// Returns the minimum interval between requests triggered by differing fingerprints.
     fn pace(&self, cx: &Cx<'_, P>) -> Duration {
         if self.is_leaving { Duration::ZERO } else { cx.config.kv.sync_interval }
     }
 
-    /// Ends the open request. Returns whether it brought anything.
+    /// Completes the outstanding request and updates the backoff. Returns whether the request returned new writes.
     fn close(&mut self) -> bool {
         let Some(open) = self.open.take() else { return false };
         self.unheard = if open.is_heard { 0 } else { (self.unheard + 1).min(MAX_BACKOFF) };
@@ -196,20 +202,21 @@ impl<P: Peer> Pull<P> {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Begins to hand over this node's writes before it leaves.
+    /// Stops pacing requests, so that this node can hand off its writes before it leaves.
     pub(crate) fn leave(&mut self) {
         self.pull.is_leaving = true;
         self.pull.next = None;
     }
 
-    /// Plans a request that waits only for the open one. A transfer that is under way goes on instead.
+    /// Schedules a request to follow the outstanding one immediately, unless a transfer is already in progress.
     pub(in crate::kv) fn pull_at_once(&mut self, now: Instant, with: &P) {
         if self.pull.next.as_ref().is_none_or(|next| matches!(next.why, Why::Summary | Why::Steady(_) | Why::Gap(_))) {
             self.pull.next = Some(Next { with: with.clone(), at: now, why: Why::News });
         }
     }
 
-    /// Whether requests are costly, and most differences are writes in flight.
+    /// Whether the rate limit for steady writes applies: requests are expensive, and most differences are writes in
+    /// flight.
     pub(super) fn is_pull_paced(&self, now: Instant) -> bool {
         self.steady_writes.are_on(now) && self.context.size() > LARGE && !self.pull.is_leaving && !self.is_joining
     }
@@ -218,7 +225,7 @@ impl<P: Peer> KvState<P> {
         self.is_pull_paced(now) && self.steady_writes.is_paused(now)
     }
 
-    /// Plans a request because of the fingerprint in a probe.
+    /// Schedules a request because the fingerprint in a probe differs.
     pub(in crate::kv) fn on_differing_probe(&mut self, cx: &mut Cx<'_, P>, with: &P, fingerprint: u64) {
         if !self.is_pull_paced(cx.now) {
             self.on_fingerprint_mismatch(cx, with);
@@ -228,8 +235,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Plans a request because a member's fingerprint differs. The missing writes are usually on their way, so the
-    /// request waits a little. The wait is random, so that not both ends ask.
+    /// Schedules a request because a member's fingerprint differs. The missing writes are usually in flight, so the
+    /// request is delayed briefly. The delay is random, so that the two members do not both send one.
     pub(in crate::kv) fn on_fingerprint_mismatch(&mut self, cx: &mut Cx<'_, P>, with: &P) {
         match &mut self.pull.next {
             Some(Next { why: why @ (Why::Gap(_) | Why::Page | Why::Steady(_)), .. }) => *why = Why::Summary,
@@ -238,8 +245,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Asks the first live member that this node hears for the keys under `kv.priority`. A node that has seen any
-    /// writes does not need to ask.
+    /// Requests the keys under `kv.priority` from the first live member that this node hears from. This is unnecessary
+    /// if the node has already seen any writes.
     pub(in crate::kv) fn request_priority_keys(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if self.pull.met || !cx.config.kv.enabled {
             return;
@@ -253,8 +260,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Plans a request because a push shows that earlier writes are missing. They are usually on their way as well. If
-    /// they are not here soon, this request asks for them before the next probe shows a difference.
+    /// Schedules a request because a pushed write reveals that earlier ones are missing. These are usually in flight
+    /// too, but if they are lost, this recovers them without waiting for the next probe.
     pub(in crate::kv) fn on_missing_writes(&mut self, cx: &mut Cx<'_, P>, with: &P, writer: Identity) {
         if self.pull.next.as_ref().is_none_or(|next| matches!(next.why, Why::Steady(_))) {
             self.pull_later(cx, with, Why::Gap(writer));
@@ -267,13 +274,13 @@ impl<P: Peer> KvState<P> {
         self.pull.next = Some(Next { with: with.clone(), at, why });
     }
 
-    /// Returns how long to wait for the first part of an answer.
+    /// Returns the timeout for the first packet of a response.
     fn patience(&self, cx: &Cx<'_, P>, with: &P) -> Duration {
         packet_timeout(cx, with) * (1 << self.pull.unheard)
     }
 
-    /// Plans the open request again if packets of it were lost. Otherwise each loss would stall a long transfer until the
-    /// next probe.
+    /// Retries the outstanding request if packets were lost. Otherwise, every loss would stall a long transfer until
+    /// the next probe.
     fn repeat_if_lost(&mut self, now: Instant) {
         let Some(open) = self.pull.open.as_mut().filter(|open| open.until <= now) else { return };
         let is_lost = open.owed.take().is_some_and(|owed| match owed {
@@ -322,7 +329,7 @@ impl<P: Peer> KvState<P> {
             _ => Span { after: self.pull.after.take(), through: None },
         };
         if let Some(near) = (why == Why::More).then(|| nearer_member(cx, &with)).flatten() {
-            // The far member goes on if the near one has nothing.
+            // Fall back to the distant member if the nearby one has nothing.
             self.pull.after = span.after;
             self.pull.next = Some(Next { with, at: cx.now, why: Why::News });
             return self.ask(cx, near, span, false, None);
@@ -330,7 +337,7 @@ impl<P: Peer> KvState<P> {
         self.ask(cx, with, span, false, (why == Why::More).then_some(Owed::Answer));
     }
 
-    /// Whether to leave out a request, because the missing writes are on their way.
+    /// Whether to skip a request because the missing writes are already being transferred.
     #[cfg_attr(not(feature = "broadcast"), allow(unused_variables, reason = "only broadcast knows zones"))]
     fn are_writes_arriving(&mut self, cx: &Cx<'_, P>, with: &P) -> bool {
         #[cfg(feature = "broadcast")]
@@ -341,12 +348,12 @@ impl<P: Peer> KvState<P> {
         !self.pull.is_leaving && (is_answer_arriving || self.fetching.has_backlog())
     }
 
-    /// Follows an answer in frames.
+    /// Tracks the progress of a streamed response.
     pub(in crate::kv) fn note_frame(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, frame: Frame) {
         let Some(row) = from.row.filter(|_| from.lane == Lane::Stream && from.is_known()) else { return };
         self.pull.arrival.take_if(|arrival| !arrival.goes_on(cx) || arrival.source == row && frame == Frame::End);
         let bytes = if let Frame::Writes(bytes) = frame { bytes } else { 0 };
-        // Released members send no opening.
+        // Older versions send no opening frame, so a long frame also starts the tracking.
         if frame == Frame::Opening || bytes > TransportConfig::FRAME / 2 {
             self.pull.arrival.get_or_insert(Arrival::new(row, cx.now));
         }
@@ -355,7 +362,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Whether broadcast is bringing the missing writes to this node, or into its zone if `with` is in another one.
+    /// Whether broadcast is delivering the missing writes to this node, or to its zone if `with` is in a remote zone.
     #[cfg(feature = "broadcast")]
     fn yields_to_broadcast(&mut self, cx: &Cx<'_, P>, with: &P) -> bool {
         let is_arriving = self.pull.bulk_writes_at.is_some_and(|at| cx.now < at + BULK_WRITES_PAUSE);
@@ -386,12 +393,12 @@ impl<P: Peer> KvState<P> {
         self.intents.push(cx.stats, to, Intent::Context { reply, span });
     }
 
-    /// Handles a page that was cut after the writer `last`. The next page follows at once if the request may have more
-    /// pages. Otherwise it follows later, if this page shows no difference.
+    /// Handles a page that was truncated after the writer `last`. The next page is sent immediately if the request has
+    /// pages left. Otherwise it is sent later, provided that this page reveals no difference.
     pub(in crate::kv) fn note_cut(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, last: Identity, reply: bool) {
         let until = cx.now + self.patience(cx, &to.addr);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == to.addr) {
-            // The page may have waited for the uplink.
+            // Extend the timeout, because the page may have been queued for the uplink.
             open.until = open.until.max(until);
             if let Some(left) = open.pages.checked_sub(1) {
                 open.pages = left;
@@ -403,8 +410,8 @@ impl<P: Peer> KvState<P> {
         self.pull.after = Some(last);
     }
 
-    /// Notes a page from another member. If that member was asked, anything that it has to send follows the page.
-    /// So the backoff ends, which may be a minute long after a lag.
+    /// Handles a page from another member. If this node has queried that member, any writes will follow the page
+    /// directly, so the timeout drops its backoff, which can reach a minute after a period of high latency.
     pub(in crate::kv) fn note_page(&mut self, cx: &Cx<'_, P>, from: &P) {
         let until = cx.now + packet_timeout(cx, from);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) {
@@ -413,13 +420,14 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Requests the writes that another member's page shows to be missing here, unless an answer is awaited. `span`
-    /// covers the writers of these writes.
+    /// Requests the writes that another member's page shows to be missing here, unless a response is outstanding.
+    /// `span` covers their writers.
     pub(in crate::kv) fn pull_from(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, span: Span) {
         if self.are_writes_arriving(cx, from.addr) {
             return;
         }
-        // After an overload the wait takes seconds. A request that was only a guess must not block this one so long.
+        // After an overload, the timeout can be several seconds. A speculative request must not block this one for that
+        // long.
         let may_come = |open: &Open<P>| {
             open.is_heard || open.is_promising || cx.now < self.pull.last + patience(cx, &open.with) * 2
         };
@@ -431,8 +439,8 @@ impl<P: Peer> KvState<P> {
         self.ask(cx, from.addr.clone(), span, true, Some(Owed::Answer));
     }
 
-    /// Notes a part of an answer. `more`: the sender has more to send. `torn`: the write before the part, if it
-    /// is still missing.
+    /// Records one part of a response. `more` means that the sender has more writes. `torn` is the write preceding this
+    /// part, if it is still missing.
     pub(in crate::kv) fn note_part(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -461,7 +469,7 @@ impl<P: Peer> KvState<P> {
     }
 }
 
-/// Returns a member that is much nearer than this one, if a few tries find one.
+/// Returns a member that is much closer than `than`, if a small random sample contains one.
 fn nearer_member<P: Peer>(cx: &mut Cx<'_, P>, than: &P) -> Option<P> {
     let table = &*cx.table;
     let far = table.find_addr(than)?;
@@ -476,22 +484,22 @@ fn nearer_member<P: Peer>(cx: &mut Cx<'_, P>, than: &P) -> Option<P> {
     (distance(near) < table.round_trip(far)).then(|| table.row(near).addr.clone())
 }
 
-/// Returns the time that the link from a member needs for a full datagram.
+/// Returns the transmission time of a full datagram from a member.
 fn packet_time<P: Peer>(cx: &Cx<'_, P>, from: &P) -> Duration {
     cx.table.link_to(cx.table.find_addr(from)).rates.inbound.time_for(cx.config.transport.datagram_mtu)
 }
 
-/// Returns how long an answer may take that fills a datagram.
+/// Returns the timeout for a response that fills a datagram.
 pub(in crate::kv) fn packet_timeout<P: Peer>(cx: &Cx<'_, P>, from: &P) -> Duration {
     patience(cx, from) + packet_time(cx, from)
 }
 
-/// Returns how long a short answer may take.
+/// Returns the timeout for a short response.
 pub(in crate::kv) fn patience<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
     cx.table.find_addr(of).map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row))
 }
 
-/// Returns how much later than others a packet of the same burst may arrive.
+/// Returns the reordering window: how much later than the rest of its burst a packet may arrive.
 pub(in crate::kv) fn spread<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
     let row = cx.table.find_addr(of);
     let round_trip = row.map_or_else(|| cx.table.typical_round_trip(), |row| cx.table.round_trip(row));

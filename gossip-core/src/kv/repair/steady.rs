@@ -1,22 +1,23 @@
-//! Limits the cost of repairs under steady writes.
+//! Limits the cost of anti-entropy while the key-value store is being written continuously.
 //!
-//! A write in flight makes two fingerprints differ, and a request lists all writers. If that list is long, a node first
-//! waits whether the writes in flight explain the difference. Its remaining requests keep to a rate of bytes.
+//! Any write in flight makes two fingerprints differ, and each resulting request lists all writers. If that list is
+//! long, a node first waits to see whether the writes in flight explain the difference. The requests that it still
+//! sends are limited to a fixed byte rate.
 
 use core::time::Duration;
 
 use crate::time::Instant;
 
-/// Writes are steady until none was pushed for this time.
+/// Writes count as steady until none has been pushed for this long.
 const QUIET_TIME: Duration = Duration::from_secs(1);
-/// The pause that each byte of a page costs meanwhile, and the longest pause.
+/// The delay that each byte of a request adds under steady writes, and the maximum total delay.
 const PAUSE_PER_BYTE: Duration = Duration::from_millis(2);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(in crate::kv) struct SteadyWrites {
     until: Instant,
-    /// Until this time a joining member may wait for this node's pages.
+    /// The limit is suspended until this time, because a joining member may be waiting for this node's context.
     joining_until: Instant,
     paused_until: Instant,
 }

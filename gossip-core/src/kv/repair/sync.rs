@@ -1,6 +1,8 @@
-//! Anti-entropy. Two members whose fingerprints differ compare their causal contexts page by page. Each sends what is
-//! left of the writes that the other has not seen. A delta may be cut anywhere: it is complete for the range of
-//! versions that it names.
+//! The anti-entropy exchange of the key-value store.
+//!
+//! Two members whose fingerprints differ compare their causal contexts (the sets of writes they have seen) one *page*
+//! at a time. Each then sends *deltas* with the surviving writes that the other has not seen. A delta can be split
+//! anywhere, because it is complete for the range of versions that it specifies.
 
 use alloc::vec::Vec;
 
@@ -21,20 +23,20 @@ use crate::time::Instant;
 use crate::wire::kv::{ContextPage, Entry, Previous, Seen, State};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
-/// Maximum number of datagrams that answer a page. `FRAMES_PER_PAGE` is the same for frames, of which the first
-/// is empty: see [`super::arrival`].
+/// Maximum number of datagrams in the response to a page. `FRAMES_PER_PAGE` is the equivalent for frames, the first of
+/// which is empty (see [`super::arrival`]).
 pub(in crate::kv) const PACKETS_PER_PAGE: u8 = 12;
 const FRAMES_PER_PAGE: u8 = 5;
-/// Number of versions up to which a difference is small. About as many fit into the datagrams that answer a page.
+/// Maximum number of versions in a small difference. Roughly this many fit in the datagrams of one response.
 const MANY_VERSIONS: u64 = 64;
-/// Maximum number of bytes in a page for the writes of one writer that were seen beyond a hole.
+/// Maximum number of bytes that a page spends on one writer's ranges after a gap.
 pub(in crate::kv) const MAX_BEYOND: usize = 96;
-/// Number of differing pages after which the keys are compared as well.
+/// Number of differing pages after which the keys are also compared.
 const LOOK_CLOSER: u32 = 16;
-/// Maximum number of ranges that answer a page.
+/// Maximum number of ranges in the response to a page.
 pub(in crate::kv) const MAX_RANGES: usize = 128;
 
-/// A writer, and the first and last of its versions, both included.
+/// A writer with its first and last counter, inclusive.
 pub(crate) type Range = (Identity, u64, u64);
 
 /// Ranges of versions to send.
@@ -43,12 +45,12 @@ pub(crate) struct DeltaIntent {
     pub(in crate::kv) ranges: SmallVec<[Range; 2]>,
     /// Maximum number of packets.
     pub(in crate::kv) packets: u8,
-    /// Whether the receiver lacks more than these ranges.
+    /// Whether the receiver is missing more than these ranges.
     pub(in crate::kv) more: bool,
 }
 
-/// Moves a random number of the newest writes of the first range to the front. A member that refuses the oldest writes
-/// would otherwise get only those, again and again. Each order of magnitude of that number is equally likely.
+/// Moves a random number of the first range's newest writes to the front. Otherwise, a member that rejects the oldest
+/// writes would be sent only those, repeatedly. Each order of magnitude of the number is equally likely.
 fn begin_near_the_end<P>(cx: &mut Cx<'_, P>, ranges: &mut SmallVec<[Range; 2]>) {
     let (writer, first, last) = ranges[0];
     let Some(magnitudes) = (last - first).checked_ilog2() else { return };
@@ -63,7 +65,7 @@ fn count_versions(ranges: &[Range]) -> u64 {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Writes a page of the context.
+    /// Encodes a page of the causal context.
     pub(in crate::kv) fn write_context(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -134,7 +136,7 @@ impl<P: Peer> KvState<P> {
         let mine =
             self.context.writers_after(page.after).take_while(|(writer, _)| end.is_none_or(|end| *writer <= end));
         for (writer, runs) in mine {
-            // Writers that only the other member knows come before this one.
+            // Handle the preceding writers that only the other member knows.
             while let Some(seen) = theirs.next_if(|seen| seen.writer < writer) {
                 lack(seen.writer, &runs_of(seen));
             }
@@ -152,12 +154,12 @@ impl<P: Peer> KvState<P> {
         }
         theirs.for_each(|seen| lack(seen.writer, &runs_of(seen)));
         let versions = count_versions(&ranges);
-        // If both have seen the same but hold different entries, one of them has lost something. Contexts are rarely
-        // equal under constant writes, so compare now and then as well, but not while one side still lacks many
-        // versions.
+        // If both members have seen the same writes but hold different entries, one has lost state, so compare keys.
+        // Contexts are rarely equal under continuous writes, so also compare periodically, unless one side is still far
+        // behind.
         if lacking.max(versions) <= MANY_VERSIONS {
             self.mismatched_pages = self.mismatched_pages.wrapping_add(1);
-            // The difference is in other pages, of which there may be many.
+            // The difference is in another page, and there may be many pages.
             let is_elsewhere =
                 lacking + versions == 0 && (page.cut || page.after.is_some()) && !self.is_pull_paced(cx.now);
             let is_same = page.fingerprints.0 == self.context.fingerprint();
@@ -183,7 +185,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Queues the ranges that a page lacks. `more` says that it lacks further ones.
+    /// Queues the ranges that are missing from a page. `more` means that further ranges are missing too.
     fn answer_page(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -192,7 +194,7 @@ impl<P: Peer> KvState<P> {
         mut ranges: SmallVec<[Range; 2]>,
         more: bool,
     ) {
-        // Several members may answer the same request. Begin at a random range, so that their first packets differ.
+        // Several members may respond to the same request. Start at a random range, so that their first packets differ.
         let first = cx.rng.below(ranges.len());
         ranges.rotate_left(first);
         if (page.after.is_none() || page.reply) && self.stalemates.is_repeated(cx.now, page.fingerprints.0) {
@@ -203,7 +205,7 @@ impl<P: Peer> KvState<P> {
         self.intents.push(cx.stats, to, Intent::Delta(DeltaIntent { ranges, packets, more }));
     }
 
-    /// Drops the queued ranges of these writers for a member, because its new page shows what it still lacks.
+    /// Drops the ranges of these writers that are queued for a member, because its new page supersedes the old request.
     fn withdraw_answers(&mut self, member: &P, span: Span) {
         self.intents.retain(|to, intent| match intent {
             Intent::Delta(delta) if to.addr == *member => {
@@ -214,7 +216,7 @@ impl<P: Peer> KvState<P> {
         });
     }
 
-    /// Chooses the lane of an answer. Many versions go as frames, unless the last frames were lost or are late.
+    /// Chooses the lane for a response. Large differences use the stream, unless the previous frames are lost or late.
     fn answer_target(&mut self, cx: &mut Cx<'_, P>, to: &P, ranges: &[Range], versions: u64) -> Target<P> {
         if versions <= MANY_VERSIONS || self.frames_in_flight.is_awaited(cx.now, to, ranges) {
             return Target::to(to.clone());
@@ -224,7 +226,7 @@ impl<P: Peer> KvState<P> {
         Target { lane, row, ..Target::to(to.clone()) }
     }
 
-    /// Looks in a page for writes under this node's id and for acknowledgements.
+    /// Checks a page for conflicting writes under this node's id, and for acknowledgements of awaited writes.
     fn hear(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         for seen in page.writers.iter() {
             let last = seen.runs().last().map_or(0, |run| run.1);
@@ -233,8 +235,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Takes over the context of a member that holds the same entries and tombstones. Nothing is left there of the
-    /// writes that only that member has seen. It may have dropped them, so they are doubted here.
+    /// Merges the context of a member that holds the same entries and tombstones. Writes that only that member has seen
+    /// have no surviving entry there. It may have dropped them locally, so they are marked as doubted here.
     fn take_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         self.hear(cx, from, page);
         for seen in page.writers.iter() {
@@ -257,7 +259,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Writes the next packet of an answer, and queues the rest.
+    /// Encodes the next packet of a response, and queues the rest.
     pub(in crate::kv) fn write_delta(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -270,7 +272,8 @@ impl<P: Peer> KvState<P> {
         let is_opening = is_frame && intent.packets == FRAMES_PER_PAGE;
         let stream = row.and_then(|row| cx.table.stream(row));
         if is_opening && stream.is_some_and(|stream| stream.in_pieces_at == Some(cx.now)) {
-            // The pieces would overflow a thin link. This short frame makes the member connect for the next answer.
+            // Frames would be split into datagrams and overflow a low-bandwidth link, so use the datagram lane. This
+            // short frame prompts the member to connect in time for the next response.
             self.piggyback_on_probe(cx, packet);
             intent.packets = PACKETS_PER_PAGE;
             return self.intents.push(cx.stats, Target { lane: Lane::Datagram, ..to.clone() }, Intent::Delta(intent));
@@ -298,7 +301,7 @@ impl<P: Peer> KvState<P> {
     fn write_ranges(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, intent: &mut DeltaIntent, packet: &mut Writer<'_>) {
         let DeltaIntent { ref mut ranges, packets, more } = *intent;
         let (mut done, mut passed_over, mut empty) = (0, 0, packet.len());
-        // A counter may show thousands of writers. One announcement of it brings them all.
+        // A counter may contain thousands of writers, and one announcement covers them all.
         let mut announced = gossip_crdt::Context::new();
         while let Some((writer, first, last)) = ranges.get(done).copied() {
             if cfg!(feature = "values") && announced.contains(&Dot::new(writer, last)) {
@@ -317,8 +320,8 @@ impl<P: Peer> KvState<P> {
                     ranges[done].1 = through + 1;
                     break;
                 }
-                // The first entry fits no packet of this node. Announce its parts and go on with the next entry. The
-                // receiver counts the write as unseen until it has the parts.
+                // The first entry is larger than a packet. Announce it for fetching in parts, and continue with the
+                // next entry. The receiver treats the write as unseen until it has all the parts.
                 None if packet.len() == empty && passed_over < MAX_RANGES => {
                     passed_over += 1;
                     let entry = self.store.written(writer, first, last).next();
@@ -342,11 +345,11 @@ impl<P: Peer> KvState<P> {
         ranges.drain(..done);
     }
 
-    /// Writes a delta section with as many of the writer's writes from `first` to `last` as fit. Returns the last
-    /// counter that the section covers, or `None` if there was no room.
+    /// Encodes a delta section with as many of the writer's writes from `first` to `last` as fit. Returns the last
+    /// counter that the section covers, or `None` if there was no space.
     ///
-    /// `more` tells the receiver that it lacks further writes. `encode_change` may return an encoded change to send in
-    /// place of a whole key.
+    /// `more` tells the receiver that it is missing further writes. `encode_change` may return an incremental change to
+    /// send instead of the whole key.
     pub(in crate::kv) fn write_range(
         &self,
         now: Instant,
@@ -385,7 +388,7 @@ impl<P: Peer> KvState<P> {
                 let dot = Dot::new(writer, *counter);
                 let change = encode_change(key, item);
                 let alone = item.alone(&dot);
-                // A ledger may have megabytes, which need not be copied to see that they do not fit.
+                // A counter's ledger of retired writers can be megabytes long, so check its size before copying it.
                 if change.is_none() && ledger_bytes(item) > list.room() {
                     return Err(NoSpace);
                 }

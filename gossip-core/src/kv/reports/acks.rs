@@ -1,9 +1,11 @@
-//! Acknowledgements of writes. Members that are alive when a write is first awaited get the write and a question, again
-//! and again until they answer that their context covers it. Other contexts and equal fingerprints that arrive count
-//! too.
+//! Write acknowledgements, which let the application wait until other members have a write to the key-value store.
 //!
-//! A question covers all writes that are awaited from a member. Members are asked in the order in which they are due, a
-//! few at a time, so that a write awaited from a thousand members causes no burst.
+//! Each member that is alive when the wait starts is sent the write and a request for a receipt, repeatedly, until it
+//! confirms that it has seen the write. A causal context that includes the write, or an equal fingerprint, also counts
+//! as an acknowledgement.
+//!
+//! One request covers all the writes awaited from a member. Members are queried a few at a time, in deadline order, so
+//! that waiting for a thousand members does not cause a burst.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -21,17 +23,17 @@ use crate::time::Instant;
 use crate::wire::kv::{Receipt, Seen};
 use crate::wire::{Item as _, Writer, tag};
 
-/// Maximum number of members asked in each `kv.push_interval`.
+/// Maximum number of members queried per `kv.push_interval`.
 const ASKS_AT_ONCE: usize = 16;
-/// Number of times that a question is repeated as soon as its answer is late. After that the wait doubles.
+/// Number of retries before the timeout starts to double.
 const QUICK_RETRIES: u32 = 3;
 
 /// The number of members that must acknowledge a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quorum {
-    /// This number of other members.
+    /// This many other members.
     Count(usize),
-    /// More than half of the live members. This node is one of them and has the write.
+    /// More than half of the live members, counting this node, which already has the write.
     Majority,
     /// All other live members.
     All,
@@ -47,27 +49,28 @@ impl Quorum {
     }
 }
 
-/// The acknowledgements of a write, from [`crate::kv::Kv::acks`].
+/// The acknowledgements of a write, as returned by [`crate::kv::Kv::acks`].
 #[derive(Clone, Copy, Debug)]
 pub struct Acks<'a>(&'a Write);
 
 impl<'a> Acks<'a> {
-    /// Returns the number of acknowledgements that are required.
+    /// Returns the number of acknowledgements required.
     pub fn wanted(&self) -> usize {
         self.0.wanted
     }
 
-    /// Whether enough members have acknowledged the write. No more members are asked then.
+    /// Whether enough members have acknowledged the write. Once this is true, the node stops requesting
+    /// acknowledgements.
     pub fn is_enough(&self) -> bool {
         self.0.is_enough()
     }
 
-    /// Returns the members that have acknowledged the write, ascending.
+    /// Returns the members that have acknowledged the write, in ascending order.
     pub fn have(&self) -> impl Iterator<Item = NodeId> + use<'a> {
         self.0.members.iter().filter(|(_, has)| *has).map(|(id, _)| *id)
     }
 
-    /// Returns the members that were asked but have not acknowledged the write, ascending.
+    /// Returns the members that were asked to acknowledge the write but have not done so, in ascending order.
     pub fn missing(&self) -> impl Iterator<Item = NodeId> + use<'a> {
         self.0.members.iter().filter(|(_, has)| !*has).map(|(id, _)| *id)
     }
@@ -77,7 +80,8 @@ impl<'a> Acks<'a> {
 struct Write {
     wanted: usize,
     have: usize,
-    /// Members that were alive when the write was first awaited, ascending, and whether each has it.
+    /// The members that were alive when the wait started, in ascending order, and whether each has acknowledged the
+    /// write.
     members: Vec<(NodeId, bool)>,
 }
 
@@ -95,13 +99,13 @@ impl Write {
 /// A member whose acknowledgement is awaited.
 #[derive(Debug)]
 struct Asked {
-    /// Number of writes that it lacks.
+    /// Number of awaited writes that the member has not acknowledged.
     writes: usize,
-    /// When it is asked next.
+    /// When to send the next request.
     due: Instant,
-    /// Number of questions since it was last sent something new.
+    /// Number of requests since the member was last sent new writes.
     tries: u32,
-    /// Whether a question to it is unanswered.
+    /// Whether a request is outstanding.
     open: bool,
 }
 
@@ -111,9 +115,9 @@ pub(crate) struct Awaiting {
     writes: BTreeMap<Version, Write>,
     /// Members whose acknowledgement is awaited.
     members: BTreeMap<NodeId, Asked>,
-    /// The same members by the time of their next question.
+    /// The same members, ordered by the time of their next request.
     due: BTreeSet<(Instant, NodeId)>,
-    /// Number of members that may still be asked before this moment.
+    /// The rate limit: how many more members may be queried before the given time.
     pace: (usize, Instant),
 }
 
@@ -126,7 +130,7 @@ impl Awaiting {
         self.writes.get(&version).map(Acks)
     }
 
-    /// Whether the application still waits for acks of this write.
+    /// Whether the application is still waiting for acknowledgements of this write.
     pub(in crate::kv) fn has(&self, write: &gossip_crdt::Dot<Identity>) -> bool {
         self.acks(Version::from(write)).is_some_and(|acks| !acks.is_enough())
     }
@@ -158,7 +162,7 @@ impl Awaiting {
         }
     }
 
-    /// Notes that a member has seen the awaited writes for which `covers` returns true.
+    /// Records that a member has seen the awaited writes for which `covers` returns true.
     pub(in crate::kv) fn acknowledge<P: Peer>(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -186,7 +190,7 @@ impl Awaiting {
         }
         self.release_one(by, asked - left);
         for version in enough {
-            // No other member needs to be asked.
+            // The quorum is reached, so stop querying the remaining members.
             if let Some(write) = self.writes.get_mut(&version) {
                 let members = core::mem::take(&mut write.members);
                 self.release(&members);
@@ -198,7 +202,7 @@ impl Awaiting {
         }
     }
 
-    /// Notes which writes of a writer a member has seen.
+    /// Records which of a writer's writes a member has seen.
     pub(in crate::kv) fn receive<P: Peer>(&mut self, cx: &mut Cx<'_, P>, by: NodeId, seen: &Seen<'_>) {
         if self.of_writer(seen.writer).next().is_none() {
             return;
@@ -210,7 +214,7 @@ impl Awaiting {
         });
     }
 
-    /// Returns a member whose question is due, and schedules the next one.
+    /// Returns a member whose request is due, and schedules the retry.
     fn next<P: Peer>(&mut self, cx: &Cx<'_, P>) -> Option<NodeId> {
         let id = self.due.first().filter(|(at, _)| *at <= cx.now)?.1;
         let asked = self.members.get_mut(&id)?;
@@ -230,7 +234,7 @@ impl Awaiting {
         }
     }
 
-    /// Stops asking the members that have not acknowledged.
+    /// Stops waiting for one write from the members that have not acknowledged it.
     fn release(&mut self, members: &[(NodeId, bool)]) {
         for (id, _) in members.iter().filter(|(_, has)| !*has) {
             self.release_one(*id, 1);
@@ -250,7 +254,7 @@ impl Awaiting {
         self.writes.range(Version::new(writer, 0)..=Version::new(writer, u64::MAX))
     }
 
-    /// Returns the awaited writes that a member lacks, ascending.
+    /// Returns the awaited writes that a member has not acknowledged, in ascending order.
     fn lacking(&self, member: NodeId) -> impl Iterator<Item = Version> {
         let lacking = self.writes.iter().filter(move |(_, write)| write.lacks(member));
         lacking.map(|(version, _)| *version)
@@ -262,12 +266,14 @@ fn patience_with<P: Peer>(cx: &Cx<'_, P>, member: NodeId) -> Duration {
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Asks the other members whether they have a write, and sends it to those that lack it, until `quorum` is reached.
-    /// [`Event::Acknowledged`] reports that, at once if no acknowledgement is required.
+    /// Requests acknowledgements of a write from the other members until `quorum` is reached, and sends the write to
+    /// those that are missing it. The node then emits [`Event::Acknowledged`], immediately if no acknowledgement is
+    /// required.
     ///
-    /// Only members that are alive now are asked. Those that fail meanwhile stay [missing](crate::kv::Acks::missing) until
-    /// they are back and acknowledge. [`Kv::acks`](crate::kv::Kv::acks) shows the progress until [`KvMut::forget_acks`] is
-    /// called, which the node never does by itself. If the write is awaited again, it begins anew.
+    /// Only the members that are currently alive count. One that fails afterwards remains
+    /// [missing](crate::kv::Acks::missing) until it returns and acknowledges the write.
+    /// [`Kv::acks`](crate::kv::Kv::acks) reports the progress until you call [`KvMut::forget_acks`]; the node never
+    /// does that automatically. Awaiting the same write again restarts the wait.
     ///
     /// # Errors
     /// [`KvError::NoSuchWrite`], and the errors of [`KvMut::check_await`].
@@ -282,8 +288,8 @@ impl<P: Peer> KvMut<'_, P> {
         Ok(())
     }
 
-    /// Checks whether [`KvMut::await_acks`] would take a write now. Returns how many other members would have to
-    /// acknowledge it. Call this before a write that must not be made in vain.
+    /// Checks whether [`KvMut::await_acks`] would currently accept a write, and returns how many other members would
+    /// have to acknowledge it. Call this first to avoid making a write that cannot be awaited.
     ///
     /// # Errors
     /// [`KvError::TooFewMembers`], [`KvError::TooManyAwaited`], [`KvError::Disabled`] and [`KvError::Leaving`].
@@ -305,7 +311,7 @@ impl<P: Peer> KvMut<'_, P> {
         if self.state.awaiting.len() >= max { Err(KvError::TooManyAwaited { max }) } else { Ok(()) }
     }
 
-    /// Stops awaiting acknowledgements of a write, and forgets those that came.
+    /// Stops waiting for acknowledgements of a write, and discards those received so far.
     pub fn forget_acks(&mut self, version: Version) {
         self.state.awaiting.forget(version);
     }
@@ -322,7 +328,7 @@ impl<P: Peer> KvState<P> {
         while self.awaiting.pace.0 > 0 {
             let Some(id) = self.awaiting.next(cx) else { break };
             self.awaiting.pace.0 -= 1;
-            // Members that are down are not asked. They may come back.
+            // Skip members that are down, but keep them scheduled in case they return.
             if let Some(row) = cx.table.find(id).filter(|row| cx.table.row(*row).status.is_live()) {
                 let to = Target::member(cx.table, row);
                 self.intents.push(cx.stats, to, Intent::RequestAck(id));
@@ -330,14 +336,15 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Writes a question, and as many of the awaited writes as fit.
+    /// Encodes a receipt request, followed by as many of the awaited writes as fit.
     pub(in crate::kv) fn write_question(&self, cx: &Cx<'_, P>, member: NodeId, packet: &mut Writer<'_>) {
         let mut lacking = self.awaiting.lacking(member).peekable();
         let Some(writer) = lacking.peek().map(Version::writer) else { return };
         if packet.section(tag::KV_RECEIPT, |w| Receipt::Question(writer).write(w)).is_err() {
             return;
         }
-        // Send new entries, which the receiver passes on. Writes replaced meanwhile follow as deltas after the answer.
+        // Send the writes as pushed entries, which the receiver forwards. Any that have been superseded follow as
+        // deltas after the receipt arrives.
         let mut entries = lacking.filter_map(|version| Some((version, self.store.find(&version)?)));
         packet.list(tag::KV_ENTRIES, |w| {
             let Some((version, (key, item))) = entries.next() else { return Ok(false) };
@@ -345,7 +352,7 @@ impl<P: Peer> KvState<P> {
         });
     }
 
-    /// Notes what a member has seen. Sends it the awaited writes that it still lacks, once for each question.
+    /// Handles a member's receipt, and sends it the awaited writes that it is still missing, at most once per request.
     pub(in crate::kv) fn handle_receipt(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, seen: &Seen<'_>) {
         let member = from.sender.id;
         self.check_identity_conflict(cx, seen.writer, seen.runs().last().map_or(0, |run| run.1));

@@ -1,5 +1,7 @@
-//! Comparisons with another member, for the application. They use the messages of anti-entropy: entries of the other
-//! member are merged here, and entries that it lacks are sent. So a reported difference is usually gone already.
+//! Compares the key-value store with another member's at the application's request, and reports the differing keys.
+//!
+//! This reuses the key-by-key comparison of anti-entropy, so it also merges the other member's entries and sends those
+//! that it is missing. A difference has therefore usually been repaired by the time it is reported.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -24,12 +26,12 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Maximum number of repeated requests for entries of the other member while none arrives.
+/// Maximum number of consecutive unanswered retries of a request for the other member's entries.
 const TRIES: u8 = 3;
-/// Maximum number of rounds. Another round is needed if the other member did not say how many keys a range holds.
+/// Maximum number of rounds. Another round is needed if the other member did not report how many keys a range contains.
 const ROUNDS: u8 = 6;
 
-/// State of a comparison that the application has requested.
+/// The state of a comparison requested by the application.
 #[derive(Debug)]
 pub(in crate::kv) struct Report {
     id: DiffId,
@@ -37,20 +39,21 @@ pub(in crate::kv) struct Report {
     begun: Instant,
     pub(in crate::kv) deadline: Instant,
     differences: BTreeMap<Key, Noted>,
-    /// Keys to send once all entries of the other member are here. Earlier, it would merge them before it answers.
+    /// Keys to send once all of the other member's entries have arrived. If they were sent earlier, it would merge them
+    /// before responding, which would hide the difference.
     ours: Vec<Slot>,
     is_sent: bool,
-    /// Writes by which the other member announced long keys. It announces their siblings one by one.
+    /// The writes with which the other member announced large keys. It announces each sibling separately.
     announced: BTreeSet<Dot<Identity>>,
     round: Round,
     way: Option<Way>,
-    /// Whether there are more differences than were noted.
+    /// Whether there are more differences than were recorded.
     is_cut: bool,
     comparison: Cost,
     exchange: Cost,
 }
 
-/// A difference: the last writes of the key on both members, and the last round in which the other one sent it.
+/// A difference: the key's latest writes on both members, and the last round in which the other member sent the key.
 #[derive(Debug, Default)]
 struct Noted {
     here: Vec<Version>,
@@ -61,16 +64,16 @@ struct Noted {
 /// One round of a comparison.
 #[derive(Debug)]
 struct Round {
-    /// Begins at 1.
+    /// Starts at 1.
     number: u8,
-    /// Minimum number of keys that the other member is to send. `named` counts those that arrived.
+    /// Minimum number of keys expected from the other member. `named` counts those that have arrived.
     expected: usize,
     named: usize,
     /// Whether the other member holds an unknown number of keys in some range.
     is_open: bool,
     wants: Vec<Want>,
     tries: u8,
-    /// Whether all differences were found, and only keys of the other member are awaited.
+    /// Whether reconciliation has finished, so that only the other member's keys are outstanding.
     is_naming: bool,
 }
 
@@ -103,7 +106,7 @@ impl Report {
         }
     }
 
-    /// Notes a difference: the keys here, and how many keys to expect from the other member.
+    /// Records a difference: the local keys, and how many keys to expect from the other member.
     fn find(&mut self, store: &Store, found: &Found) {
         let index = store.index();
         for slot in index.ours(found) {
@@ -132,7 +135,7 @@ impl Report {
         }
     }
 
-    /// Returns the place where a key is noted, if there is room.
+    /// Returns the record for a key, creating it unless the limit has been reached.
     fn place(&mut self, key: &Key) -> Option<&mut Noted> {
         if self.differences.len() >= MAX_STATES && !self.differences.contains_key(key) {
             self.is_cut = true;
@@ -141,7 +144,7 @@ impl Report {
         Some(self.differences.entry(key.clone()).or_default())
     }
 
-    /// Completes the writes that the other member has of long keys with siblings.
+    /// Adds the siblings that the other member announced separately to its versions of large keys.
     fn add_siblings(&mut self, store: &Store) {
         for dot in self.announced.iter() {
             let found = store.find(&dot.into()).filter(|(_, item)| sibling(item, dot).is_some());
@@ -175,10 +178,11 @@ fn versions(heads: &[Dot<Identity>]) -> Vec<Version> {
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Compares the store with that of another live member, for `within` at most. [`Event::Compared`] reports the keys
-    /// that differed and the traffic that it took to find them. Both members also exchange what the other one lacks, as
-    /// in the comparisons that the node makes by itself. Deleted keys are not compared: they differ only if the other
-    /// member still has them.
+    /// Compares the store with that of another live member, with a timeout of `within`. [`Event::Compared`] reports the
+    /// keys that differed and the traffic used to find them.
+    ///
+    /// The two members also repair the differences, as they do in automatic anti-entropy. Tombstones are not compared,
+    /// so a deleted key differs only if the other member still has its value.
     ///
     /// # Errors
     /// [`KvError::NoSuchMember`], [`KvError::Comparing`], [`KvError::Disabled`] and [`KvError::Leaving`].
@@ -202,7 +206,7 @@ impl<P: Peer> KvMut<'_, P> {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Ends a comparison whose time is over. Begins the requested one as soon as no other comparison runs.
+    /// Ends a comparison that has timed out, and starts the requested one if no other is running.
     pub(in crate::kv) fn diff_if_due(&mut self, cx: &mut Cx<'_, P>) {
         let running = &mut self.comparison.running;
         let over = running.take_if(|running| running.deadline().is_some_and(|deadline| deadline <= cx.now));
@@ -220,7 +224,7 @@ impl<P: Peer> KvState<P> {
         self.begin(cx, with, Some(report));
     }
 
-    /// Counts a message of a comparison that was written for a member.
+    /// Adds a message sent to a member to the report's traffic.
     pub(in crate::kv) fn note_sent(&mut self, to: &P, part: Part, bytes: usize) {
         let Some(report) = self.comparison.report(to).filter(|_| bytes > 0) else { return };
         match part {
@@ -230,7 +234,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Counts an answer of `bytes` bytes, and notes the differences that it showed.
+    /// Adds a response of `bytes` bytes to the report's traffic, and records the differences that it revealed.
     pub(in crate::kv) fn note_answer(running: &mut Running<P>, store: &Store, bytes: usize, found: &[Found]) {
         let Some(report) = &mut running.report else { return };
         report.comparison.receive(bytes);
@@ -242,14 +246,14 @@ impl<P: Peer> KvState<P> {
         report.is_cut |= running.session.is_incomplete();
     }
 
-    /// Counts `bytes` bytes of entries that came from a member.
+    /// Adds `bytes` bytes of entries received from a member to the report's traffic.
     pub(in crate::kv) fn note_received(&mut self, from: &P, bytes: usize) {
         if let Some(report) = self.comparison.report(from) {
             report.exchange.receive(bytes);
         }
     }
 
-    /// Notes what a member holds of a key, before that is merged.
+    /// Records the other member's state of a key. This must be called before that state is merged.
     pub(in crate::kv) fn note_theirs(&mut self, cx: &Cx<'_, P>, from: &P, key: &Key, item: &Item) {
         let Some(running) = self.comparison.running.as_mut().filter(|running| running.with == *from) else { return };
         let Some(report) = &mut running.report else { return };
@@ -272,14 +276,15 @@ impl<P: Peer> KvState<P> {
         report.round.named += usize::from(is_new);
     }
 
-    /// Notes that the other member announced a long key by this write.
+    /// Records that the other member announced a large key with this write.
     pub(in crate::kv) fn note_announced(&mut self, from: &P, dot: Dot<Identity>) {
         if let Some(report) = self.comparison.report(from).filter(|report| report.announced.len() < MAX_STATES) {
             report.announced.insert(dot);
         }
     }
 
-    /// When all differing keys are known, sends the other member what it lacks. The comparison ends a little later.
+    /// Once all differing keys are known, sends the other member those that it is missing. The comparison ends shortly
+    /// afterwards.
     pub(in crate::kv) fn end_diff_if_named(&mut self, cx: &mut Cx<'_, P>) {
         let Some(running) = &mut self.comparison.running else { return };
         let Some(report) = &mut running.report else { return };
@@ -300,8 +305,8 @@ impl<P: Peer> KvState<P> {
         self.tell_states(cx, to, ours);
     }
 
-    /// Goes on if all differences were found but nothing arrived for a while. Either the comparison is over, or the
-    /// missing keys are requested again, or another round finds out how many there are.
+    /// Handles a timeout after reconciliation has finished. This ends the comparison, requests the missing keys again,
+    /// or starts another round to find out how many there are.
     pub(in crate::kv) fn ask_for_names(&mut self, cx: &mut Cx<'_, P>) {
         let Some(running) = &mut self.comparison.running else { return };
         let Some(report) = &mut running.report else { return };

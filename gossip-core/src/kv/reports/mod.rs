@@ -1,4 +1,5 @@
-//! Reports for the application: acknowledgements of writes, and comparisons with another member.
+//! Replication status for the application: write acknowledgements (`acks`), and comparisons of the key-value store with
+//! another member's (`diff`).
 
 #[cfg(feature = "reports")]
 pub(super) mod acks;

@@ -1,4 +1,5 @@
-//! Replaces `acks` and `diff` if the feature `reports` is off. Nothing is awaited and nothing is recorded.
+//! No-op replacements for write acknowledgements (`acks`) and replica comparisons (`diff`), used when the `reports`
+//! feature is disabled.
 
 use gossip_crdt::Dot;
 use gossip_reconcile::Found;
@@ -14,11 +15,11 @@ use crate::protocol::{Cx, Source};
 use crate::time::Instant;
 use crate::wire::kv::Seen;
 
-/// Never exists.
+/// Uninhabited, because no comparison has a report.
 #[derive(Debug)]
 pub(in crate::kv) enum Report {}
 
-/// Never holds a write.
+/// Always empty.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Awaiting(());
 

@@ -1,4 +1,4 @@
-//! Reports on comparisons with another member.
+//! The public result types for comparing this node's key-value store with another member's.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -8,30 +8,30 @@ use gossip_reconcile::Way;
 use crate::identity::NodeId;
 use crate::kv::{Scope, Version};
 
-/// Number of bytes for the tag and the length of almost any section.
+/// Size in bytes of the tag and length of almost any section.
 const SECTION_HEAD: usize = 3;
 
-/// Identifies a comparison of this node with another member.
+/// Identifies a comparison between this node and another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DiffId(pub(in crate::kv) u64);
 
-/// The result of a comparison that was requested with [`crate::kv::KvMut::diff`].
+/// The result of a comparison requested with [`crate::kv::KvMut::diff`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diff {
-    /// The comparison, as returned by [`crate::kv::KvMut::diff`].
+    /// The id that [`crate::kv::KvMut::diff`] returned.
     pub id: DiffId,
     /// The other member.
     pub with: NodeId,
     /// How the comparison ended.
     pub end: End,
-    /// The method that found the differences. None if the member did not answer.
+    /// The reconciliation method that found the differences, or `None` if the member did not respond.
     pub way: Option<Way>,
-    /// The keys that differed, except deleted ones: at most 8 192. Shared keys come first, then the keys of each owner,
-    /// both in ascending order.
+    /// Up to 8 192 keys that differed, excluding deleted keys. Shared keys come first, followed by each owner's keys,
+    /// all in ascending order.
     pub differences: Vec<Difference>,
-    /// The traffic for finding the differences.
+    /// The traffic used to find the differences.
     pub comparison: Cost,
-    /// The traffic for exchanging the entries afterwards, except for values that are sent in parts.
+    /// The traffic used to exchange the differing entries, excluding large values that are sent in parts.
     pub exchange: Cost,
     /// How long the comparison took.
     pub time: Duration,
@@ -41,35 +41,36 @@ pub struct Diff {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum End {
-    /// All differences are known.
+    /// All differences were found.
     Complete,
-    /// Some differences are missing, since there were too many or the time was over. Another comparison finds them.
+    /// Some differences are missing, because there were too many or the comparison timed out. Compare again to find
+    /// them.
     Partial,
-    /// The member did not answer in time, or stopped answering.
+    /// The member did not respond in time, or stopped responding.
     NoAnswer,
 }
 
 /// A key for which two members hold different entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// The space of the key.
+    /// The key's namespace.
     pub scope: Scope,
     /// The key.
     pub key: Vec<u8>,
-    /// The last writes of the key on this member. Empty if the key was not here.
+    /// The key's latest versions on this member. Empty if this member did not have the key.
     pub here: Vec<Version>,
-    /// The last writes of the key on the other member. Empty if the key was not there.
+    /// The key's latest versions on the other member. Empty if that member did not have the key.
     pub there: Vec<Version>,
 }
 
-/// Traffic of a comparison. The bytes include the tags and lengths of sections, but not the headers of packets.
+/// The traffic of a comparison. Byte counts include section headers, but not packet headers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cost {
     /// Bytes sent.
     pub bytes_sent: u64,
     /// Bytes received.
     pub bytes_received: u64,
-    /// Number of sections sent, each in a packet of its own.
+    /// Number of sections sent, each in its own packet.
     pub packets_sent: u64,
     /// Number of sections received.
     pub packets_received: u64,

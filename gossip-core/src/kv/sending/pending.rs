@@ -1,7 +1,8 @@
-//! Tracks the local changes of large keys until they are broadcast, so that a message can carry only the change.
+//! Tracks local changes to large keys until they are broadcast, so that a message can carry the change instead of the
+//! whole key.
 //!
-//! A change applies to a *base*: the key's heads before the change. A receiver that lacks the base ignores the change,
-//! and gets the whole key later by anti-entropy. See [`crate::kv`] for heads and dots.
+//! A change applies to a *base*: the key's latest writes (heads) before the change. A receiver without the base cannot
+//! apply the change, and gets the whole key later through anti-entropy. See [`crate::kv`] for heads and dots.
 
 use alloc::vec::Vec;
 
@@ -15,9 +16,9 @@ use crate::kv::data::key::Key;
 use crate::kv::data::lifetime::is_hidden;
 use crate::time::Instant;
 
-/// Size in bytes from which an item counts as large, so that its changes are tracked.
+/// Minimum size in bytes of an item whose changes are tracked.
 const MIN_LARGE_ITEM_SIZE: usize = 256;
-/// Maximum number of keys whose changes are tracked. Further keys are broadcast whole.
+/// Maximum number of keys whose changes are tracked. Other keys are broadcast in full.
 const MAX_TRACKED_KEYS: usize = 64;
 
 /// The changes that have not been broadcast yet, by key.
@@ -30,17 +31,17 @@ pub(in crate::kv) struct PendingChanges {
 #[derive(Debug)]
 struct PendingChange {
     writer: Identity,
-    /// The counter of the writer's oldest unsent write, to any key, when the tracking of this key began.
+    /// The counter of the writer's oldest unsent write, to any key, when tracking of this key started.
     first_counter: u64,
     /// The counter of the writer's latest write to this key.
     last_counter: u64,
-    /// The earlier writes that the change builds on. A receiver must have seen them to apply it.
+    /// The earlier writes that the change depends on. A receiver must have seen them to apply it.
     base: BTreeSet<Dot<Identity>>,
     /// The writes that the change has removed from the item.
     removed: BTreeSet<Dot<Identity>>,
 }
 
-/// What [`PendingChanges`] needs to know about a large item from before a write.
+/// The state of a large item before a write, as far as [`PendingChanges`] needs it.
 pub(in crate::kv) struct PreviousState {
     heads: SmallVec<[Dot<Identity>; 2]>,
     dots: SmallVec<[Dot<Identity>; 2]>,
@@ -60,8 +61,8 @@ impl PreviousState {
     }
 }
 
-/// Whether the item's encoding has at least `len` bytes. Every dot is encoded with a node id, so counting the dots
-/// settles this for a large set or map.
+/// Whether the item's encoding is at least `len` bytes long. Every dot is encoded with a node id, so counting the dots
+/// is sufficient for a large set or map.
 fn is_at_least(item: &Item, len: usize) -> bool {
     let mut id_bytes = 0;
     item.content().dots(&mut |writer, _| id_bytes += writer.id.as_bytes().len());
@@ -72,7 +73,7 @@ impl PendingChanges {
     /// Adds `write`, which turned `before` into `after`, to the key's pending change. `sent_through` is the counter of
     /// the writer's last broadcast write.
     ///
-    /// If the write cannot be sent as a change, the tracking of the key ends, and the whole key will be sent.
+    /// If the write cannot be sent as a change, the key is no longer tracked and will be sent in full.
     pub(in crate::kv) fn record_write(
         &mut self,
         key: &Key,
@@ -97,7 +98,8 @@ impl PendingChanges {
 
         // An unsent write of this node cannot be a base, because no other member has it.
         let is_unsent = |dot: &Dot<Identity>| dot.writer == write.writer && dot.counter >= change.first_counter;
-        // Receivers may have dropped a hidden key. They must see a deletion as such, so that it has no say in the expiry.
+        // Receivers may have dropped an expired entry. They must also be able to recognise a deletion, so that it does
+        // not affect the TTL.
         let needs_whole_key = before.is_expired || after.is_deletion() || !after.is_visible() && before.has_ttl;
         if needs_whole_key || self.by_key.len() == MAX_TRACKED_KEYS || change.base.iter().any(is_unsent) {
             return;

@@ -1,9 +1,10 @@
-//! Spreads new writes as rumours if the broadcast tree is not in use, and converts keys to and from their wire form.
+//! Spreads new writes to the key-value store as rumours if the broadcast tree is not in use, and converts keys to and
+//! from their wire format.
 //!
-//! A *rumour* is a write that this node pushes to a few random members. Each member to which it is new pushes it on in
-//! the same way (rumour mongering, infect and die). Anti-entropy repairs what a member has missed.
+//! A *rumour* is a write that this node pushes to a few random members. Each member that has not seen it forwards it in
+//! the same way (rumour mongering, "infect and die"). Anti-entropy repairs any losses.
 //!
-//! An *entry* is a key with its item on the wire. See [`crate::kv`] for items, dots and anti-entropy.
+//! An *entry* is the wire format of a key and its item. See [`crate::kv`] for items, dots and anti-entropy.
 
 use gossip_collections::VecDeque;
 use gossip_crdt::{Codec as _, Dot, Stamp};
@@ -22,11 +23,12 @@ use crate::time::Instant;
 use crate::wire::kv::{Entry, State};
 use crate::wire::{self, Item as _, List, NoSpace, Writer};
 
-/// Maximum number of queued rumours. Beyond it the oldest are dropped, because anti-entropy is cheaper for so many.
+/// Maximum number of queued rumours. Beyond this, the oldest are dropped, because anti-entropy is cheaper for so many
+/// writes.
 const MAX_RUMOURS: usize = 1024;
 /// Estimated number of rumours that fit into one packet.
 const RUMOURS_PER_PACKET: usize = 8;
-/// Maximum number of packets with rumours in one `kv.push_interval`.
+/// Maximum number of rumour packets per `kv.push_interval`.
 const MAX_PACKETS_PER_PUSH: usize = 16;
 
 /// A write that this node is still pushing to other members.
@@ -36,7 +38,7 @@ struct Rumour {
     remaining_pushes: usize,
 }
 
-/// The writes that wait to be pushed, in round-robin order.
+/// The writes waiting to be pushed, in round-robin order.
 #[derive(Debug, Default)]
 pub(crate) struct RumourQueue {
     queue: VecDeque<Rumour>,
@@ -70,7 +72,7 @@ impl RumourQueue {
             while unvisited > 0 {
                 let Some(rumour) = self.queue.front().copied() else { break };
                 let Some((key, item)) = store.find(&rumour.version) else {
-                    // The write was overwritten meanwhile. The newer write has a rumour of its own.
+                    // The write has been overwritten, and the newer write has its own rumour.
                     self.queue.pop_front();
                     unvisited -= 1;
                     continue;
@@ -108,7 +110,7 @@ impl<P: Peer> KvState<P> {
         self.push_at.get_or_insert(cx.now + cx.config.kv.push_interval);
     }
 
-    /// Whether a write of this node still waits to go to the live members.
+    /// Whether one of this node's writes has yet to be sent to the live members.
     pub(in crate::kv) fn is_unsent(&self, cx: &Cx<'_, P>, write: &Dot<Identity>) -> bool {
         if write.writer != self.last_write.writer || cx.table.live().len() <= 1 {
             return false;
@@ -120,7 +122,7 @@ impl<P: Peer> KvState<P> {
         self.rumours.queue.iter().any(|rumour| rumour.version.dot() == *write)
     }
 
-    /// Merges the entries that another member has pushed, and passes on those that changed a key.
+    /// Merges the entries that another member has pushed, and forwards those that changed a key.
     pub(in crate::kv) fn handle_entries(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -167,7 +169,7 @@ impl<P: Peer> KvState<P> {
         for member in members.iter().cycle().take(packet_count) {
             self.intents.push(cx.stats, Target::member(cx.table, *member), Intent::Push);
         }
-        // A node that is alone keeps its rumours, and need not look so often.
+        // A node without peers keeps its rumours, and checks less often.
         let interval = if members.is_empty() { cx.config.kv.sync_interval } else { cx.config.kv.push_interval };
         self.push_at = Some(cx.now + interval);
     }
@@ -221,8 +223,8 @@ pub(crate) fn read_entry(entry: &Entry<'_>, now: Instant) -> Option<(Key, Item)>
     finish_decoded_item(entry, item, now)
 }
 
-/// Gives a decoded item the expiry time of its entry, and returns it with its key. Returns `None` if the key has an
-/// owner, and the item holds a write of another member.
+/// Sets a decoded item's expiry time from its entry, and returns the item with its key. Returns `None` if the key has
+/// an owner and the item contains another member's write.
 pub(in crate::kv) fn finish_decoded_item(entry: &Entry<'_>, mut item: Item, now: Instant) -> Option<(Key, Item)> {
     let ttl = entry.expires.map(core::time::Duration::from_millis);
     item.expires = ttl.map(|ttl| now + ttl);

@@ -1,19 +1,19 @@
-//! Sends this node's new writes to all members as broadcast messages, and applies the messages of other members.
+//! Broadcasts this node's new writes to the key-value store, and applies the broadcasts of other members.
 //!
-//! A node numbers its writes with a counter. A message holds one *delta*: the writes in a range of counters, without
-//! those that were overwritten meanwhile. Delivery is best effort. Anti-entropy repairs what a member has missed.
+//! A node numbers its writes with a counter. Each message contains one *delta*: the writes in a range of counters,
+//! except those that have since been overwritten. Delivery is best effort, and anti-entropy repairs any losses.
 //!
-//! A *flush* hands the unsent writes to the broadcast protocol, in one or more messages. The *send timer*, `push_at`,
+//! A *flush* passes the unsent writes to the broadcast protocol, in one or more messages. The *send timer*, `push_at`,
 //! is the time of the next flush.
 //!
 //! See [`crate::kv`] for the other terms, and [`crate::protocol::Cx`] for `cx`.
 //!
-//! Every member has to handle every message, which costs far more than one more write in a message. So messages are
-//! paced:
+//! Every member has to process every message, which costs far more than adding a write to a message, so writes are
+//! batched:
 //!
-//! - An occasional write is sent at once.
-//! - Frequent writes wait for `kv.push_interval`, and share messages of the size of a datagram.
-//! - A long backlog goes as one *bulk message*, which the broadcast protocol splits into parts.
+//! - An occasional write is sent immediately.
+//! - Frequent writes wait for `kv.push_interval` and share datagram-sized messages.
+//! - A long backlog is sent as one *bulk message*, which the broadcast protocol splits into parts.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -38,15 +38,15 @@ use crate::wire::{self, Packet, Writer};
 /// The broadcast topic of messages that carry writes. Applications cannot use this topic.
 pub(crate) const TOPIC: &[u8] = crate::reserved::topic::KV;
 
-/// Minimum time for which members keep and forward a message that fits into one datagram. A member that misses the
-/// message gets the writes by anti-entropy.
+/// Minimum time for which members cache and forward a message that fits in one datagram. A member that misses the
+/// message gets the writes through anti-entropy.
 const DATAGRAM_MESSAGE_LIFETIME: Duration = Duration::from_secs(5);
-/// Minimum time for which members keep and forward a message that is too long for one datagram.
+/// Minimum time for which members cache and forward a message that is larger than a datagram.
 ///
-/// The time is long enough for slow links, because broadcast delivers such a message more cheaply than anti-entropy
-/// would. The time is limited so that outdated values do not pile up when writes exceed the capacity of the links.
+/// This is long enough for slow links, because broadcast delivers such a message more cheaply than anti-entropy. It is
+/// limited so that stale values do not accumulate when writes exceed the capacity of the links.
 pub(in crate::kv) const LONG_MESSAGE_LIFETIME: Duration = Duration::from_secs(30);
-/// Members keep and forward every message for at least this many typical round-trip times of the cluster.
+/// Members cache and forward every message for at least this many typical round-trip times.
 const MIN_LIFETIME_IN_ROUND_TRIPS: u32 = 16;
 
 /// Bytes of a datagram that are reserved for the packet and broadcast headers around a message.
@@ -57,8 +57,7 @@ const MAX_MESSAGE_LEN: usize = 1 << 17;
 /// Maximum number of messages in one flush of the unsent writes. Writes that do not fit stay unsent until the next
 /// flush, one `kv.push_interval` later.
 const MAX_MESSAGES_PER_FLUSH: usize = 16;
-/// Number of flushes that may follow each other without a pause. After such a burst there is one flush per
-/// `kv.push_interval`.
+/// Maximum number of back-to-back flushes. After such a burst, there is one flush per `kv.push_interval`.
 const MAX_FLUSH_BURST: u32 = 4;
 
 /// Minimum number of unsent writes for a bulk message.
@@ -67,7 +66,7 @@ const MIN_BULK_WRITES: u64 = 16;
 const MIN_BULK_DATAGRAMS: usize = 8;
 /// Maximum length in bytes of a bulk message.
 const MAX_BULK_MESSAGE_LEN: usize = 1 << 16;
-/// The length of a bulk message is at most the setting `broadcast.bulk_bytes` divided by this number.
+/// A bulk message is limited to `broadcast.bulk_bytes` divided by this number.
 const BULK_BYTES_DIVISOR: usize = 16;
 /// The pause after a bulk message, as a multiple of `kv.push_interval`. It leaves bandwidth for other broadcasts during
 /// a large import.
@@ -84,7 +83,7 @@ pub(in crate::kv) struct BroadcastProgress {
     writer: Identity,
     /// Writes up to this counter have been broadcast, or are left to anti-entropy.
     sent_through: u64,
-    /// The unsent changes of large keys. A message carries such a change in place of the whole key.
+    /// The unsent changes to large keys. A message carries such a change instead of the whole key.
     pending_changes: PendingChanges,
     /// When the leaky bucket that limits the rate of flushes will be empty. Each flush adds one `kv.push_interval`.
     bucket_empty_at: Instant,
@@ -102,8 +101,7 @@ impl BroadcastProgress {
         Self { writer, sent_through: 0, pending_changes: PendingChanges::default(), bucket_empty_at: Instant::ZERO }
     }
 
-    /// Returns the earliest time at which the limit on the rate of flushes allows the next one. `interval` is
-    /// `kv.push_interval`.
+    /// Returns the earliest time at which the rate limit allows the next flush. `interval` is `kv.push_interval`.
     pub(in crate::kv) fn next_flush_at(&self, now: Instant, interval: Duration) -> Instant {
         now.max(self.bucket_empty_at.saturating_sub(interval * (MAX_FLUSH_BURST - 1)))
     }
@@ -112,8 +110,8 @@ impl BroadcastProgress {
         write.writer == self.writer && write.counter > self.sent_through
     }
 
-    /// Starts over if this node now writes under another identity, `writer`. Its writes up to `previous_counter` then
-    /// count as sent. Unsent writes of the old identity are left to anti-entropy.
+    /// Resets the progress if this node now writes under a different identity, `writer`, whose writes up to
+    /// `previous_counter` count as sent. Unsent writes of the old identity are left to anti-entropy.
     pub(in crate::kv) fn reset_if_new_writer(&mut self, writer: Identity, previous_counter: u64) {
         if self.writer != writer {
             *self = Self { sent_through: previous_counter, ..Self::new(writer) };
@@ -131,7 +129,7 @@ fn max_datagram_message_len(config: &Config) -> usize {
     config.transport.datagram_mtu.saturating_sub(RESERVED_HEADER_BYTES)
 }
 
-/// Returns how long the members keep and forward a message of `len` bytes.
+/// Returns how long members cache and forward a message of `len` bytes.
 fn message_lifetime<P: Peer>(cx: &Cx<'_, P>, len: usize) -> Duration {
     let fits_datagram = len <= max_datagram_message_len(cx.config);
     let min_lifetime = if fits_datagram { DATAGRAM_MESSAGE_LIFETIME } else { LONG_MESSAGE_LIFETIME };
@@ -150,8 +148,8 @@ impl<P: Peer> KvState<P> {
         self.pull.bulk_writes_at = broadcast.last_bulk_writes();
         self.pull.is_fetching_payloads = broadcast.is_fetching_payloads();
 
-        // Go on fetching the keys that anti-entropy transfers in parts. A key need not be fetched while a broadcast
-        // message of its writer is arriving in parts, because that message probably holds the key.
+        // Continue downloading large keys. A key can wait while a large broadcast from its writer is being received,
+        // because that message probably contains it.
         self.request_more_parts(cx, |cx, writer| broadcast.is_arriving_in_parts(cx, writer, TOPIC));
 
         if Self::uses_broadcast(cx) && self.poll_flush_due(cx) {
@@ -208,8 +206,8 @@ impl<P: Peer> KvState<P> {
         self.push_at = Some(cx.now + interval);
     }
 
-    /// Hands a message to the broadcast protocol, and marks its writes as sent. Returns false if the protocol refuses
-    /// the message. The writes then stay unsent, for a later flush.
+    /// Publishes a message and marks its writes as sent. Returns false if the broadcast protocol rejects it, in which
+    /// case the writes wait for a later flush.
     fn try_publish(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>, message: DeltaMessage) -> bool {
         let DeltaMessage { payload, last_counter } = message;
         let options = SendOptions::new().expires(message_lifetime(cx, payload.len()));
@@ -277,9 +275,9 @@ impl<P: Peer> KvState<P> {
         None
     }
 
-    /// Encodes as many writes of `range` as fit into `max_len` bytes. Returns `None` if not even the first one fits.
+    /// Encodes as many writes of `range` as fit in `max_len` bytes. Returns `None` if not even the first one fits.
     ///
-    /// `range` is the writer, the first counter and the last counter. Both counters are included.
+    /// `range` is the writer with its first and last counter, inclusive.
     fn encode_message(&self, cx: &Cx<'_, P>, range: Range, max_len: usize) -> Option<DeltaMessage> {
         let (writer, ..) = range;
         let mut payload = alloc::vec![0; max_len];
@@ -340,8 +338,8 @@ impl<P: Peer> KvState<P> {
             self.steady_writes.note_push(cx.now);
             self.record_fingerprint();
 
-            // A new member's first writes may arrive before this node learns of the member. This node then has no
-            // address at which to ask for missing writes.
+            // A new member's first writes may arrive before this node learns of the member, so there may be no address
+            // from which to request missing writes.
             let Some(origin) = cx.table.find(id.origin).map(|index| cx.table.row(index)) else { continue };
             if !origin.status.is_live() {
                 continue;
