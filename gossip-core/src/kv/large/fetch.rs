@@ -13,8 +13,8 @@ use super::parts::{PART, encode};
 use crate::identity::{Identity, NodeId};
 use crate::kv::data::join::JoinOutcome;
 use crate::kv::persist::read_item;
-use crate::kv::repair::futile::Refusals;
-use crate::kv::repair::pull::{packet_timeout, spread};
+use crate::kv::repair::futile::Rejections;
+use crate::kv::repair::pull::{packet_timeout, reordering_window};
 use crate::kv::retire::max_ledger_bytes;
 use crate::kv::{Intent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
 use crate::membership::MemberIndex;
@@ -35,21 +35,21 @@ const SHORT_PATH_MILLIS: usize = 32;
 const MAX_STRETCH: usize = if cfg!(feature = "fast") { 8 } else { 1 };
 /// Number of unanswered retries after which a member's keys are abandoned. The timeout doubles up to `MAX_DOUBLINGS`
 /// times.
-const TRIES: u32 = 6;
+const MAX_RETRIES: u32 = 6;
 const MAX_DOUBLINGS: u32 = 4;
 /// Maximum number of keys queued for download. Anti-entropy rediscovers the others.
 const MAX_WAITING: usize = 64;
 /// Maximum size in bytes of a key's metadata.
-const HEAD: usize = 1 << 16;
+const MAX_METADATA: usize = 1 << 16;
 /// With a memory budget, a key and its ledgers may use the store's capacity divided by this number.
 const LEDGER_SHARE: usize = 4;
 
 /// The active and queued downloads.
 #[derive(Debug)]
 pub(in crate::kv) struct Fetching<P> {
-    waiting: VecDeque<Wanted<P>>,
-    open: Vec<Open<P>>,
-    refusals: Refusals,
+    waiting: VecDeque<AnnouncedKey<P>>,
+    open: Vec<Download<P>>,
+    rejections: Rejections,
     /// Number of requests sent so far.
     requests: u64,
     /// The congestion window, in bytes.
@@ -59,7 +59,7 @@ pub(in crate::kv) struct Fetching<P> {
 
 /// A key that another member has announced, identified by one of its writes.
 #[derive(Clone, Debug, PartialEq)]
-struct Wanted<P> {
+struct AnnouncedKey<P> {
     dot: Dot<Identity>,
     with: P,
     total: usize,
@@ -68,8 +68,8 @@ struct Wanted<P> {
 
 /// An active download.
 #[derive(Debug)]
-struct Open<P> {
-    wanted: Wanted<P>,
+struct Download<P> {
+    wanted: AnnouncedKey<P>,
     bytes: Vec<u8>,
     has: Vec<bool>,
     /// Number of parts requested so far, starting from the first, and how many of those are still missing.
@@ -90,8 +90,8 @@ struct Request {
     is_repeat: bool,
 }
 
-impl<P> Open<P> {
-    fn new(wanted: Wanted<P>, now: Instant) -> Self {
+impl<P> Download<P> {
+    fn new(wanted: AnnouncedKey<P>, now: Instant) -> Self {
         let (bytes, has) = (alloc::vec![0; wanted.total], alloc::vec![false; wanted.total.div_ceil(PART)]);
         Self { wanted, bytes, has, asked: 0, missing: 0, request: Request::default(), due: now, tries: 0 }
     }
@@ -125,7 +125,7 @@ impl<P> Default for Fetching<P> {
         Self {
             waiting: VecDeque::new(),
             open: Vec::new(),
-            refusals: Refusals::default(),
+            rejections: Rejections::default(),
             requests: 0,
             limit: Limit::new(INITIAL_WINDOW * PART),
             sensor: QueueSensor::NEW,
@@ -165,14 +165,14 @@ impl<P> Fetching<P> {
     }
 
     pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
-        self.open.iter().filter_map(Open::due).min()
+        self.open.iter().filter_map(Download::due).min()
     }
 }
 
 impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn handle_part(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, part: Part<'_>) {
         let dot = Dot::new(part.writer, part.counter);
-        let is_named = |wanted: &Wanted<P>| wanted.dot == dot && wanted.with == *from.addr;
+        let is_named = |wanted: &AnnouncedKey<P>| wanted.dot == dot && wanted.with == *from.addr;
         if part.total > max_len(cx) {
             cx.stats.kv_dropped += 1;
             return self.note_refusal(cx.now, dot);
@@ -182,18 +182,18 @@ impl<P: Peer> KvState<P> {
             self.fetching.open.retain(|open| !is_named(&open.wanted));
             return;
         }
-        let wanted = Wanted { dot, with: from.addr.clone(), total: part.total, sum: part.sum };
+        let wanted = AnnouncedKey { dot, with: from.addr.clone(), total: part.total, sum: part.sum };
         if !part.bytes.is_empty() {
-            return self.take_part(cx, from, wanted, &part);
+            return self.store_part(cx, from, wanted, &part);
         }
         self.note_announced(from.addr, dot);
-        if self.is_refused(cx, &part) {
+        if self.was_rejected(cx, &part) {
             return self.note_refusal(cx.now, dot);
         }
         // The key has changed and may no longer have the requested parts, in which case no response would ever arrive.
         // Restart the download.
         self.fetching.open.retain(|open| !(open.is_stalled() && open.wanted.dot == dot && open.wanted.sum != part.sum));
-        let is_same = |other: &Wanted<P>| other.dot == dot || (other.total, other.sum) == (part.total, part.sum);
+        let is_same = |other: &AnnouncedKey<P>| other.dot == dot || (other.total, other.sum) == (part.total, part.sum);
         let waits = self.fetching.waiting.iter().position(is_same);
         if let Some(open) = self.fetching.open.iter_mut().find(|open| is_same(&open.wanted)) {
             if open.is_stalled() && open.wanted.with != wanted.with {
@@ -206,27 +206,27 @@ impl<P: Peer> KvState<P> {
             }
         } else if self.fetching.waiting.len() == cx.budget.cap(MAX_WAITING) {
             cx.stats.kv_unfetched += 1;
-        } else if !self.has_whole(cx, &wanted) {
+        } else if !self.has_announced_key(cx, &wanted) {
             self.fetching.waiting.push_back(wanted);
         }
     }
 
     /// Whether a key was rejected before and would be rejected again. Always false during a comparison requested by the
     /// application, which needs the key's name.
-    fn is_refused(&self, cx: &Cx<'_, P>, part: &Part<'_>) -> bool {
+    fn was_rejected(&self, cx: &Cx<'_, P>, part: &Part<'_>) -> bool {
         let needs_names = self.comparison.running.as_ref().is_some_and(|running| running.report.is_some());
         let lacks_bytes = !self.has_room_for_remote(cx.budget, part.total);
         let is_full = lacks_bytes || self.store.size().keys >= cx.config.kv.max_entries;
-        let refusals = &self.fetching.refusals;
+        let rejections = &self.fetching.rejections;
         // If the rejection cannot be remembered, skip the download, or it would be repeated forever.
         !needs_names
-            && (refusals.holds(cx.now, part.sum, is_full) || lacks_bytes && refusals.is_full(cx.now, cx.budget))
+            && (rejections.holds(cx.now, part.sum, is_full) || lacks_bytes && rejections.is_full(cx.now, cx.budget))
     }
 
     /// Whether this node already has an announced key. Normally it is enough to have seen the identifying write.
     /// However, members that have seen the same writes can still differ, so the checksums must also match once
     /// anti-entropy finds no more missing writes.
-    fn has_whole(&self, cx: &Cx<'_, P>, wanted: &Wanted<P>) -> bool {
+    fn has_announced_key(&self, cx: &Cx<'_, P>, wanted: &AnnouncedKey<P>) -> bool {
         if !self.pull.is_idle() {
             return self.is_sure(&wanted.dot);
         }
@@ -234,12 +234,12 @@ impl<P: Peer> KvState<P> {
         found.is_some_and(|(key, item)| cx.hashes.body(&encode(key, &item, &wanted.dot)) == wanted.sum)
     }
 
-    fn take_part(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, of: Wanted<P>, part: &Part<'_>) {
-        let is_named = |open: &Open<P>| open.wanted.dot == of.dot && open.wanted.with == of.with;
+    fn store_part(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, of: AnnouncedKey<P>, part: &Part<'_>) {
+        let is_named = |open: &Download<P>| open.wanted.dot == of.dot && open.wanted.with == of.with;
         let Some(at) = self.fetching.open.iter().position(is_named) else { return };
         let sum = of.sum;
         let wait = packet_timeout(cx, from.addr);
-        let disorder = spread(cx, from.addr);
+        let reordering = reordering_window(cx, from.addr);
         let Fetching { limit, sensor, .. } = &mut self.fetching;
         if limit.bytes() < max_window(cx, from.row) * PART && !sensor.has_queue() {
             limit.on_arrival(PART, limit.bytes(), false);
@@ -248,7 +248,7 @@ impl<P: Peer> KvState<P> {
         if open.wanted != of {
             // The key has changed on the other member, which is now sending the new state. Restart the download.
             let (asked, request) = (open.asked, open.request);
-            *open = Open::new(of, cx.now);
+            *open = Download::new(of, cx.now);
             (open.asked, open.request) = (asked.min(open.has.len()), request);
             open.missing = open.asked;
         }
@@ -265,29 +265,36 @@ impl<P: Peer> KvState<P> {
         }
         for open in self.fetching.open.iter_mut().filter(|open| open.wanted.with == *from.addr) {
             let is_overtaken = open.request.number < answered;
-            open.due = if is_overtaken { open.due.min(cx.now + disorder) } else { cx.now + wait };
+            open.due = if is_overtaken { open.due.min(cx.now + reordering) } else { cx.now + wait };
         }
         let open = &self.fetching.open[at];
         if open.missing == 0 && open.asked == open.has.len() {
             let open = self.fetching.open.remove(at);
-            self.take_whole(cx, from, &open.bytes, sum, part.expires);
+            self.finish_download(cx, from, &open.bytes, sum, part.expires);
         }
     }
 
-    fn take_whole(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, bytes: &[u8], sum: u64, expires: Option<u64>) {
+    fn finish_download(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        bytes: &[u8],
+        sum: u64,
+        expires: Option<u64>,
+    ) {
         let whole = if cx.hashes.body(bytes) == sum { read_item(bytes) } else { None };
         let Some((key, mut item, _)) = whole else {
             cx.stats.kv_malformed += 1;
             return;
         };
         item.expires = expires.map(|left| cx.now + Duration::from_millis(left));
-        let mut told = Vec::new();
-        self.note_theirs(cx, from.addr, &key, &item);
+        let mut outgoing = Vec::new();
+        self.record_remote_state(cx, from.addr, &key, &item);
         self.end_diff_if_named(cx);
-        if let JoinOutcome::Exceeds(limit) = self.take_state(cx, &key, &item, true, &mut told) {
-            self.fetching.refusals.insert(cx.now, sum, limit, cx.budget);
+        if let JoinOutcome::Exceeds(limit) = self.merge_state(cx, &key, &item, true, &mut outgoing) {
+            self.fetching.rejections.insert(cx.now, sum, limit, cx.budget);
         }
-        self.answer_states(cx, from.addr.clone(), told);
+        self.answer_states(cx, from.addr.clone(), outgoing);
     }
 
     /// Requests more parts once enough of the window is free. `is_arriving` returns whether a large broadcast of a
@@ -306,7 +313,7 @@ impl<P: Peer> KvState<P> {
             return;
         }
         while room > 0 {
-            let is_begun = |open: &Open<P>| open.asked < open.has.len() && !open.is_stalled();
+            let is_begun = |open: &Download<P>| open.asked < open.has.len() && !open.is_stalled();
             let begun = self.fetching.open.iter().position(is_begun);
             let Some(at) = begun.or_else(|| self.open_next(cx, &is_arriving)) else { return };
             let open = &mut self.fetching.open[at];
@@ -322,8 +329,9 @@ impl<P: Peer> KvState<P> {
     /// not enough memory.
     fn open_next(&mut self, cx: &Cx<'_, P>, is_arriving: &impl Fn(&Cx<'_, P>, NodeId) -> bool) -> Option<usize> {
         loop {
-            let may_begin =
-                |wanted: &Wanted<P>| !is_arriving(cx, wanted.dot.writer.id) && !self.fetching.is_silent(&wanted.with);
+            let may_begin = |wanted: &AnnouncedKey<P>| {
+                !is_arriving(cx, wanted.dot.writer.id) && !self.fetching.is_silent(&wanted.with)
+            };
             let at = self.fetching.waiting.iter().position(may_begin)?;
             let Fetching { waiting, open, .. } = &mut self.fetching;
             let used = open.iter().map(|open| open.wanted.total).sum::<usize>();
@@ -331,8 +339,8 @@ impl<P: Peer> KvState<P> {
                 return None;
             }
             let wanted = waiting.remove(at)?;
-            if !self.has_whole(cx, &wanted) {
-                self.fetching.open.push(Open::new(wanted, cx.now));
+            if !self.has_announced_key(cx, &wanted) {
+                self.fetching.open.push(Download::new(wanted, cx.now));
                 return Some(self.fetching.open.len() - 1);
             }
         }
@@ -363,7 +371,7 @@ impl<P: Peer> KvState<P> {
             open.tries += 1;
             let is_congested = open.is_stalled() || self.fetching.sensor.has_queue();
             self.fetching.limit.on_loss(cx.now, open.request.at, PART, usize::MAX, is_congested);
-            if open.tries > TRIES {
+            if open.tries > MAX_RETRIES {
                 let with = self.fetching.open.remove(at).wanted.with;
                 self.fetching.waiting.retain(|wanted| wanted.with != with);
             } else {
@@ -382,7 +390,7 @@ fn max_window<P: Peer>(cx: &Cx<'_, P>, from: Option<MemberIndex>) -> usize {
 /// Returns the maximum encoded length of a key, which also limits the total length of concurrent downloads.
 fn max_len<P>(cx: &Cx<'_, P>) -> usize {
     let ledgers = max_ledger_bytes(cx.config).saturating_mul(2);
-    (MAX_ITEM_SIZE_FACTOR * cx.config.kv.max_value + HEAD)
+    (MAX_ITEM_SIZE_FACTOR * cx.config.kv.max_value + MAX_METADATA)
         .saturating_add(ledgers)
         .min(cx.budget.value.saturating_add(PART).max(cx.budget.keys / LEDGER_SHARE))
 }

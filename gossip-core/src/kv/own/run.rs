@@ -138,14 +138,14 @@ impl<P: Peer> KvMut<'_, P> {
         self.state.drop_ended_runs(&mut self.cx);
         for (key, former) in core::mem::take(&mut self.state.run_keys.pending) {
             if let Some(former) = former {
-                self.write_again(&key, &former);
+                self.rewrite_key(&key, &former);
             } else if self.state.store.open(&key).is_some_and(|item| ends_with_run(&item, self.cx.now)) {
                 _ = self.delete(key.scope(), key.name());
             }
         }
     }
 
-    fn write_again(&mut self, key: &Key, former: &Item) {
+    fn rewrite_key(&mut self, key: &Key, former: &Item) {
         let lifetime = former.expires.map(|at| at.since(self.cx.now));
         let expires = if ends_with_run(former, self.cx.now) { Some(THIS_RUN) } else { lifetime };
         let options = WriteOptions { expires, expect: None };

@@ -5,8 +5,8 @@ use gossip_collections::{SmallVec, sort};
 use gossip_crdt::Dot;
 
 use super::arrival::Frame;
-use super::news::Refused;
 use super::sync::Range;
+use super::updates::EntryError;
 use crate::identity::Identity;
 use crate::kv::KvState;
 use crate::kv::data::context::max_writers;
@@ -28,7 +28,7 @@ impl<P: Peer> KvState<P> {
         let preceding_write = Dot::new(delta.writer, delta.after);
         let missing_predecessor = Some(preceding_write).filter(|dot| dot.counter > 0 && !self.context.contains(dot));
         self.note_frame(cx, from, if delta.more { Frame::End } else { Frame::Writes(delta.bytes()) });
-        self.note_part(cx, from.addr, has_new_writes, delta.more, missing_predecessor);
+        self.on_response_part(cx, from.addr, has_new_writes, delta.more, missing_predecessor);
     }
 
     /// Merges the entries of a delta and marks its range of counters as seen. Returns whether any entry was an
@@ -74,8 +74,8 @@ impl<P: Peer> KvState<P> {
             match self.read_unseen_entry(cx, &entry) {
                 Ok(None) => (),
                 // A malformed entry could contain any later write in the range, so none of those is marked as seen.
-                Err(Refused::Unreadable) => were_all_readable = false,
-                Err(Refused::Ahead(counters)) => {
+                Err(EntryError::Malformed) => were_all_readable = false,
+                Err(EntryError::MissingBase(counters)) => {
                     depends_on_missing_writes = true;
                     let is_unseen = |counter: &u64| !self.context.contains(&Dot::new(writer, *counter));
                     refused.extend(counters.into_iter().filter(is_unseen));

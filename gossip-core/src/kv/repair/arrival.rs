@@ -21,14 +21,14 @@ pub(in crate::kv) enum Frame {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Arrival {
+pub(super) struct StreamedResponse {
     pub(super) source: MemberIndex,
     began: Instant,
     bytes: usize,
     until: Instant,
 }
 
-impl Arrival {
+impl StreamedResponse {
     pub(super) fn new(source: MemberIndex, now: Instant) -> Self {
         Self { source, began: now, bytes: 0, until: now }
     }
@@ -44,7 +44,7 @@ impl Arrival {
 
     /// Whether more frames are expected. This becomes false as soon as the sender is suspected or the connection
     /// breaks.
-    pub(super) fn goes_on<P: Peer>(&self, cx: &Cx<'_, P>) -> bool {
+    pub(super) fn is_active<P: Peer>(&self, cx: &Cx<'_, P>) -> bool {
         let is_alive = cx.table.live_row(self.source).is_some_and(|row| row.status == Status::Alive);
         cx.now < self.until && is_alive && cx.table.takes_frames(self.source, cx.now)
     }

@@ -116,7 +116,7 @@ impl<P: Peer> KvState<P> {
                     self.send_inquiry(cx, from.addr, Intent::AskPage(span.after));
                 }
                 self.steady_writes.note_joiner(cx.now);
-                self.pull_at_once(cx.now, from.addr);
+                self.pull_immediately(cx.now, from.addr);
             }
             Section::Context(page) if state.is_joining.is_some() => {
                 state.coverage.note_page(page, max_writers(cx.config, cx.budget));

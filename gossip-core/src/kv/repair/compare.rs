@@ -42,7 +42,7 @@ pub(crate) enum Intent {
     Wants(Vec<Want>),
     /// Keys to send, in reverse order, and whether the receiver should report which of their writes were superseded.
     States {
-        told: Vec<State>,
+        outgoing: Vec<State>,
         wants_answer: bool,
     },
 }
@@ -60,7 +60,7 @@ pub(crate) enum State {
 
 /// The role of a message in a comparison, for traffic accounting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::kv) enum Part {
+pub(in crate::kv) enum Role {
     Question,
     /// A request for differing keys, or their entries.
     Exchange,
@@ -69,11 +69,11 @@ pub(in crate::kv) enum Part {
 }
 
 impl Intent {
-    pub(in crate::kv) fn part(&self) -> Part {
+    pub(in crate::kv) fn part(&self) -> Role {
         match self {
-            Self::Question => Part::Question,
-            Self::Wants(_) | Self::States { wants_answer: true, .. } => Part::Exchange,
-            Self::Answer(_) | Self::States { wants_answer: false, .. } => Part::Answer,
+            Self::Question => Role::Question,
+            Self::Wants(_) | Self::States { wants_answer: true, .. } => Role::Exchange,
+            Self::Answer(_) | Self::States { wants_answer: false, .. } => Role::Answer,
         }
     }
 }
@@ -161,7 +161,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Requests the keys under `kv.priority`, which a node with an empty store needs first.
-    pub(in crate::kv) fn ask_for_priority(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+    pub(in crate::kv) fn send_priority_request(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         let want = |prefix: &String| Want::Range {
             range: Key::range(Scope::Shared, prefix.as_bytes()),
             salt: 0,
@@ -176,7 +176,7 @@ impl<P: Peer> KvState<P> {
 
     pub(in crate::kv) fn send(&mut self, cx: &mut Cx<'_, P>, to: P, intent: Intent) {
         let to = match &intent {
-            Intent::States { told, .. } if told.len() > 16 => Target::preferring_stream(cx, to),
+            Intent::States { outgoing, .. } if outgoing.len() > 16 => Target::preferring_stream(cx, to),
             _ => Target::to(to),
         };
         self.intents.push(cx.stats, to, crate::kv::Intent::Compare(intent));
@@ -243,7 +243,7 @@ impl<P: Peer> KvState<P> {
         if !wants.is_empty() {
             self.send(cx, from.addr.clone(), Intent::Wants(wants));
         }
-        self.tell_states(cx, from.addr.clone(), ours);
+        self.send_states(cx, from.addr.clone(), ours);
     }
 
     pub(in crate::kv) fn handle_wants(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, wants: &[u8]) {
@@ -259,19 +259,19 @@ impl<P: Peer> KvState<P> {
                 wanted.push(slot);
             }
         }
-        self.tell_states(cx, from.addr.clone(), wanted);
+        self.send_states(cx, from.addr.clone(), wanted);
     }
 
-    pub(in crate::kv) fn tell_states(&mut self, cx: &mut Cx<'_, P>, to: P, slots: Vec<Slot>) {
+    pub(in crate::kv) fn send_states(&mut self, cx: &mut Cx<'_, P>, to: P, slots: Vec<Slot>) {
         if !slots.is_empty() {
-            let told = slots.into_iter().rev().map(State::At).collect();
-            self.send(cx, to, Intent::States { told, wants_answer: true });
+            let outgoing = slots.into_iter().rev().map(State::At).collect();
+            self.send(cx, to, Intent::States { outgoing, wants_answer: true });
         }
     }
 
     /// Merges another member's state of the differing keys, and reports which of its writes were superseded here.
     pub(in crate::kv) fn handle_states(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, states: States<'_>) {
-        let mut told = Vec::new();
+        let mut outgoing = Vec::new();
         let mut offered_again = Vec::new();
         let mut reduced = None;
         self.note_received(from.addr, states.entries.bytes() + 1);
@@ -280,8 +280,8 @@ impl<P: Peer> KvState<P> {
                 cx.stats.kv_malformed += 1;
                 continue;
             };
-            self.note_theirs(cx, from.addr, &key, &item);
-            let outcome = self.take_state(cx, &key, &item, states.wants_answer, &mut told);
+            self.record_remote_state(cx, from.addr, &key, &item);
+            let outcome = self.merge_state(cx, &key, &item, states.wants_answer, &mut outgoing);
             if item.heads().is_empty() && outcome == JoinOutcome::Changed {
                 reduced = Some(key.clone());
             } else if reduced.as_ref() == Some(&key) {
@@ -295,25 +295,25 @@ impl<P: Peer> KvState<P> {
                 offered_again.extend(self.store.index().slot(key.as_ref()));
             }
         }
-        self.tell_states(cx, from.addr.clone(), offered_again);
+        self.send_states(cx, from.addr.clone(), offered_again);
         self.end_diff_if_named(cx);
-        self.answer_states(cx, from.addr.clone(), told);
+        self.answer_states(cx, from.addr.clone(), outgoing);
     }
 
-    pub(in crate::kv) fn answer_states(&mut self, cx: &mut Cx<'_, P>, to: P, told: Vec<State>) {
-        if !told.is_empty() {
-            self.send(cx, to, Intent::States { told, wants_answer: false });
+    pub(in crate::kv) fn answer_states(&mut self, cx: &mut Cx<'_, P>, to: P, outgoing: Vec<State>) {
+        if !outgoing.is_empty() {
+            self.send(cx, to, Intent::States { outgoing, wants_answer: false });
         }
     }
 
-    /// Merges another member's state of a key. Appends notices about its superseded writes to `told`.
-    pub(in crate::kv) fn take_state(
+    /// Merges another member's state of a key. Appends notices about its superseded writes to `outgoing`.
+    pub(in crate::kv) fn merge_state(
         &mut self,
         cx: &mut Cx<'_, P>,
         key: &Key,
         item: &Item,
         wants_answer: bool,
-        told: &mut Vec<State>,
+        outgoing: &mut Vec<State>,
     ) -> JoinOutcome {
         for dot in item.dots() {
             self.check_identity_conflict(cx, dot.writer, dot.counter);
@@ -323,7 +323,7 @@ impl<P: Peer> KvState<P> {
         if was_held && !self.store.contains(key) {
             self.partial.compare_soon(cx.now);
         }
-        if outcome.is_rejected() || told.len() >= cx.budget.cap_small(usize::MAX) {
+        if outcome.is_rejected() || outgoing.len() >= cx.budget.cap_small(usize::MAX) {
             return outcome;
         }
         let known = self.store.open(key).unwrap_or_default();
@@ -340,16 +340,16 @@ impl<P: Peer> KvState<P> {
             // expiry.
             let has_expiry = known.is_visible() && known.expires.is_some() && !self.expiring_by_date.contains(key);
             if wants_answer && has_expiry && !gone.is_empty() {
-                told.push(State::Of(key.clone()));
+                outgoing.push(State::Of(key.clone()));
             }
             // The peer ignores a tombstone whose write a delta skipped, so report the deleted writes explicitly.
             let deleted = outlived.into_iter().filter(|_| known.is_deletion());
             for dot in gone.into_iter().chain(deleted) {
-                told.push(State::Gone(key.clone(), dot));
+                outgoing.push(State::Gone(key.clone(), dot));
             }
         }
         if wants_answer && is_behind {
-            told.push(State::Of(key.clone()));
+            outgoing.push(State::Of(key.clone()));
         }
         outcome
     }
@@ -387,36 +387,42 @@ impl<P: Peer> KvState<P> {
                     self.send(cx, to.addr.clone(), Intent::Wants(wants));
                 }
             }
-            Intent::States { mut told, wants_answer } => {
-                let before = told.len();
-                self.write_states(cx, &mut told, wants_answer, packet);
+            Intent::States { mut outgoing, wants_answer } => {
+                let before = outgoing.len();
+                self.write_states(cx, &mut outgoing, wants_answer, packet);
                 // Requeue only after progress. If not even the section header fits in the caller's buffer, it will not
                 // fit in the next packet either.
-                if (1..before).contains(&told.len()) {
-                    self.send(cx, to.addr.clone(), Intent::States { told, wants_answer });
+                if (1..before).contains(&outgoing.len()) {
+                    self.send(cx, to.addr.clone(), Intent::States { outgoing, wants_answer });
                 }
             }
         }
     }
 
     /// Writes as many entries as fit. An entry that does not fit in an empty packet is announced for fetching in parts.
-    fn write_states(&mut self, cx: &mut Cx<'_, P>, told: &mut Vec<State>, wants_answer: bool, packet: &mut Writer<'_>) {
+    fn write_states(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        outgoing: &mut Vec<State>,
+        wants_answer: bool,
+        packet: &mut Writer<'_>,
+    ) {
         let (mut written, mut too_long) = (false, None);
         _ = packet.section(tag::KV_STATES, |w| {
             w.u8(u8::from(wants_answer))?;
             w.items(|w| {
-                while let Some(last) = told.last() {
+                while let Some(last) = outgoing.last() {
                     let Some((key, item, dot)) = self.known(last) else {
-                        told.pop();
+                        outgoing.pop();
                         continue;
                     };
                     if let Err(NoSpace) = write_entry(w, key, &item, &dot, cx.now) {
                         if !written {
-                            too_long = told.pop();
+                            too_long = outgoing.pop();
                         }
                         return Err(NoSpace);
                     }
-                    told.pop();
+                    outgoing.pop();
                     written = true;
                     return Ok(true);
                 }
@@ -424,7 +430,7 @@ impl<P: Peer> KvState<P> {
             });
             if written { Ok(()) } else { Err(NoSpace) }
         });
-        if let Some((key, item, dot)) = too_long.as_ref().and_then(|told| self.known(told)) {
+        if let Some((key, item, dot)) = too_long.as_ref().and_then(|outgoing| self.known(outgoing)) {
             let key = &key.clone();
             // Start at a random sibling, because the announcements may not all fit.
             let count = sibling(&item, &dot).map_or(1, |_| item.heads().len());
@@ -434,8 +440,8 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Resolves a [`State`] to the key, the item to send, and a write that identifies the entry.
-    fn known<'a>(&'a self, told: &'a State) -> Option<(&'a Key, Item, Dot<Identity>)> {
-        let (key, item) = match told {
+    fn known<'a>(&'a self, outgoing: &'a State) -> Option<(&'a Key, Item, Dot<Identity>)> {
+        let (key, item) = match outgoing {
             State::At(slot) => (self.store.index().key(*slot)?, self.store.at(*slot)?.open()),
             State::Of(key) => (key, self.store.open(key)?),
             State::Gone(key, dot) => return Some((key, Item::gone(dot), *dot)),

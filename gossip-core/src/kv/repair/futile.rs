@@ -14,8 +14,8 @@ use crate::time::Instant;
 
 /// A difference becomes a stalemate after both this many attempts and this much time. Until then, packet loss could
 /// explain it.
-const FREE_TRIES: u32 = 8;
-const FREE_TIME: Duration = Duration::from_secs(10);
+const STALEMATE_ATTEMPTS: u32 = 8;
+const STALEMATE_TIME: Duration = Duration::from_secs(10);
 /// The initial backoff of a stalemate, and the maximum number of times that it doubles.
 const FIRST_INTERVAL: Duration = Duration::from_secs(4);
 const MAX_DOUBLINGS: u32 = 4;
@@ -24,9 +24,9 @@ const MAX_DIFFERENCES: usize = 256;
 /// Maximum number of other members' contexts that are tracked.
 const MAX_ANSWERED: usize = 32;
 /// Maximum number of rejected keys that are remembered.
-const MAX_REFUSED: usize = 4096;
+const MAX_REJECTED: usize = 4096;
 /// How long a rejection is remembered. A set or map may fit later, once the local copy has shrunk.
-const REFUSAL_LIFETIME: Duration = Duration::from_secs(3600);
+const REJECTION_LIFETIME: Duration = Duration::from_secs(3600);
 
 #[derive(Debug)]
 struct Difference {
@@ -52,7 +52,7 @@ impl Stalemates {
             self.answered.clear();
         }
         // An empty context is exempt, because all new members share it.
-        context != 0 && now >= *self.answered.entry(context).or_insert(now) + FREE_TIME
+        context != 0 && now >= *self.answered.entry(context).or_insert(now) + STALEMATE_TIME
     }
 
     /// Returns whether the backoff allows a repair with a store whose fingerprint is `theirs`, and if so counts the
@@ -68,12 +68,12 @@ impl Stalemates {
             return false;
         }
 
-        if difference.tries < FREE_TRIES {
+        if difference.tries < STALEMATE_ATTEMPTS {
             difference.tries += 1;
-        } else if now >= difference.since + FREE_TIME {
+        } else if now >= difference.since + STALEMATE_TIME {
             // A node with a memory budget is expected to be missing keys, so it backs off twice as fast.
             let pace = 1 + u32::from(budget.is_set());
-            let doublings = (difference.tries - FREE_TRIES).saturating_mul(pace);
+            let doublings = (difference.tries - STALEMATE_ATTEMPTS).saturating_mul(pace);
             difference.next_try = now + backoff(FIRST_INTERVAL, doublings, MAX_DOUBLINGS * pace);
             difference.tries = difference.tries.saturating_add(1);
         }
@@ -91,16 +91,16 @@ pub(in crate::kv) enum Limit {
 
 /// The checksums of large keys that were downloaded and then rejected.
 #[derive(Debug, Default)]
-pub(in crate::kv) struct Refusals {
+pub(in crate::kv) struct Rejections {
     by_checksum: BTreeMap<u64, Limit>,
     forget_at: Instant,
 }
 
-impl Refusals {
+impl Rejections {
     pub(in crate::kv) fn insert(&mut self, now: Instant, checksum: u64, limit: Limit, budget: &Budget) {
         if now >= self.forget_at {
             self.by_checksum.clear();
-            self.forget_at = now + REFUSAL_LIFETIME;
+            self.forget_at = now + REJECTION_LIFETIME;
         }
         if !self.is_full(now, budget) {
             self.by_checksum.insert(checksum, limit);
@@ -108,7 +108,7 @@ impl Refusals {
     }
 
     pub(in crate::kv) fn is_full(&self, now: Instant, budget: &Budget) -> bool {
-        now < self.forget_at && self.by_checksum.len() >= budget.cap_small(MAX_REFUSED)
+        now < self.forget_at && self.by_checksum.len() >= budget.cap_small(MAX_REJECTED)
     }
 
     /// Whether the key with this checksum would be rejected again.

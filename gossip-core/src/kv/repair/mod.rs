@@ -4,7 +4,7 @@
 //! writes it has seen) in *pages*, and the other responds with *deltas* that contain the missing writes. See
 //! [`crate::kv`] for the other terms.
 //!
-//! - `pull` schedules requests, `sync` responds to them, and `apply` and `news` process the responses.
+//! - `pull` schedules requests, `sync` responds to them, and `apply` and `updates` process the responses.
 //! - `compare` reconciles individual keys when the contexts do not explain a difference.
 //! - `futile`, `steady`, `arrival` and `frames_in_flight` throttle redundant repairs.
 //! - `partial` repairs a replica that is too small to hold every key.
@@ -17,8 +17,8 @@ pub(super) mod compare;
 pub(super) mod coverage;
 pub(super) mod frames_in_flight;
 pub(super) mod futile;
-pub(super) mod news;
 pub(super) mod partial;
 pub(super) mod pull;
 pub(super) mod steady;
 pub(super) mod sync;
+pub(super) mod updates;

@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use gossip_crdt::Dot;
 
-use super::arrival::{Arrival, Frame};
+use super::arrival::{Frame, StreamedResponse};
 use crate::config::TransportConfig;
 use crate::identity::Identity;
 #[cfg(feature = "broadcast")]
@@ -26,12 +26,12 @@ pub(in crate::kv) const MAX_DOUBLINGS: u32 = 2;
 /// Maximum number of datagrams in a request. Each contains one page of the context.
 const MAX_PAGES: u8 = 8;
 /// Maximum number of times that the response timeout doubles.
-const MAX_BACKOFF: u32 = 2;
+const MAX_TIMEOUT_DOUBLINGS: u32 = 2;
 /// Number of new ranges in a response that triggers a request to another member, which may have more writes or be
 /// missing these.
-const MUCH_NEWS: u32 = 2;
+const MANY_UPDATES: u32 = 2;
 /// Size in bytes above which a context is considered large. It does not fit in a datagram.
-const LARGE: usize = 1536;
+const LARGE_CONTEXT: usize = 1536;
 /// How long after a large broadcast of writes more of them are expected.
 #[cfg(feature = "broadcast")]
 const BULK_WRITES_PAUSE: Duration = Duration::from_secs(3);
@@ -59,7 +59,7 @@ impl Span {
 
 /// The reason for a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Why {
+enum Reason {
     /// A fingerprint differs.
     Summary,
     /// This fingerprint differs under steady writes, so the writes in flight may explain the difference.
@@ -71,37 +71,37 @@ enum Why {
     /// The last response indicated that more writes remain, or some of its packets were lost.
     More,
     /// The last response contained many new writes. Other members may have more, or be missing these.
-    News,
+    Updates,
 }
 
 #[derive(Debug)]
-struct Next<P> {
+struct NextRequest<P> {
     with: P,
     at: Instant,
-    why: Why,
+    reason: Reason,
 }
 
 /// An outstanding request.
 #[derive(Debug)]
-struct Open<P> {
+struct OpenRequest<P> {
     with: P,
     /// When the response is considered complete or lost.
     until: Instant,
-    is_heard: bool,
+    is_answered: bool,
     /// Whether the member is known to have writes that are missing here. If not, it may have nothing to send.
-    is_promising: bool,
+    expects_writes: bool,
     /// Number of ranges in the response that contained new writes.
-    news: u32,
+    new_ranges: u32,
     /// The writer after which the first page started.
     after: Option<Identity>,
     /// Number of additional pages that the request may send.
     pages: u8,
-    owed: Option<Owed>,
+    expected: Option<Expected>,
 }
 
 /// Writes that the queried member is known to have. If they do not arrive, a packet was lost.
 #[derive(Clone, Copy, Debug)]
-enum Owed {
+enum Expected {
     /// The last response indicated that more writes remain, or the member's own page listed them.
     Answer,
     /// Part of the response arrived without the preceding part, which ends with this write.
@@ -111,14 +111,14 @@ enum Owed {
 /// The outstanding request and the next scheduled one.
 #[derive(Debug)]
 pub(in crate::kv) struct Pull<P> {
-    next: Option<Next<P>>,
-    open: Option<Open<P>>,
+    next: Option<NextRequest<P>>,
+    open: Option<OpenRequest<P>>,
     /// When the last request was sent.
     last: Instant,
-    arrival: Option<Arrival>,
+    arrival: Option<StreamedResponse>,
     /// Number of consecutive requests that returned nothing new, up to [`MAX_DOUBLINGS`].
     pub(in crate::kv) idle: u32,
-    /// Number of consecutive requests without a response, up to [`MAX_BACKOFF`].
+    /// Number of consecutive requests without a response, up to [`MAX_TIMEOUT_DOUBLINGS`].
     pub(in crate::kv) unheard: u32,
     /// Maximum number of pages in the next request. It doubles after a request that returns new writes, and resets to 1
     /// after an unanswered one.
@@ -126,7 +126,7 @@ pub(in crate::kv) struct Pull<P> {
     /// The writer after which the next page starts.
     after: Option<Identity>,
     /// Whether the keys under `kv.priority` have been requested, or do not need to be.
-    met: bool,
+    has_requested_priority: bool,
     /// Whether this node is leaving. Its requests show other members which writes they are missing, so they are not
     /// paced.
     is_leaving: bool,
@@ -153,7 +153,7 @@ impl<P: Peer> Pull<P> {
             unheard: 0,
             pages: 1,
             after: None,
-            met: false,
+            has_requested_priority: false,
             is_leaving: false,
             #[cfg(feature = "broadcast")]
             bulk_writes_at: None,
@@ -165,8 +165,8 @@ impl<P: Peer> Pull<P> {
     }
 
     pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
-        let owed = self.open.as_ref().filter(|open| open.owed.is_some());
-        earliest([self.next.as_ref().map(|next| next.at), owed.map(|open| open.until)])
+        let expected = self.open.as_ref().filter(|open| open.expected.is_some());
+        earliest([self.next.as_ref().map(|next| next.at), expected.map(|open| open.until)])
     }
 
     /// Whether the last few requests returned nothing new.
@@ -189,15 +189,15 @@ impl<P: Peer> Pull<P> {
     /// Completes the outstanding request and updates the backoff. Returns whether the request returned new writes.
     fn close(&mut self) -> bool {
         let Some(open) = self.open.take() else { return false };
-        self.unheard = if open.is_heard { 0 } else { (self.unheard + 1).min(MAX_BACKOFF) };
-        self.pages = if open.is_heard { self.pages } else { 1 };
-        if open.news > 0 {
+        self.unheard = if open.is_answered { 0 } else { (self.unheard + 1).min(MAX_TIMEOUT_DOUBLINGS) };
+        self.pages = if open.is_answered { self.pages } else { 1 };
+        if open.new_ranges > 0 {
             self.idle = 0;
             self.pages = (self.pages * 2).min(MAX_PAGES);
         } else if self.after.is_none() {
             self.idle = (self.idle + 1).min(MAX_DOUBLINGS);
         }
-        open.news > 0
+        open.new_ranges > 0
     }
 }
 
@@ -209,16 +209,24 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Schedules a request to follow the outstanding one immediately, unless a transfer is already in progress.
-    pub(in crate::kv) fn pull_at_once(&mut self, now: Instant, with: &P) {
-        if self.pull.next.as_ref().is_none_or(|next| matches!(next.why, Why::Summary | Why::Steady(_) | Why::Gap(_))) {
-            self.pull.next = Some(Next { with: with.clone(), at: now, why: Why::News });
+    pub(in crate::kv) fn pull_immediately(&mut self, now: Instant, with: &P) {
+        if self
+            .pull
+            .next
+            .as_ref()
+            .is_none_or(|next| matches!(next.reason, Reason::Summary | Reason::Steady(_) | Reason::Gap(_)))
+        {
+            self.pull.next = Some(NextRequest { with: with.clone(), at: now, reason: Reason::Updates });
         }
     }
 
     /// Whether the rate limit for steady writes applies: requests are expensive, and most differences are writes in
     /// flight.
     pub(super) fn is_pull_paced(&self, now: Instant) -> bool {
-        self.steady_writes.are_on(now) && self.context.size() > LARGE && !self.pull.is_leaving && !self.is_joining
+        self.steady_writes.is_active(now)
+            && self.context.size() > LARGE_CONTEXT
+            && !self.pull.is_leaving
+            && !self.is_joining
     }
 
     pub(super) fn is_pull_paused(&self, now: Instant) -> bool {
@@ -231,7 +239,7 @@ impl<P: Peer> KvState<P> {
             self.on_fingerprint_mismatch(cx, with);
         } else if self.pull.next.is_none() && !self.is_pull_paused(cx.now) && !self.stability.has_had(fingerprint) {
             let at = cx.now + self.pull.pace(cx) + patience(cx, with);
-            self.pull.next = Some(Next { with: with.clone(), at, why: Why::Steady(fingerprint) });
+            self.pull.next = Some(NextRequest { with: with.clone(), at, reason: Reason::Steady(fingerprint) });
         }
     }
 
@@ -239,43 +247,45 @@ impl<P: Peer> KvState<P> {
     /// request is delayed briefly. The delay is random, so that the two members do not both send one.
     pub(in crate::kv) fn on_fingerprint_mismatch(&mut self, cx: &mut Cx<'_, P>, with: &P) {
         match &mut self.pull.next {
-            Some(Next { why: why @ (Why::Gap(_) | Why::Page | Why::Steady(_)), .. }) => *why = Why::Summary,
+            Some(NextRequest { reason: reason @ (Reason::Gap(_) | Reason::Page | Reason::Steady(_)), .. }) => {
+                *reason = Reason::Summary
+            }
             Some(_) => (),
-            None => self.pull_later(cx, with, Why::Summary),
+            None => self.pull_later(cx, with, Reason::Summary),
         }
     }
 
     /// Requests the keys under `kv.priority` from the first live member that this node hears from. This is unnecessary
     /// if the node has already seen any writes.
     pub(in crate::kv) fn request_priority_keys(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
-        if self.pull.met || !cx.config.kv.enabled {
+        if self.pull.has_requested_priority || !cx.config.kv.enabled {
             return;
         }
         let row = cx.table.find(from.sender.id).filter(|row| cx.table.is_live_at(*row, from.addr));
         if self.context.writers() > 0 || row.is_some() {
-            self.pull.met = true;
+            self.pull.has_requested_priority = true;
         }
         if self.context.writers() == 0 && row.is_some() {
-            self.ask_for_priority(cx, from);
+            self.send_priority_request(cx, from);
         }
     }
 
     /// Schedules a request because a pushed write reveals that earlier ones are missing. These are usually in flight
     /// too, but if they are lost, this recovers them without waiting for the next probe.
     pub(in crate::kv) fn on_missing_writes(&mut self, cx: &mut Cx<'_, P>, with: &P, writer: Identity) {
-        if self.pull.next.as_ref().is_none_or(|next| matches!(next.why, Why::Steady(_))) {
-            self.pull_later(cx, with, Why::Gap(writer));
+        if self.pull.next.as_ref().is_none_or(|next| matches!(next.reason, Reason::Steady(_))) {
+            self.pull_later(cx, with, Reason::Gap(writer));
         }
     }
 
-    fn pull_later(&mut self, cx: &mut Cx<'_, P>, with: &P, why: Why) {
+    fn pull_later(&mut self, cx: &mut Cx<'_, P>, with: &P, reason: Reason) {
         let jitter = cx.rng.below(self.pull.pace(cx).as_micros() as usize / 2 + 1);
         let at = cx.now + Duration::from_micros(jitter as u64);
-        self.pull.next = Some(Next { with: with.clone(), at, why });
+        self.pull.next = Some(NextRequest { with: with.clone(), at, reason });
     }
 
     /// Returns the timeout for the first packet of a response.
-    fn patience(&self, cx: &Cx<'_, P>, with: &P) -> Duration {
+    fn timeout_with_backoff(&self, cx: &Cx<'_, P>, with: &P) -> Duration {
         packet_timeout(cx, with) * (1 << self.pull.unheard)
     }
 
@@ -283,34 +293,36 @@ impl<P: Peer> KvState<P> {
     /// the next probe.
     fn repeat_if_lost(&mut self, now: Instant) {
         let Some(open) = self.pull.open.as_mut().filter(|open| open.until <= now) else { return };
-        let is_lost = open.owed.take().is_some_and(|owed| match owed {
-            Owed::Answer => !open.is_heard && self.pull.unheard < MAX_BACKOFF,
-            Owed::Part(write) => !self.context.contains(&write),
+        let is_lost = open.expected.take().is_some_and(|expected| match expected {
+            Expected::Answer => !open.is_answered && self.pull.unheard < MAX_TIMEOUT_DOUBLINGS,
+            Expected::Part(write) => !self.context.contains(&write),
         });
         if is_lost {
             self.pull.after = open.after;
-            self.pull.next = Some(Next { with: open.with.clone(), at: now, why: Why::More });
+            self.pull.next = Some(NextRequest { with: open.with.clone(), at: now, reason: Reason::More });
         }
     }
 
     pub(in crate::kv) fn pull_if_due(&mut self, cx: &mut Cx<'_, P>) {
         self.repeat_if_lost(cx.now);
-        let Some(Next { with, why, .. }) = self.pull.next.take_if(|next| next.at <= cx.now) else { return };
-        let later = |at| Some(Next { with: with.clone(), at, why });
+        let Some(NextRequest { with, reason, .. }) = self.pull.next.take_if(|next| next.at <= cx.now) else {
+            return;
+        };
+        let later = |at| Some(NextRequest { with: with.clone(), at, reason });
         if let Some(open) = self.pull.open.as_ref().filter(|open| open.until > cx.now) {
             self.pull.next = later(open.until);
             return;
         }
-        let had_news = self.pull.close();
+        let had_updates = self.pull.close();
         let pace = self.pull.pace(cx);
-        let wait = match why {
-            Why::Steady(fingerprint) if self.stability.has_had(fingerprint) => return,
-            Why::News if self.is_pull_paused(cx.now) => return,
-            Why::Summary | Why::Steady(_) => pace * (1 << self.pull.idle),
-            Why::Gap(writer) if self.context.has_gap(writer) => pace,
-            Why::Page if !had_news => Duration::ZERO,
-            Why::More | Why::News => Duration::ZERO,
-            Why::Gap(_) | Why::Page => return,
+        let wait = match reason {
+            Reason::Steady(fingerprint) if self.stability.has_had(fingerprint) => return,
+            Reason::Updates if self.is_pull_paused(cx.now) => return,
+            Reason::Summary | Reason::Steady(_) => pace * (1 << self.pull.idle),
+            Reason::Gap(writer) if self.context.has_gap(writer) => pace,
+            Reason::Page if !had_updates => Duration::ZERO,
+            Reason::More | Reason::Updates => Duration::ZERO,
+            Reason::Gap(_) | Reason::Page => return,
         };
         if self.pull.last + wait > cx.now {
             self.pull.next = later(self.pull.last + wait);
@@ -320,21 +332,21 @@ impl<P: Peer> KvState<P> {
             return;
         }
         cx.stats.kv_syncs += 1;
-        let span = match why {
-            Why::Gap(writer) if self.is_pull_paced(cx.now) => Span::of(writer, writer),
-            Why::Gap(writer) => {
+        let span = match reason {
+            Reason::Gap(writer) if self.is_pull_paced(cx.now) => Span::of(writer, writer),
+            Reason::Gap(writer) => {
                 self.pull.after = None;
                 Span { through: None, ..Span::of(writer, writer) }
             }
             _ => Span { after: self.pull.after.take(), through: None },
         };
-        if let Some(near) = (why == Why::More).then(|| nearer_member(cx, &with)).flatten() {
+        if let Some(near) = (reason == Reason::More).then(|| nearer_member(cx, &with)).flatten() {
             // Fall back to the distant member if the nearby one has nothing.
             self.pull.after = span.after;
-            self.pull.next = Some(Next { with, at: cx.now, why: Why::News });
+            self.pull.next = Some(NextRequest { with, at: cx.now, reason: Reason::Updates });
             return self.ask(cx, near, span, false, None);
         }
-        self.ask(cx, with, span, false, (why == Why::More).then_some(Owed::Answer));
+        self.ask(cx, with, span, false, (reason == Reason::More).then_some(Expected::Answer));
     }
 
     /// Whether to skip a request because the missing writes are already being transferred.
@@ -344,18 +356,18 @@ impl<P: Peer> KvState<P> {
         if self.yields_to_broadcast(cx, with) {
             return true;
         }
-        let is_answer_arriving = self.pull.arrival.is_some_and(|arrival| arrival.goes_on(cx));
+        let is_answer_arriving = self.pull.arrival.is_some_and(|arrival| arrival.is_active(cx));
         !self.pull.is_leaving && (is_answer_arriving || self.fetching.has_backlog())
     }
 
     /// Tracks the progress of a streamed response.
     pub(in crate::kv) fn note_frame(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, frame: Frame) {
         let Some(row) = from.row.filter(|_| from.lane == Lane::Stream && from.is_known()) else { return };
-        self.pull.arrival.take_if(|arrival| !arrival.goes_on(cx) || arrival.source == row && frame == Frame::End);
+        self.pull.arrival.take_if(|arrival| !arrival.is_active(cx) || arrival.source == row && frame == Frame::End);
         let bytes = if let Frame::Writes(bytes) = frame { bytes } else { 0 };
         // Older versions send no opening frame, so a long frame also starts the tracking.
         if frame == Frame::Opening || bytes > TransportConfig::FRAME / 2 {
-            self.pull.arrival.get_or_insert(Arrival::new(row, cx.now));
+            self.pull.arrival.get_or_insert(StreamedResponse::new(row, cx.now));
         }
         if let Some(arrival) = self.pull.arrival.as_mut().filter(|_| frame != Frame::End) {
             arrival.on_progress(cx, bytes);
@@ -377,26 +389,34 @@ impl<P: Peer> KvState<P> {
         self.pull.yields_since.take_if(|since| cx.now >= *since + LONG_MESSAGE_LIFETIME).is_none()
     }
 
-    fn ask(&mut self, cx: &mut Cx<'_, P>, with: P, span: Span, reply: bool, owed: Option<Owed>) {
-        let until = cx.now + self.patience(cx, &with);
+    fn ask(&mut self, cx: &mut Cx<'_, P>, with: P, span: Span, reply: bool, expected: Option<Expected>) {
+        let until = cx.now + self.timeout_with_backoff(cx, &with);
         self.pull.last = cx.now;
         let (with_it, pages) = (with.clone(), self.pull.pages - 1);
-        let (after, is_promising) = (span.after, reply || owed.is_some());
-        self.pull.open =
-            Some(Open { with: with_it, until, is_heard: false, is_promising, news: 0, after, pages, owed });
+        let (after, expects_writes) = (span.after, reply || expected.is_some());
+        self.pull.open = Some(OpenRequest {
+            with: with_it,
+            until,
+            is_answered: false,
+            expects_writes,
+            new_ranges: 0,
+            after,
+            pages,
+            expected,
+        });
         self.send_context(cx, with, span, reply);
     }
 
     pub(in crate::kv) fn send_context(&mut self, cx: &mut Cx<'_, P>, to: P, span: Span, reply: bool) {
-        let is_large = self.context.size() > LARGE;
+        let is_large = self.context.size() > LARGE_CONTEXT;
         let to = if is_large { Target::preferring_stream(cx, to) } else { Target::to(to) };
         self.intents.push(cx.stats, to, Intent::Context { reply, span });
     }
 
     /// Handles a page that was truncated after the writer `last`. The next page is sent immediately if the request has
     /// pages left. Otherwise it is sent later, provided that this page reveals no difference.
-    pub(in crate::kv) fn note_cut(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, last: Identity, reply: bool) {
-        let until = cx.now + self.patience(cx, &to.addr);
+    pub(in crate::kv) fn on_truncated_page(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, last: Identity, reply: bool) {
+        let until = cx.now + self.timeout_with_backoff(cx, &to.addr);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == to.addr) {
             // Extend the timeout, because the page may have been queued for the uplink.
             open.until = open.until.max(until);
@@ -405,7 +425,11 @@ impl<P: Peer> KvState<P> {
                 let span = Span { after: Some(last), through: None };
                 return self.intents.push(cx.stats, to.clone(), Intent::Context { reply, span });
             }
-            self.pull.next.get_or_insert_with(|| Next { with: to.addr.clone(), at: open.until, why: Why::Page });
+            self.pull.next.get_or_insert_with(|| NextRequest {
+                with: to.addr.clone(),
+                at: open.until,
+                reason: Reason::Page,
+            });
         }
         self.pull.after = Some(last);
     }
@@ -415,7 +439,7 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn note_page(&mut self, cx: &Cx<'_, P>, from: &P) {
         let until = cx.now + packet_timeout(cx, from);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) {
-            open.is_heard = true;
+            open.is_answered = true;
             open.until = open.until.min(until);
         }
     }
@@ -428,43 +452,43 @@ impl<P: Peer> KvState<P> {
         }
         // After an overload, the timeout can be several seconds. A speculative request must not block this one for that
         // long.
-        let may_come = |open: &Open<P>| {
-            open.is_heard || open.is_promising || cx.now < self.pull.last + patience(cx, &open.with) * 2
+        let may_come = |open: &OpenRequest<P>| {
+            open.is_answered || open.expects_writes || cx.now < self.pull.last + patience(cx, &open.with) * 2
         };
         if self.pull.open.as_ref().is_some_and(|open| open.until > cx.now && may_come(open)) {
             return self.on_fingerprint_mismatch(cx, from.addr);
         }
         _ = self.pull.close();
         self.pull.next = None;
-        self.ask(cx, from.addr.clone(), span, true, Some(Owed::Answer));
+        self.ask(cx, from.addr.clone(), span, true, Some(Expected::Answer));
     }
 
-    /// Records one part of a response. `more` means that the sender has more writes. `torn` is the write preceding this
-    /// part, if it is still missing.
-    pub(in crate::kv) fn note_part(
+    /// Records one part of a response. `more` means that the sender has more writes. `missing_predecessor` is the write
+    /// preceding this part, if it is still missing.
+    pub(in crate::kv) fn on_response_part(
         &mut self,
         cx: &mut Cx<'_, P>,
         from: &P,
         is_new: bool,
         more: bool,
-        torn: Option<Dot<Identity>>,
+        missing_predecessor: Option<Dot<Identity>>,
     ) {
-        let disorder = spread(cx, from);
-        let late = cx.now + disorder + packet_time(cx, from);
+        let reordering = reordering_window(cx, from);
+        let late = cx.now + reordering + packet_time(cx, from);
         let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) else { return };
-        open.is_heard = true;
+        open.is_answered = true;
         if is_new {
-            (open.news, open.until) = (open.news + 1, late);
-            open.owed = torn.map(Owed::Part).or(open.owed);
+            (open.new_ranges, open.until) = (open.new_ranges + 1, late);
+            open.expected = missing_predecessor.map(Expected::Part).or(open.expected);
         }
-        if open.news == MUCH_NEWS && self.pull.next.is_none() {
+        if open.new_ranges == MANY_UPDATES && self.pull.next.is_none() {
             let other = cx.table.pick(cx.rng, 1, |_| true).first().map(|row| cx.table.row(*row).addr.clone());
-            self.pull.next = other.map(|with| Next { with, at: late, why: Why::News });
+            self.pull.next = other.map(|with| NextRequest { with, at: late, reason: Reason::Updates });
         }
-        if more && open.news > 0 {
-            open.until = if torn.is_some() { cx.now + disorder / 4 } else { cx.now };
+        if more && open.new_ranges > 0 {
+            open.until = if missing_predecessor.is_some() { cx.now + reordering / 4 } else { cx.now };
             self.pull.after = open.after;
-            self.pull.next = Some(Next { with: from.clone(), at: open.until, why: Why::More });
+            self.pull.next = Some(NextRequest { with: from.clone(), at: open.until, reason: Reason::More });
         }
     }
 }
@@ -500,7 +524,7 @@ pub(in crate::kv) fn patience<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
 }
 
 /// Returns the reordering window: how much later than the rest of its burst a packet may arrive.
-pub(in crate::kv) fn spread<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
+pub(in crate::kv) fn reordering_window<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
     let row = cx.table.find_addr(of);
     let round_trip = row.map_or_else(|| cx.table.typical_round_trip(), |row| cx.table.round_trip(row));
     patience(cx, of).saturating_sub(round_trip)

@@ -32,12 +32,12 @@ impl SteadyWrites {
     }
 
     pub(super) fn note_page(&mut self, now: Instant, bytes: usize) {
-        if self.are_on(now) {
+        if self.is_active(now) {
             self.paused_until = (self.paused_until.max(now) + PAUSE_PER_BYTE * bytes as u32).min(now + MAX_PAUSE);
         }
     }
 
-    pub(super) fn are_on(&self, now: Instant) -> bool {
+    pub(super) fn is_active(&self, now: Instant) -> bool {
         (self.joining_until..self.until).contains(&now)
     }
 

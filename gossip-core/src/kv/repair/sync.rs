@@ -32,7 +32,7 @@ const MANY_VERSIONS: u64 = 64;
 /// Maximum number of bytes that a page spends on one writer's ranges after a gap.
 pub(in crate::kv) const MAX_BEYOND: usize = 96;
 /// Number of differing pages after which the keys are also compared.
-const LOOK_CLOSER: u32 = 16;
+const PAGES_PER_COMPARISON: u32 = 16;
 /// Maximum number of ranges in the response to a page.
 pub(in crate::kv) const MAX_RANGES: usize = 128;
 
@@ -51,7 +51,7 @@ pub(crate) struct DeltaIntent {
 
 /// Moves a random number of the first range's newest writes to the front. Otherwise, a member that rejects the oldest
 /// writes would be sent only those, repeatedly. Each order of magnitude of the number is equally likely.
-fn begin_near_the_end<P>(cx: &mut Cx<'_, P>, ranges: &mut SmallVec<[Range; 2]>) {
+fn start_with_newest<P>(cx: &mut Cx<'_, P>, ranges: &mut SmallVec<[Range; 2]>) {
     let (writer, first, last) = ranges[0];
     let Some(magnitudes) = (last - first).checked_ilog2() else { return };
     let most = (last - first) >> cx.rng.below(magnitudes as usize + 1);
@@ -77,7 +77,7 @@ impl<P: Peer> KvState<P> {
         let Some(unreadable) = self.unreadable_by(cx, &to.addr) else { return };
         let mut writers = self.context.writers_after(span.after).peekable();
         let fingerprints = (self.context.fingerprint(), self.store.fingerprint_of_all());
-        let (mut last, mut is_cut) = (None, false);
+        let (mut last, mut is_truncated) = (None, false);
         let written = packet.section(tag::KV_CONTEXT, |w| {
             let (flags_at, flags) = ContextPage::write_range(w, fingerprints, span.after, reply)?;
             w.items(|w| {
@@ -91,8 +91,8 @@ impl<P: Peer> KvState<P> {
                 last = writers.next().map(|(writer, _)| writer);
                 Ok(true)
             });
-            is_cut = writers.peek().is_some();
-            if !is_cut {
+            is_truncated = writers.peek().is_some();
+            if !is_truncated {
                 return Ok(());
             }
             if last.is_none() {
@@ -103,8 +103,8 @@ impl<P: Peer> KvState<P> {
         });
         drop(writers);
         self.steady_writes.note_page(cx.now, packet.len());
-        if let Some(last) = last.filter(|_| is_cut && written.is_ok() && span.through.is_none()) {
-            self.note_cut(cx, to, last, reply);
+        if let Some(last) = last.filter(|_| is_truncated && written.is_ok() && span.through.is_none()) {
+            self.on_truncated_page(cx, to, last, reply);
         }
     }
 
@@ -113,7 +113,7 @@ impl<P: Peer> KvState<P> {
         self.note_page(cx, from.addr);
         self.note_inquired_page(cx, from.addr, &page);
         if page.fingerprints.1 == self.store.fingerprint_of_all() {
-            self.take_context(cx, from, page);
+            self.merge_context(cx, from, page);
             return;
         }
         #[cfg(feature = "values")]
@@ -163,11 +163,11 @@ impl<P: Peer> KvState<P> {
             let is_elsewhere =
                 lacking + versions == 0 && (page.cut || page.after.is_some()) && !self.is_pull_paced(cx.now);
             let is_same = page.fingerprints.0 == self.context.fingerprint();
-            if is_same || is_elsewhere || self.mismatched_pages % LOOK_CLOSER == 0 {
+            if is_same || is_elsewhere || self.mismatched_pages % PAGES_PER_COMPARISON == 0 {
                 self.compare(cx, from);
             }
         }
-        self.hear(cx, from, page);
+        self.inspect_page(cx, from, page);
         self.repair_partial_view(cx, from, lacking);
         if lacking == 0 && ranges.is_empty() && page.after.is_none() && !page.cut {
             self.stability.has_all(from.sender);
@@ -198,7 +198,7 @@ impl<P: Peer> KvState<P> {
         let first = cx.rng.below(ranges.len());
         ranges.rotate_left(first);
         if (page.after.is_none() || page.reply) && self.stalemates.is_repeated(cx.now, page.fingerprints.0) {
-            begin_near_the_end(cx, &mut ranges);
+            start_with_newest(cx, &mut ranges);
         }
         let to = self.answer_target(cx, from.addr, &ranges, count_versions(&ranges));
         let packets = if to.lane == Lane::Stream { FRAMES_PER_PAGE } else { PACKETS_PER_PAGE };
@@ -227,7 +227,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Checks a page for conflicting writes under this node's id, and for acknowledgements of awaited writes.
-    fn hear(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
+    fn inspect_page(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         for seen in page.writers.iter() {
             let last = seen.runs().last().map_or(0, |run| run.1);
             self.check_identity_conflict(cx, seen.writer, last);
@@ -237,8 +237,8 @@ impl<P: Peer> KvState<P> {
 
     /// Merges the context of a member that holds the same entries and tombstones. Writes that only that member has seen
     /// have no surviving entry there. It may have dropped them locally, so they are marked as doubted here.
-    fn take_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
-        self.hear(cx, from, page);
+    fn merge_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
+        self.inspect_page(cx, from, page);
         for seen in page.writers.iter() {
             let Some((_, last)) = seen.runs().last() else { continue };
             if !self.admits_writer(cx, Dot::new(seen.writer, last)) {

@@ -24,7 +24,7 @@ use crate::wire::kv::{Receipt, Seen};
 use crate::wire::{Item as _, Writer, tag};
 
 /// Maximum number of members queried per `kv.push_interval`.
-const ASKS_AT_ONCE: usize = 16;
+const MAX_REQUESTS_PER_INTERVAL: usize = 16;
 /// Number of retries before the timeout starts to double.
 const QUICK_RETRIES: u32 = 3;
 
@@ -220,7 +220,7 @@ impl Awaiting {
         let asked = self.members.get_mut(&id)?;
         asked.open = true;
         let tries = asked.tries.saturating_add(1);
-        let quick = patience_with(cx, id);
+        let quick = response_timeout(cx, id);
         let most = cx.config.kv.sync_interval.max(quick);
         self.ask_at(id, cx.now + backoff(quick, tries.saturating_sub(QUICK_RETRIES), 16_u8).min(most), tries);
         Some(id)
@@ -261,7 +261,7 @@ impl Awaiting {
     }
 }
 
-fn patience_with<P: Peer>(cx: &Cx<'_, P>, member: NodeId) -> Duration {
+fn response_timeout<P: Peer>(cx: &Cx<'_, P>, member: NodeId) -> Duration {
     cx.table.find(member).map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row))
 }
 
@@ -323,7 +323,7 @@ impl<P: Peer> KvState<P> {
             return;
         }
         if self.awaiting.pace.1 <= cx.now {
-            self.awaiting.pace = (ASKS_AT_ONCE, cx.now + cx.config.kv.push_interval);
+            self.awaiting.pace = (MAX_REQUESTS_PER_INTERVAL, cx.now + cx.config.kv.push_interval);
         }
         while self.awaiting.pace.0 > 0 {
             let Some(id) = self.awaiting.next(cx) else { break };
@@ -374,7 +374,7 @@ impl<P: Peer> KvState<P> {
         if !ranges.is_empty() {
             let intent = Intent::Delta(DeltaIntent { ranges, packets: PACKETS_PER_PAGE, more: false });
             self.intents.push(cx.stats, Target::to(from.addr.clone()), intent);
-            self.awaiting.ask_at(member, cx.now + patience_with(cx, member), 0);
+            self.awaiting.ask_at(member, cx.now + response_timeout(cx, member), 0);
         }
     }
 }

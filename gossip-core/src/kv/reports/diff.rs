@@ -19,8 +19,8 @@ use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
 use crate::kv::data::store::Store;
 use crate::kv::large::parts::sibling;
-use crate::kv::repair::compare::{Intent, MAX_STATES, Part, Running};
-use crate::kv::repair::pull::{patience, spread};
+use crate::kv::repair::compare::{Intent, MAX_STATES, Role, Running};
+use crate::kv::repair::pull::{patience, reordering_window};
 use crate::kv::{KvError, KvMut, KvState, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -38,7 +38,7 @@ pub(in crate::kv) struct Report {
     with: NodeId,
     begun: Instant,
     pub(in crate::kv) deadline: Instant,
-    differences: BTreeMap<Key, Noted>,
+    differences: BTreeMap<Key, KeyDifference>,
     /// Keys to send once all of the other member's entries have arrived. If they were sent earlier, it would merge them
     /// before responding, which would hide the difference.
     ours: Vec<Slot>,
@@ -48,14 +48,14 @@ pub(in crate::kv) struct Report {
     round: Round,
     way: Option<Way>,
     /// Whether there are more differences than were recorded.
-    is_cut: bool,
+    is_truncated: bool,
     comparison: Cost,
     exchange: Cost,
 }
 
 /// A difference: the key's latest writes on both members, and the last round in which the other member sent the key.
 #[derive(Debug, Default)]
-struct Noted {
+struct KeyDifference {
     here: Vec<Version>,
     there: Vec<Version>,
     named: u8,
@@ -100,7 +100,7 @@ impl Report {
             announced: BTreeSet::new(),
             round: Round::new(1),
             way: None,
-            is_cut: false,
+            is_truncated: false,
             comparison: Cost::default(),
             exchange: Cost::default(),
         }
@@ -136,9 +136,9 @@ impl Report {
     }
 
     /// Returns the record for a key, creating it unless the limit has been reached.
-    fn place(&mut self, key: &Key) -> Option<&mut Noted> {
+    fn place(&mut self, key: &Key) -> Option<&mut KeyDifference> {
         if self.differences.len() >= MAX_STATES && !self.differences.contains_key(key) {
-            self.is_cut = true;
+            self.is_truncated = true;
             return None;
         }
         Some(self.differences.entry(key.clone()).or_default())
@@ -156,8 +156,8 @@ impl Report {
     }
 
     fn finish(self, now: Instant, end: End) -> Diff {
-        let difference = |(key, noted): (Key, Noted)| {
-            let Noted { here, there, .. } = noted;
+        let difference = |(key, noted): (Key, KeyDifference)| {
+            let KeyDifference { here, there, .. } = noted;
             Difference { scope: key.scope(), key: key.name().to_vec(), here, there }
         };
         Diff {
@@ -225,12 +225,12 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Adds a message sent to a member to the report's traffic.
-    pub(in crate::kv) fn note_sent(&mut self, to: &P, part: Part, bytes: usize) {
+    pub(in crate::kv) fn note_sent(&mut self, to: &P, part: Role, bytes: usize) {
         let Some(report) = self.comparison.report(to).filter(|_| bytes > 0) else { return };
         match part {
-            Part::Question => report.comparison.send(bytes),
-            Part::Exchange => report.exchange.send(bytes),
-            Part::Answer => (),
+            Role::Question => report.comparison.send(bytes),
+            Role::Exchange => report.exchange.send(bytes),
+            Role::Answer => (),
         }
     }
 
@@ -243,7 +243,7 @@ impl<P: Peer> KvState<P> {
             report.way = running.session.way();
         }
         report.round.is_naming = running.session.is_done();
-        report.is_cut |= running.session.is_incomplete();
+        report.is_truncated |= running.session.is_incomplete();
     }
 
     /// Adds `bytes` bytes of entries received from a member to the report's traffic.
@@ -254,7 +254,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Records the other member's state of a key. This must be called before that state is merged.
-    pub(in crate::kv) fn note_theirs(&mut self, cx: &Cx<'_, P>, from: &P, key: &Key, item: &Item) {
+    pub(in crate::kv) fn record_remote_state(&mut self, cx: &Cx<'_, P>, from: &P, key: &Key, item: &Item) {
         let Some(running) = self.comparison.running.as_mut().filter(|running| running.with == *from) else { return };
         let Some(report) = &mut running.report else { return };
         running.due = cx.now + patience(cx, from);
@@ -294,7 +294,7 @@ impl<P: Peer> KvState<P> {
         }
         report.is_sent = true;
         let is_all = report.ours.is_empty();
-        running.due = if is_all { cx.now } else { cx.now + spread(cx, &running.with) };
+        running.due = if is_all { cx.now } else { cx.now + reordering_window(cx, &running.with) };
         self.send_ours(cx);
     }
 
@@ -302,7 +302,7 @@ impl<P: Peer> KvState<P> {
         let Some(running) = &mut self.comparison.running else { return };
         let Some(report) = &mut running.report else { return };
         let (to, ours) = (running.with.clone(), core::mem::take(&mut report.ours));
-        self.tell_states(cx, to, ours);
+        self.send_states(cx, to, ours);
     }
 
     /// Handles a timeout after reconciliation has finished. This ends the comparison, requests the missing keys again,
@@ -310,7 +310,7 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn ask_for_names(&mut self, cx: &mut Cx<'_, P>) {
         let Some(running) = &mut self.comparison.running else { return };
         let Some(report) = &mut running.report else { return };
-        let is_over = report.is_sent || report.is_cut || report.round.number == ROUNDS;
+        let is_over = report.is_sent || report.is_truncated || report.round.number == ROUNDS;
         if is_over {
             let end = if report.is_sent { End::Complete } else { End::Partial };
             self.send_ours(cx);
@@ -336,7 +336,7 @@ impl<P: Peer> KvState<P> {
 fn end_diff<P: Peer>(cx: &mut Cx<'_, P>, store: &Store, running: Running<P>, end: End) {
     let Some(mut report) = running.report else { return };
     report.add_siblings(store);
-    let end = if report.is_cut && end == End::Complete { End::Partial } else { end };
+    let end = if report.is_truncated && end == End::Complete { End::Partial } else { end };
     let diff = report.finish(cx.now, end);
     cx.events.push(Event::Compared(Arc::new(diff)));
 }

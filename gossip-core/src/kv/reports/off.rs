@@ -8,7 +8,7 @@ use crate::identity::{Identity, NodeId};
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
 use crate::kv::data::store::Store;
-use crate::kv::repair::compare::{Part, Running};
+use crate::kv::repair::compare::{Role, Running};
 use crate::kv::{KvState, Version};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source};
@@ -44,13 +44,13 @@ impl<P: Peer> KvState<P> {
 
     pub(in crate::kv) fn diff_if_due(&mut self, _: &mut Cx<'_, P>) {}
 
-    pub(in crate::kv) fn note_sent(&mut self, _: &P, _: Part, _: usize) {}
+    pub(in crate::kv) fn note_sent(&mut self, _: &P, _: Role, _: usize) {}
 
     pub(in crate::kv) fn note_answer(_: &mut Running<P>, _: &Store, _: usize, _: &[Found]) {}
 
     pub(in crate::kv) fn note_received(&mut self, _: &P, _: usize) {}
 
-    pub(in crate::kv) fn note_theirs(&mut self, _: &Cx<'_, P>, _: &P, _: &Key, _: &Item) {}
+    pub(in crate::kv) fn record_remote_state(&mut self, _: &Cx<'_, P>, _: &P, _: &Key, _: &Item) {}
 
     pub(in crate::kv) fn note_announced(&mut self, _: &P, _: Dot<Identity>) {}
 

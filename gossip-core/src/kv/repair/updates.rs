@@ -14,11 +14,11 @@ use crate::wire::kv::{Entry, State};
 
 /// The reason why an entry cannot be applied.
 #[derive(Clone, Debug)]
-pub(in crate::kv) enum Refused {
+pub(in crate::kv) enum EntryError {
     /// The entry is malformed.
-    Unreadable,
+    Malformed,
     /// The entry is a change to a state that this node does not have. The writes with these counters remain unseen.
-    Ahead(SmallVec<[u64; 2]>),
+    MissingBase(SmallVec<[u64; 2]>),
 }
 
 impl<P: Peer> KvState<P> {
@@ -27,7 +27,7 @@ impl<P: Peer> KvState<P> {
         &mut self,
         cx: &mut Cx<'_, P>,
         entry: &Entry<'_>,
-    ) -> Result<Option<(Key, Item)>, Refused> {
+    ) -> Result<Option<(Key, Item)>, EntryError> {
         let is_full = matches!(entry.state, State::Full(_));
         if !is_full && self.context.contains(&Dot::new(entry.writer, entry.counter)) {
             cx.stats.kv_duplicates += 1;
@@ -39,7 +39,7 @@ impl<P: Peer> KvState<P> {
         };
         let Some((key, item)) = read else {
             cx.stats.kv_malformed += 1;
-            return Err(Refused::Unreadable);
+            return Err(EntryError::Malformed);
         };
         // An entry can contain writes later than the one that identifies it, so check them all.
         if is_full && item.dots().iter().all(|dot| self.context.contains(dot)) {
@@ -56,7 +56,7 @@ impl<P: Peer> KvState<P> {
         cx: &mut Cx<'_, P>,
         entry: &Entry<'_>,
         bytes: &[u8],
-    ) -> Result<Option<(Key, Item)>, Refused> {
+    ) -> Result<Option<(Key, Item)>, EntryError> {
         let Some(change) = Change::<Identity, Blob>::from_bytes(bytes).ok().filter(|change| {
             *change.writer() == entry.writer && change.counters().any(|counter| counter == entry.counter)
         }) else {
@@ -70,6 +70,6 @@ impl<P: Peer> KvState<P> {
         let counters = change.counters().collect();
         #[cfg(feature = "broadcast")]
         self.early_changes.push(cx, key_of(entry), change, entry.expires);
-        Err(Refused::Ahead(counters))
+        Err(EntryError::MissingBase(counters))
     }
 }
