@@ -15,6 +15,13 @@ const MAX_EARLY: Duration = Duration::from_millis(100);
 /// A copy may expire this much later. A broadcast is repeated for five seconds with its original TTL.
 const MAX_LATE: Duration = Duration::from_secs(6);
 
+impl Write {
+    /// The time by which all copies have expired, if the writer's copy ends at `end`.
+    pub(super) fn last_expiry(&self, end: Instant) -> Instant {
+        end + MAX_LATE + self.delay
+    }
+}
+
 impl KeyLog {
     /// Checks that a writer shows the exact result of its write.
     pub(super) fn check_write(&self, member: usize, number: usize) -> Option<Verdict> {
@@ -41,7 +48,7 @@ impl KeyLog {
         let Some(deadline) = reading.deadline else { return Vec::new() };
         let mut verdicts = self.check_deleted(now, member, deleted);
 
-        if !self.writes_in(self.live_writes(now)).any(|write| deadline <= write.deadline + MAX_LATE) {
+        if !self.writes_in(self.live_writes(now)).any(|write| deadline <= write.last_expiry(write.deadline)) {
             verdicts.push(Verdict::new(Violation::Immortal, format!("m{member} {}", describe(reading))));
             return verdicts;
         }
@@ -82,7 +89,7 @@ impl KeyLog {
     fn check_kept(&self, now: Instant, content: Bits, applied: Bits) -> Vec<Verdict> {
         let lasting = applied & !self.union(self.expired_writes(now), |write| write.may_cover);
         let required = self.union(lasting, |write| write.keeps) & !self.union(Bits::MAX, |write| write.deletes);
-        let hidden = self.union(Bits::MAX, |write| write.may_delete);
+        let hidden = self.union(Bits::MAX, |write| write.may_lose);
 
         let mut verdicts = Vec::new();
         for lost in self.writes_in(required & !content) {
@@ -113,9 +120,10 @@ impl KeyLog {
         self.writes_in(self.replicas[member].reading.content & deleted).map(verdict).collect()
     }
 
-    /// Counts a visible key whose last TTL has ended. [`Self::check_reading`] objects if all members had that TTL.
+    /// Counts a visible key whose last TTL has ended. [`Self::check_reading`] objects if all members had that TTL,
+    /// and [`Self::check_guard`] if a member still had to retain the expired key.
     fn check_missed_ttl(&self, now: Instant) -> Option<Verdict> {
-        let missed = self.select(|write| write.deadline + MAX_LATE <= now && self.is_missed(write));
+        let missed = self.select(|write| write.last_expiry(write.deadline) <= now && self.is_missed(write));
         let live = self.live_writes(now);
         let is_over = live != 0 && live & !self.union(missed, |write| write.covers) == 0;
         let verdict = Verdict::new(Violation::Immortal, format!("the key outlives {}", list(missed)));
@@ -168,7 +176,7 @@ impl KeyLog {
     fn live_writes(&self, now: Instant) -> Bits {
         self.select(|write| {
             let has_deadline = write.is_visible || write.deadline != NEVER;
-            has_deadline && now < write.deadline.min(write.superseded_at) + MAX_LATE
+            has_deadline && now < write.last_expiry(write.deadline.min(write.superseded_at))
         })
     }
 

@@ -1,5 +1,7 @@
 //! Machines that start, pause and stop bare nodes. A member's number is also its address.
 
+use std::time::Duration;
+
 use gossip_core::{Config, ExtraConfig, Identity, Instant, Node, NodeId};
 
 use crate::random::{Random, Stream};
@@ -21,7 +23,7 @@ pub(super) struct Machine {
     pub(super) memory: Option<usize>,
     pub(super) disk: Option<Disk>,
     side: usize,
-    paused: Option<Box<Host>>,
+    paused_at: Option<Instant>,
 }
 
 pub(super) struct Cluster {
@@ -39,7 +41,7 @@ impl Cluster {
             memory,
             disk: None,
             side: 0,
-            paused: None,
+            paused_at: None,
         };
         Self {
             net: Net::new(seed),
@@ -57,8 +59,13 @@ impl Cluster {
         self.net.hosts.keys().map(|addr| *addr as usize).collect()
     }
 
+    /// The id of each machine's current member.
+    pub(super) fn ids(&self) -> Vec<NodeId> {
+        self.machines.iter().map(|machine| NodeId::from_name(&machine.name)).collect()
+    }
+
     pub(super) fn is_paused(&self, member: usize) -> bool {
-        self.machines[member].paused.is_some()
+        self.machines[member].paused_at.is_some()
     }
 
     pub(super) fn node(&mut self, member: usize) -> &mut Node<u64> {
@@ -113,15 +120,19 @@ impl Cluster {
         self.machines[member].disk = Some(Disk { snapshot, journal, cluster_id: node.cluster_id() });
     }
 
-    /// Freezes a member's process. Its clock runs on, and packets to it are lost.
+    /// Freezes a member's process. Its clock runs on, and packets to it wait in its sockets.
     pub(super) fn pause(&mut self, member: usize) {
-        self.machines[member].paused = self.net.hosts.remove(&(member as u64));
+        self.machines[member].paused_at = Some(self.now());
+        self.net.pause(member as u64);
     }
 
-    pub(super) fn resume(&mut self, member: usize) {
-        let mut host = self.machines[member].paused.take().expect("the member is paused");
-        host.node.handle_timeout(self.now());
-        self.connect(member, host);
+    /// Returns the length of the pause.
+    pub(super) fn resume(&mut self, member: usize) -> Duration {
+        let now = self.now();
+        let paused_at = self.machines[member].paused_at.take().expect("the member is paused");
+        self.net.resume(member as u64);
+        self.node(member).handle_timeout(now);
+        now.since(paused_at)
     }
 
     /// Cuts these members off from the others, and ends any earlier partition.
@@ -130,6 +141,8 @@ impl Cluster {
             machine.side = usize::from(far_side.contains(&member));
             if let Some(host) = self.net.hosts.get_mut(&(member as u64)) {
                 host.side = machine.side;
+            } else if let Some(paused) = self.net.paused.get_mut(&(member as u64)) {
+                paused.host.side = machine.side;
             }
         }
     }

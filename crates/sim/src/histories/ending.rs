@@ -7,7 +7,7 @@ use gossip_core::kv::Scope;
 use super::log::{Operation, refusal};
 use super::report::{Limit, Outcome, Verdict, Violation};
 use super::script::{BALLAST, CHURN_COUNTS, CHURN_VALUES, History};
-use super::setup::SHORT_RETENTION;
+use super::setup::{Room, SHORT_RETENTION};
 use super::values::Kind;
 
 /// Time before the first check of a healed cluster. It doubles after each check that fails.
@@ -16,6 +16,8 @@ const FIRST_REPAIR_WAIT: Duration = Duration::from_secs(15);
 const REPAIR_CHECKS: u32 = 7;
 /// Number of checks for free room. The last one comes after eight times `kv.tombstone_ttl`.
 const ROOM_CHECKS: u32 = 12;
+/// The probability that expired keys overflow their memory limit, if a member is down at the end.
+const FLOOD_CHANCE: f64 = 0.2;
 
 /// Verdicts, each with its key.
 type Verdicts = Vec<(String, Verdict)>;
@@ -23,6 +25,11 @@ type Verdicts = Vec<(String, Verdict)>;
 impl History {
     pub(super) fn finish(mut self) -> Outcome {
         self.settle();
+        let is_member_down = self.cluster.running().len() < self.setup.size;
+        let has_memory = self.setup.room == Room::Default && self.setup.small_room.is_none();
+        if self.setup.hazards.ttls && is_member_down && has_memory && self.random.chance(FLOOD_CHANCE) {
+            self.flood();
+        }
         for member in 0..self.setup.size {
             self.start(member);
         }

@@ -5,7 +5,9 @@ use std::time::Duration;
 use gossip_core::kv::{Content, KvError, Pen, Scope, Version, WriteOptions};
 use gossip_core::{Instant, Node, NodeId};
 
+use super::contact::Contact;
 use super::report::{Report, Verdict, Violation, seconds};
+use super::retention::Guard;
 use super::values::{Bits, Dot, Kind, blob, decode, list, numbers};
 
 /// The deadline of a key without a TTL.
@@ -31,6 +33,8 @@ pub(super) struct Write {
     /// The type of the content that the write adds, if it adds any.
     pub(super) adds: Option<Kind>,
     pub(super) deadline: Instant,
+    /// The total length of the pauses that may have delayed the write. A TTL counts from the time a packet is read.
+    pub(super) delay: Duration,
     /// Whether the key was visible after the write.
     pub(super) is_visible: bool,
     /// The content after the write.
@@ -39,6 +43,8 @@ pub(super) struct Write {
     pub(super) deletes: Bits,
     /// The expired content that the write may have removed unseen.
     pub(super) may_delete: Bits,
+    /// The part of `may_delete` that the write is allowed to remove, even if another member has renewed it.
+    pub(super) may_lose: Bits,
     /// The content that the writer had shown earlier, but no longer at the write.
     pub(super) dropped: Bits,
     /// The part of `dropped` that another member could still show.
@@ -79,6 +85,8 @@ pub(super) struct Replica {
     pub(super) deleted: Bits,
     /// The content that the member held until its deletion arrived.
     pub(super) saw_deleted: Bits,
+    pub(super) contact: Contact,
+    pub(super) guard: Guard,
 }
 
 pub(super) struct KeyLog {
@@ -111,8 +119,24 @@ impl KeyLog {
         self.replicas[member].reading.content & self.select(|write| write.adds == Some(kind))
     }
 
-    pub(super) fn handle_packet(&mut self, from: usize, to: usize) {
+    pub(super) fn handle_packet(&mut self, now: Instant, from: usize, to: usize, receiver: &Node<u64>) {
         self.replicas[to].reachable |= self.replicas[from].reachable;
+        self.replicas[to].contact.handle_packet(now, receiver);
+    }
+
+    pub(super) fn handle_start(&mut self, member: usize) {
+        let before_start = self.select(|_| true);
+        let replica = &mut self.replicas[member];
+        replica.contact = Contact::default();
+        replica.guard.release();
+        replica.guard.before_start = before_start;
+    }
+
+    /// The member's queued packets may carry any write that had not expired when its pause began.
+    pub(super) fn handle_resume(&mut self, now: Instant, pause: Duration) {
+        for write in self.writes.iter_mut().filter(|write| write.last_expiry(write.deadline) + pause > now) {
+            write.delay += pause;
+        }
     }
 
     pub(super) fn handle_lost_disk(&mut self, member: usize) {
@@ -143,6 +167,9 @@ impl KeyLog {
                 replica.saw_deleted |= before.content & !reading.content & deleted;
             }
             self.note_agreement(now);
+            if let Some(verdict) = self.check_guard(now, member, node) {
+                report.add(now, &self.name, verdict);
+            }
         }
         for verdict in self.check_reading(now, member) {
             report.add(now, &self.name, verdict);
@@ -186,6 +213,7 @@ impl KeyLog {
     ) {
         let number = self.writes.len();
         report.note(now, Some(&self.name), format!("m{member} WRITES {number}: {operation:?}, TTL {ttl:?}"));
+        let protected = self.protected_content(now, member, node);
         let (version, dot) = match self.apply(now, node, operation, ttl) {
             Ok(written) => written,
             Err(error) => return report.add(now, &self.name, refusal(member, node, error)),
@@ -198,6 +226,7 @@ impl KeyLog {
         let deletes = self.deleted_by(member, operation);
         let dropped = replica.shown & !replica.reading.content;
         let covers = bit | self.union(replica.reading.heads, |write| write.covers);
+        let may_delete = self.hidden_content(now, member, version.node);
         self.writes.push(Write {
             bit,
             author: version.node,
@@ -205,10 +234,12 @@ impl KeyLog {
             dot,
             adds,
             deadline: ttl.map_or(NEVER, |ttl| now + ttl),
+            delay: Duration::ZERO,
             is_visible: node.kv().key(Scope::Shared, self.name.as_bytes()).is_some(),
             keeps: (replica.reading.content & !deletes) | adds.map_or(0, |_| bit),
             deletes,
-            may_delete: self.hidden_content(now, member, version.node),
+            may_delete,
+            may_lose: may_delete & !protected,
             dropped,
             dropped_early: dropped & self.unexpired_content(now),
             covers,

@@ -9,9 +9,11 @@
 
 mod checker;
 mod cluster;
+mod contact;
 mod ending;
 mod log;
 mod report;
+mod retention;
 mod script;
 mod service;
 mod setup;

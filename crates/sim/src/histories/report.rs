@@ -27,6 +27,10 @@ pub enum Violation {
     CountKept,
     /// A deleted key of another type is still stored long after `kv.tombstone_ttl`.
     TombstoneKept,
+    /// An expired key reverts to an older value on a member that should have retained it.
+    Resurrected,
+    /// Expired keys exceed their memory limit.
+    ExpiredKept,
 }
 
 /// A known limit of the store, which exempts an outcome.
@@ -42,9 +46,11 @@ pub enum Limit {
     ExpiredRecord,
     /// An addition that is concurrent with a deletion may end with its writer's TTL, although others renewed the key.
     AdditionBesideDeletion,
-    /// A write to an expired key starts at zero. So a writer that missed a renewal deletes the renewed content.
+    /// A write to an expired key starts at zero. A writer that missed a renewal deletes its own renewed content, and
+    /// that of other members if it sees no sign of a partition. It cannot tell the renewal from a slower clock.
     CutOffWriter,
-    /// A member that missed the write with the TTL brings the older value back. The expired key leaves no proof.
+    /// A member that missed the write with the TTL brings the older value back, once no member has to retain the
+    /// expired key. Retaining it forever would need unbounded memory. Any earlier return is [`Violation::Resurrected`].
     MissedTtl,
     /// A writer has dropped an expired key that is still live elsewhere. Its new write merges with the old content.
     CarryOver,

@@ -47,6 +47,8 @@ pub(super) struct History {
     /// The members that have crashed and never return.
     pub(super) vanished: Vec<NodeId>,
     pub(super) has_lost_disk: bool,
+    /// Whether members may run out of memory for expired keys.
+    pub(super) may_evict: bool,
     /// A member that stays down until the end of the history.
     absent: Option<usize>,
     /// The revision of each member's store at its last observation.
@@ -63,6 +65,7 @@ impl History {
             report: Report::default(),
             vanished: Vec::new(),
             has_lost_disk: false,
+            may_evict: setup.room != Room::Default,
             absent: None,
             revisions: vec![0; setup.size],
             setup,
@@ -113,7 +116,8 @@ impl History {
             72..76 => self.partition(&[]),
             76..79 => self.pause(member),
             79..82 => self.crash(member),
-            82..89 => self.bring_back(),
+            82 => self.reboot_around_expiry(writer, member),
+            83..89 => self.bring_back(),
             89..91 => {
                 self.cluster.net.loss = pick(&mut self.random, &[0.0, 0.05, 0.3]);
                 self.note(format!("packet loss is {}", self.cluster.net.loss));
@@ -140,16 +144,21 @@ impl History {
 
     /// Runs the cluster, and checks the keys after each packet or timer that changes a store.
     pub(super) fn wait(&mut self, time: Duration) {
+        let ids = self.cluster.ids();
         self.cluster.net.run_until(time, |net| {
             let Some(turn) = net.last_turn else { return false };
             let member = turn.host as usize;
-            if let Some(sender) = turn.sender {
-                self.keys.iter_mut().for_each(|key| key.handle_packet(sender as usize, member));
-            }
             let node = net.node(turn.host);
+            if let Some(sender) = turn.sender {
+                self.keys.iter_mut().for_each(|key| key.handle_packet(net.now, sender as usize, member, node));
+            }
             if self.revisions[member] != node.kv().revision() {
                 self.revisions[member] = node.kv().revision();
-                self.keys.iter_mut().for_each(|key| key.observe(net.now, member, node, &mut self.report));
+                let may_evict = self.may_evict || self.setup.small_member() == Some(member);
+                for key in &mut self.keys {
+                    key.observe(net.now, member, node, &mut self.report);
+                    key.review_guard(member, node, &ids, may_evict);
+                }
             }
             false
         });
@@ -158,10 +167,15 @@ impl History {
     /// Brings a member's clock up to date, and checks its keys.
     pub(super) fn observe(&mut self, member: usize) {
         let now = self.cluster.now();
+        let ids = self.cluster.ids();
+        let may_evict = self.may_evict || self.setup.small_member() == Some(member);
         let node = self.cluster.node(member);
         node.handle_timeout(now);
         self.revisions[member] = node.kv().revision();
-        self.keys.iter_mut().for_each(|key| key.observe(now, member, node, &mut self.report));
+        for key in &mut self.keys {
+            key.observe(now, member, node, &mut self.report);
+            key.review_guard(member, node, &ids, may_evict);
+        }
     }
 
     fn write_randomly(&mut self, member: usize, key: usize) {
@@ -256,6 +270,7 @@ impl History {
     }
 
     /// Writes all keys twice. A reader misses the second writes, and may stay away beyond the TTLs of the first.
+    /// It may write the keys itself as soon as it is back.
     fn write_around_absence(&mut self, writer: usize, reader: usize) {
         self.write_all(writer);
         self.wait(Duration::from_secs(1));
@@ -268,7 +283,35 @@ impl History {
         self.write_all(writer);
         let time = self.random.between(Duration::ZERO, Duration::from_secs(40));
         self.wait(time);
+        if self.random.chance(0.5) && self.setup.small_member() != Some(reader) {
+            self.partition(&[]);
+            self.start(reader);
+            self.write_all(reader);
+        }
         self.settle();
+    }
+
+    /// Writes all keys twice. A member leaves before the second writes, and may return only after they have expired.
+    fn reboot_around_expiry(&mut self, writer: usize, member: usize) {
+        if writer == member {
+            return;
+        }
+        self.write_all(writer);
+        self.wait(Duration::from_secs(1));
+        self.leave(member);
+
+        self.write_all(writer);
+        let time = self.random.between(Duration::ZERO, Duration::from_secs(50));
+        self.wait(time);
+        self.start(member);
+    }
+
+    fn leave(&mut self, member: usize) {
+        self.note(format!("m{member} leaves"));
+        let now = self.cluster.now();
+        self.cluster.node(member).leave(now);
+        self.wait(self.cluster.machines[member].config.membership.leave_timeout);
+        self.cluster.kill(member);
     }
 
     /// Cuts a writer off with one companion. The writer changes all keys, and crashes.
@@ -319,10 +362,12 @@ impl History {
     pub(super) fn start(&mut self, member: usize) {
         if self.cluster.is_paused(member) {
             self.note(format!("m{member} resumes"));
-            self.cluster.resume(member);
+            let pause = self.cluster.resume(member);
+            self.keys.iter_mut().for_each(|key| key.handle_resume(self.cluster.now(), pause));
         } else if !self.cluster.running().contains(&member) {
             self.note(format!("m{member} starts"));
             self.cluster.start(member);
+            self.keys.iter_mut().for_each(|key| key.handle_start(member));
         }
         self.observe(member);
     }
@@ -330,11 +375,7 @@ impl History {
     /// Restarts the running members, one after another.
     pub(super) fn roll_out(&mut self, keeps_disks: bool) {
         for member in self.cluster.running() {
-            self.note(format!("m{member} leaves"));
-            let now = self.cluster.now();
-            self.cluster.node(member).leave(now);
-            self.wait(self.cluster.machines[member].config.membership.leave_timeout);
-            self.cluster.kill(member);
+            self.leave(member);
             if !keeps_disks {
                 self.lose_disk(member);
             }

@@ -8,6 +8,8 @@ use gossip_core::{Instant, Lane, Node};
 use crate::random::{Random, Stream};
 
 const LATENCY: Duration = Duration::from_millis(1);
+/// The number of packets that the sockets of a paused host hold. Later ones are lost.
+const SOCKET_CAPACITY: usize = 64;
 
 #[derive(Debug)]
 pub(crate) struct Host {
@@ -32,8 +34,17 @@ struct Packet {
     from: u64,
     to: u64,
     side: usize,
+    /// Whether it has reached the receiver's socket already, so that the network can no longer lose it.
+    is_queued: bool,
     lane: Lane,
     bytes: Vec<u8>,
+}
+
+/// A host whose process is frozen, with the packets that wait in its sockets.
+#[derive(Debug)]
+pub(crate) struct Paused {
+    pub(crate) host: Box<Host>,
+    packets: Vec<Packet>,
 }
 
 /// A packet or a timer that a host has handled.
@@ -48,6 +59,7 @@ pub(crate) struct Turn {
 pub(crate) struct Net {
     pub(crate) now: Instant,
     pub(crate) hosts: BTreeMap<u64, Box<Host>>,
+    pub(crate) paused: BTreeMap<u64, Paused>,
     /// The probability that a datagram is lost.
     pub(crate) loss: f64,
     /// The turn since [`Self::run_until`] last checked its condition, if there was one.
@@ -62,6 +74,7 @@ impl Net {
         Self {
             now: Instant::ZERO,
             hosts: BTreeMap::new(),
+            paused: BTreeMap::new(),
             loss: 0.0,
             last_turn: None,
             random: Random::new(seed, Stream::Network),
@@ -76,6 +89,20 @@ impl Net {
 
     pub(crate) fn node(&self, addr: u64) -> &Node<u64> {
         &self.hosts[&addr].node
+    }
+
+    pub(crate) fn pause(&mut self, addr: u64) {
+        let host = self.hosts.remove(&addr).expect("only running hosts are paused");
+        self.paused.insert(addr, Paused { host, packets: Vec::new() });
+    }
+
+    /// Resumes a host. It receives its queued packets before any others.
+    pub(crate) fn resume(&mut self, addr: u64) {
+        let Paused { host, packets } = self.paused.remove(&addr).expect("the host is paused");
+        for packet in packets.into_iter().rev() {
+            self.packets.push_front(Packet { arrives_at: self.now, is_queued: true, ..packet });
+        }
+        self.hosts.insert(addr, host);
     }
 
     /// Runs until a condition holds, for `time` at most. Returns whether it holds.
@@ -106,11 +133,15 @@ impl Net {
     fn deliver(&mut self) {
         let Some(mut packet) = self.packets.pop_front() else { return };
         self.now = packet.arrives_at;
-        if packet.lane == Lane::Datagram && self.random.chance(self.loss) {
+        if !packet.is_queued && packet.lane == Lane::Datagram && self.random.chance(self.loss) {
             return;
         }
-        let host = self.hosts.get_mut(&packet.to);
-        if let Some(host) = host.filter(|host| host.side == packet.side && packet.bytes.len() <= host.max_len) {
+        let reaches = |host: &Host| packet.is_queued || host.side == packet.side && packet.bytes.len() <= host.max_len;
+        if let Some(paused) = self.paused.get_mut(&packet.to) {
+            if reaches(&paused.host) && paused.packets.len() < SOCKET_CAPACITY {
+                paused.packets.push(packet);
+            }
+        } else if let Some(host) = self.hosts.get_mut(&packet.to).filter(|host| reaches(host)) {
             host.received_bytes += packet.bytes.len();
             _ = host.node.handle_packet(self.now, packet.lane, &packet.from, &mut packet.bytes);
             self.last_turn = Some(Turn { host: packet.to, sender: Some(packet.from) });
@@ -124,7 +155,15 @@ impl Net {
             while let Some(sent) = host.node.poll_transmit(self.now, lane, &mut self.buffer) {
                 let bytes = self.buffer[..sent.len].to_vec();
                 let arrives_at = self.now + LATENCY;
-                self.packets.push_back(Packet { arrives_at, from, to: sent.to, side: host.side, lane, bytes });
+                self.packets.push_back(Packet {
+                    arrives_at,
+                    from,
+                    to: sent.to,
+                    side: host.side,
+                    is_queued: false,
+                    lane,
+                    bytes,
+                });
             }
         }
         while host.node.poll_event().is_some() {}
