@@ -5,7 +5,9 @@
 //!
 //! The lists may also name held and unseen writes, which keeps their runs long. Those entries have no effect.
 
-use gossip_collections::SmallVec;
+use alloc::vec::Vec;
+
+use gossip_collections::{SmallVec, sort};
 use gossip_crdt::{Context, Dot};
 
 use crate::identity::Identity;
@@ -21,6 +23,8 @@ use crate::protocol::Cx;
 pub(super) const MIN_CAPACITY: usize = 16_384;
 /// The memory of a writer in a list, counted in runs.
 const RUNS_PER_WRITER: usize = 4;
+/// A batch rebuilds a list if it has at least this many runs, and the list has at most this many for each of them.
+const REBUILD_RATIO: usize = 64;
 
 #[derive(Debug)]
 pub(in crate::kv) struct Doubts {
@@ -123,6 +127,31 @@ impl DoubtList {
         self.set(range, false);
     }
 
+    /// Adds or removes many writes. One at a time, each could shift all of its writer's later runs.
+    pub(in crate::kv) fn set_all(&mut self, writes: &Context<Identity>, is_doubted: bool) {
+        let runs = writes.len();
+        let is_large = cfg!(feature = "fast") && runs >= REBUILD_RATIO && runs <= self.capacity;
+        if !is_large || runs * REBUILD_RATIO < self.older.len() + self.recent.len() {
+            return writes.runs().for_each(|(writer, first, last)| self.set((*writer, first, last), is_doubted));
+        }
+
+        if self.growth > self.capacity || is_doubted && self.growth + runs > self.capacity {
+            self.forget_older_half();
+        }
+        let [older_before, recent_before] = self.sizes();
+        self.older = context_of(self.older.missing(writes));
+        self.recent = if is_doubted { union(&self.recent, writes) } else { context_of(self.recent.missing(writes)) };
+        let [older, recent] = self.sizes();
+        self.growth = (self.growth + older.saturating_sub(older_before) + recent).saturating_sub(recent_before);
+
+        if let Some(changed) = &mut self.changed {
+            *changed = union(changed, writes);
+            for (writer, _) in writes.after(None) {
+                limit_runs(changed, *writer, self.capacity);
+            }
+        }
+    }
+
     pub(super) fn clear(&mut self) {
         for half in [core::mem::take(&mut self.older), core::mem::take(&mut self.recent)] {
             self.changed.iter_mut().for_each(|changed| changed.join(&half));
@@ -132,8 +161,7 @@ impl DoubtList {
 
     fn set(&mut self, (writer, first, last): Range, is_doubted: bool) {
         if self.growth > self.capacity {
-            self.older = core::mem::take(&mut self.recent);
-            self.growth = 0;
+            self.forget_older_half();
         }
 
         let [older_before, recent_before] = self.sizes_of(writer);
@@ -148,15 +176,42 @@ impl DoubtList {
 
         if let Some(changed) = &mut self.changed {
             changed.insert_run(writer, first, last);
-            if changed.of(&writer).len() > self.capacity {
-                changed.insert_run(writer, 1, u64::MAX);
-            }
+            limit_runs(changed, writer, self.capacity);
         }
+    }
+
+    fn forget_older_half(&mut self) {
+        self.older = core::mem::take(&mut self.recent);
+        self.growth = 0;
+    }
+
+    fn sizes(&self) -> [usize; 2] {
+        self.halves().map(|half| half.len() + half.writers() * RUNS_PER_WRITER)
     }
 
     fn sizes_of(&self, writer: Identity) -> [usize; 2] {
         self.halves().map(|half| half.of(&writer).len()).map(|runs| runs + runs.min(1) * RUNS_PER_WRITER)
     }
+}
+
+/// Marks all of a writer's writes as changed, if its changes have more than `max` runs.
+fn limit_runs(changed: &mut Context<Identity>, writer: Identity, max: usize) {
+    if changed.of(&writer).len() > max {
+        changed.insert_run(writer, 1, u64::MAX);
+    }
+}
+
+/// Collects runs. That takes linear time if they ascend.
+fn context_of<'a>(runs: impl Iterator<Item = (&'a Identity, u64, u64)>) -> Context<Identity> {
+    let mut context = Context::new();
+    runs.for_each(|(writer, first, last)| context.insert_run(*writer, first, last));
+    context
+}
+
+fn union(one: &Context<Identity>, other: &Context<Identity>) -> Context<Identity> {
+    let mut runs: Vec<_> = one.runs().chain(other.runs()).collect();
+    sort(&mut runs);
+    context_of(runs.into_iter())
 }
 
 /// Returns whether ascending runs have a counter, and the last counter for which the same holds.
@@ -209,12 +264,27 @@ impl<P: Peer> KvState<P> {
 
     /// Removes this node's copy of a key, and leaves those of other members alone.
     pub(in crate::kv) fn drop_and_doubt(&mut self, cx: &Cx<'_, P>, key: &Key) {
-        let dots = self.store.dots(key);
+        let mut dropped = Vec::new();
+        self.drop_key(cx, key, &mut dropped);
+        self.doubt_dropped(dropped);
+    }
+
+    /// Removes this node's copy of a key, and adds its writes to `dropped`. Pass them to [`Self::doubt_dropped`] afterwards.
+    pub(super) fn drop_key(&mut self, cx: &Cx<'_, P>, key: &Key, dropped: &mut Vec<Dot<Identity>>) {
+        dropped.extend_from_slice(&self.store.dots(key));
         self.reserve_doubts();
         self.store_item(cx, key, Item::default());
-        for dot in &dots {
-            self.doubts.dropped.insert((dot.writer, dot.counter, dot.counter));
+    }
+
+    pub(super) fn doubt_dropped(&mut self, mut dropped: Vec<Dot<Identity>>) {
+        if dropped.is_empty() {
+            return;
         }
+        // Sorted writes are collected in linear time. A build for size has no fast sort.
+        if cfg!(feature = "fast") {
+            dropped.sort_unstable();
+        }
+        self.doubts.dropped.set_all(&dropped.into_iter().collect(), true);
     }
 }
 
@@ -242,6 +312,35 @@ mod tests {
         for round in 1..=20 {
             (1..=100 * round).for_each(|number| list.insert((writer, 2 * number, 2 * number)));
             assert!(list.older.len() + list.recent.len() <= 202);
+        }
+    }
+
+    #[test]
+    fn a_batch_has_the_effect_of_single_changes() {
+        let writers = ["a", "b"].map(|name| Identity::new(NodeId::from_name(name), 1));
+        let mut lists = [(); 2].map(|()| DoubtList { changed: Some(Context::new()), ..Doubts::new(5000).dropped });
+        for (step, is_doubted) in [(3, true), (5, true), (7, false), (2, true), (11, false)] {
+            let counters = (step..2000).step_by(step as usize);
+            let batch: Context<_> =
+                counters.map(|counter| Dot::new(writers[counter as usize / 1200], counter)).collect();
+            let [batched, single] = &mut lists;
+            batched.set_all(&batch, is_doubted);
+            batch.runs().for_each(|(writer, first, last)| single.set((*writer, first, last), is_doubted));
+            assert_eq!((batched.halves(), &batched.changed), (single.halves(), &single.changed));
+            if step == 5 {
+                lists.iter_mut().for_each(DoubtList::forget_older_half);
+            }
+        }
+    }
+
+    #[test]
+    fn batches_stay_bounded_and_keep_the_newest_writes() {
+        let writer = Identity::new(NodeId::from_name("a"), 1);
+        let mut list = Doubts::new(200).dropped;
+        for round in 1..=20 {
+            list.set_all(&(0..90).map(|number| Dot::new(writer, 1000 * round + 2 * number)).collect(), true);
+            assert!(list.older.len() + list.recent.len() <= 402);
+            assert!(list.contains(&Dot::new(writer, 1000 * round.saturating_sub(2).max(1))));
         }
     }
 

@@ -4,9 +4,10 @@
 //! the key. Each write of a plain value replaces the last one, so an expired plain value is gone.
 
 use alloc::borrow::Cow;
+use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::kv::data::item::Item;
+use crate::kv::data::item::{Held, Item};
 use crate::kv::data::join::Visibility;
 use crate::kv::data::key::Key;
 use crate::kv::data::lifetime::is_hidden;
@@ -18,17 +19,19 @@ use crate::time::earliest;
 impl<P: Peer> KvState<P> {
     /// Ends the keys that have expired.
     pub(in crate::kv) fn expire(&mut self, cx: &mut Cx<'_, P>) {
+        let mut dropped = Vec::new();
         while let Some(key) = self.store.expired(cx.now) {
             let item = self.store.open(&key).unwrap_or_default();
             self.emit_removal(cx, &key, &item);
             if self.expiring_by_date.remove(&key) {
-                self.drop_and_doubt(cx, &key);
+                self.drop_key(cx, &key, &mut dropped);
             } else if is_hidden(&item, cx.now) {
                 self.store_item(cx, &key, item);
             } else {
                 self.store_item(cx, &key, Item::default());
             }
         }
+        self.doubt_dropped(dropped);
     }
 
     /// Emits the event for a key that loses its value without a write.
@@ -57,10 +60,19 @@ impl<P: Peer> KvState<P> {
         self.expire(cx);
     }
 
-    /// Counts the time for which a key was on disk. Only the date tells it, and that may be wrong.
-    pub(in crate::kv) fn count_absence(&mut self, cx: &Cx<'_, P>, key: Key, time: Duration) {
-        if !time.is_zero() && self.store.shorten_lifetime(&key, time, cx.now) {
-            self.expiring_by_date.insert(key);
+    /// Counts the time for which keys were on disk. Only the date tells it, and that may be wrong.
+    pub(in crate::kv) fn count_absence(&mut self, cx: &mut Cx<'_, P>, keys: Vec<Key>, time: Duration) {
+        let mut dropped = Vec::new();
+        for key in keys.into_iter().filter(|_| !time.is_zero()) {
+            let Some(item) = self.store.get(&key).filter(|held| held.is_visible()).map(Held::view) else { continue };
+            if item.expires.is_some_and(|at| at <= cx.now + time) {
+                self.emit_removal(cx, &key, &item);
+                self.drop_key(cx, &key, &mut dropped);
+            } else if self.store.shorten_lifetime(&key, time, cx.now) {
+                self.expiring_by_date.insert(key);
+            }
         }
+        self.doubt_dropped(dropped);
+        self.expire(cx);
     }
 }

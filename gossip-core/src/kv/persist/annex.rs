@@ -126,9 +126,9 @@ impl<P: Peer> KvState<P> {
         }
         for (saved, list) in annex.lists.iter().zip(self.doubts.lists_mut()) {
             list.capacity = list.capacity.max(saved.capacity);
-            saved.removed.runs().for_each(|(writer, first, last)| list.remove((*writer, first, last)));
+            list.set_all(&saved.removed, false);
             for half in &saved.halves {
-                half.runs().for_each(|(writer, first, last)| list.insert((*writer, first, last)));
+                list.set_all(half, true);
             }
         }
     }

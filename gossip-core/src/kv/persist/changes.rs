@@ -273,13 +273,10 @@ impl<P: Peer> KvState<P> {
         self.trusting(cx, |state, cx| state.pass_former_lives(cx));
         self.sample_records(cx);
         let absence = if cx.wall.1 > 0 { replay.absence(cx.unix_ms()) } else { Duration::ZERO };
-        for key in self.store.expiring_keys() {
-            // A record of single writes has counted that time itself.
-            if !self.expiring_by_date.contains(&key) {
-                self.count_absence(cx, key, absence);
-            }
-        }
-        self.expire(cx);
+        let mut keys = self.store.expiring_keys();
+        // A record of single writes has counted that time itself.
+        keys.retain(|key| !self.expiring_by_date.contains(key));
+        self.count_absence(cx, keys, absence);
         self.tracking = Some(Box::new(Tracking { position: replay.position, began: cx.now, members }));
     }
 }

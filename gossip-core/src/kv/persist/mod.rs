@@ -149,8 +149,7 @@ impl<P: Peer> KvState<P> {
             }
         }
         self.restore_annex(cx.now, &map.annex);
-        dated.into_iter().for_each(|key| self.count_absence(cx, key, absence));
-        self.expire(cx);
+        self.count_absence(cx, dated, absence);
         self.pass_former_lives(cx);
     }
 
