@@ -126,6 +126,7 @@ pub struct Kv<'a> {
     records: &'a [Record],
     merge_functions: &'a [(Vec<u8>, Merge)],
     fingerprint: u64,
+    max_expired_bytes: usize,
     pub(super) now: Instant,
     /// The Unix time in milliseconds, if the node knows it.
     pub(super) date: Option<u64>,
@@ -142,6 +143,7 @@ impl<'a> Kv<'a> {
             records: &state.context.records.all,
             merge_functions,
             fingerprint: state.fingerprint(),
+            max_expired_bytes: state.retention.max_bytes(),
             now,
             date: None,
         }
@@ -259,6 +261,18 @@ impl<'a> Kv<'a> {
     /// Returns the number of deleted keys that are still remembered. They give way when room is short.
     pub fn tombstones(&self) -> usize {
         self.store.remains().len() - self.store.remains().hidden()
+    }
+
+    /// Returns the approximate memory, in bytes, of the expired counters, sets and other typed keys that are retained.
+    /// They prevent an absent member from resurrecting an older value when it returns.
+    pub fn expired_bytes(&self) -> usize {
+        self.store.remains().hidden_bytes()
+    }
+
+    /// Returns the limit on [`Self::expired_bytes`], above which the oldest keys are evicted. Keys that expired in the
+    /// last ten seconds may exceed it.
+    pub fn max_expired_bytes(&self) -> usize {
+        self.max_expired_bytes
     }
 
     /// Returns the number of deleted keys that still take room, because they record the totals of a counter or sketch.

@@ -62,6 +62,8 @@ use self::data::stable::Stability;
 use self::data::store::Store;
 use self::forget::doubts::Doubts;
 use self::forget::inquiry::{self, Inquirer};
+use self::forget::renewals::Contact;
+use self::forget::retention::Retention;
 use self::large::fetch::Fetching;
 use self::large::parts::Serving;
 use self::own::run::RunKeys;
@@ -153,6 +155,10 @@ pub(crate) struct KvState<P> {
     /// The seen writes whose end this node cannot prove, and its search for that proof.
     doubts: Doubts,
     inquirer: Inquirer<P>,
+    /// Limits the memory of hidden keys, and schedules their removal.
+    retention: Retention,
+    /// Tells whether this node may have missed the renewal of a key.
+    contact: Contact,
     /// Frees the room of deleted counters.
     #[cfg(feature = "values")]
     purger: forget::counters::Purger,
@@ -223,6 +229,8 @@ impl<P: Peer> KvState<P> {
             expiring_by_date: BTreeSet::new(),
             doubts: Doubts::new(usize::MAX),
             inquirer: Inquirer::new(now),
+            retention: Retention::new(now),
+            contact: Contact::default(),
             #[cfg(feature = "values")]
             purger: forget::counters::Purger::default(),
             partial: PartialView::default(),
@@ -266,13 +274,13 @@ impl<P: Peer> KvState<P> {
         self.context.fingerprint() ^ self.store.fingerprint().rotate_left(32)
     }
 
-    /// Whether this node has writes of its own to make. Write access begins with them.
+    /// Whether this node has keys to purge, or writes of its own to make. Write access begins with that work.
     pub(crate) fn is_upkeep_due(&self, now: Instant) -> bool {
         #[cfg(feature = "values")]
         if self.purger.is_due(now) {
             return true;
         }
-        self.is_retirement_due(now) || self.run_keys.is_due(now)
+        self.is_retirement_due(now) || self.run_keys.is_due(now) || self.retention.is_due(self.store.remains(), now)
     }
 
     /// Number of writes that this node has seen.
@@ -402,6 +410,9 @@ impl<P: Peer> Protocol<P> for KvState<P> {
         }
         self.expire(cx);
         let is_known_sender = from.is_known();
+        if cfg!(feature = "values") && is_known_sender {
+            self.contact.record_packet(cx);
+        }
         if let Some(state) = self.catching_up.as_ref().filter(|_| is_known_sender) {
             (state.track)(self, cx, from, &section);
         }
@@ -469,6 +480,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             self.fetching.poll_timeout(),
             self.awaiting.poll_timeout(),
             self.store.poll_timeout(),
+            self.retention.poll_timeout(self.store.remains()),
             self.own.poll_timeout(),
             self.run_keys.poll_timeout(),
             #[cfg(feature = "values")]

@@ -62,7 +62,12 @@ impl Salts {
     /// Makes this process a new writer, within its generation.
     #[cfg(feature = "values")]
     pub(super) fn advance(&mut self) {
-        self.current = self.current.wrapping_add(1);
+        *self = self.next();
+    }
+
+    /// Returns the salts of this process's next writer.
+    pub(super) fn next(self) -> Self {
+        Self { current: self.current.wrapping_add(1), ..self }
     }
 
     /// Whether this process was this writer before its current one.

@@ -28,7 +28,7 @@ use super::forget::room::Claim;
 use super::forget::witnesses::may_be_running;
 #[cfg(feature = "broadcast")]
 use super::sending::pending::PreviousState;
-use super::version::generation_of;
+use super::version::{Salts, generation_of, writer_of};
 use super::{KvError, KvState, Merge, Pen, Scope, Version, own};
 use crate::identity::Identity;
 use crate::membership::Membership;
@@ -90,6 +90,10 @@ struct PreparedWrite {
     /// This node's identity after the write. A write to an own key may raise the generation: see
     /// [`KvMut::identity_for_write`].
     local_identity: Identity,
+    /// This node's salts after the write: see [`KvMut::salts_after_drop`].
+    salts: Salts,
+    /// Whether the key is hidden, and the write drops the expired content locally instead of deleting it.
+    drops_hidden_key: bool,
     /// The writer's counter before this write.
     previous_counter: u64,
     version: Version,
@@ -106,6 +110,9 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let mut kv = Self { state, membership, cx, is_upkeep: false };
         // A short-lived node may write before its first timeout.
         kv.state.expire(&mut kv.cx);
+        if kv.state.retention.is_due(kv.state.store.remains(), kv.cx.now) {
+            kv.purge_hidden_keys();
+        }
         if kv.state.run_keys.is_due(kv.cx.now) {
             kv.tend_run_keys();
         }
@@ -459,6 +466,10 @@ impl<'a, P: Peer> KvMut<'a, P> {
         // If the write has raised this node's generation, the membership protocol must adopt the new one.
         *self.cx.me = prepared.local_identity;
         self.membership.settle(&mut self.cx, None);
+        self.state.salts = prepared.salts;
+        if prepared.drops_hidden_key {
+            self.state.drop_and_doubt(&self.cx, &key);
+        }
 
         let visibility = Visibility { before: prepared.was_visible, after: is_shown(&item, self.cx.now) };
         self.state.emit_key_event(&mut self.cx, &key, version, visibility);
@@ -504,10 +515,17 @@ impl<'a, P: Peer> KvMut<'a, P> {
         #[cfg(feature = "broadcast")]
         let previous_large_item = PreviousState::new(&item, self.cx.now);
 
+        let drops_hidden_key = was_hidden && self.may_have_missed_renewal(key, &item);
+        let mut salts = self.state.salts;
+        if drops_hidden_key {
+            salts = self.salts_after_drop(&item);
+            item = Item::default();
+        }
+
         // Choose the timestamp, the writer and the counter of the write.
         let local_identity = self.identity_for_write(key, &item);
         let stamp = self.state.clock.stamp(self.cx.unix_ms());
-        let writer = self.state.writer_identity(local_identity);
+        let writer = writer_of(local_identity, salts.current);
         let previous_counter = self.state.last_counter(writer).saturating_add(reserved_versions);
 
         let first_dot = Dot::new(writer, previous_counter.saturating_add(1));
@@ -523,6 +541,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Ok(PreparedWrite {
             item,
             local_identity,
+            salts,
+            drops_hidden_key,
             previous_counter,
             version: Version::new(writer, last_counter),
             was_visible,

@@ -6,9 +6,12 @@ mod counters;
 mod doubts;
 mod expiry;
 mod ledgers;
+mod renewals;
 mod repairs;
+mod retention;
 mod room;
 mod runs;
+mod startup;
 
 use std::time::Duration;
 
@@ -76,6 +79,18 @@ impl Cluster {
         let snapshot = self.save(at);
         self.boot(at, config(), None);
         self.load(at, &snapshot);
+    }
+
+    /// Stops a member, gracefully or not, and returns its saved state.
+    fn stop(&mut self, at: u64, leaves: bool) -> Vec<u8> {
+        if leaves {
+            let now = self.now;
+            self.node(at).leave(now);
+            self.run(1);
+        }
+        let snapshot = self.save(at);
+        self.crash(at);
+        snapshot
     }
 
     /// Ends the cut, and waits until all hold the same.

@@ -15,7 +15,7 @@ use crate::time::Instant;
 pub(crate) struct Remnant {
     pub(in crate::kv) key: Key,
     encoded: Box<[u8]>,
-    expires: Instant,
+    pub(in crate::kv) expires: Instant,
     /// The time of the next check whether it may be forgotten.
     check_at: Instant,
     pub(in crate::kv) is_hidden: bool,
@@ -40,10 +40,13 @@ pub(crate) struct Remains {
     /// The numbers rise with each insertion, and wrap around.
     by_number: BTreeMap<u32, Remnant>,
     numbers: BTreeMap<Key, u32>,
+    /// The tombstones, by the time of their next check.
     checks: BTreeSet<(Instant, u32)>,
+    /// The hidden keys, by the time of their first check. That is the order in which they were hidden.
+    hidden: BTreeSet<(Instant, u32)>,
     next_number: u32,
-    hidden: usize,
     bytes: usize,
+    hidden_bytes: usize,
 }
 
 impl Remains {
@@ -53,7 +56,18 @@ impl Remains {
 
     /// The number of hidden keys.
     pub(in crate::kv) fn hidden(&self) -> usize {
-        self.hidden
+        self.hidden.len()
+    }
+
+    /// Approximate memory of the hidden keys.
+    pub(in crate::kv) fn hidden_bytes(&self) -> usize {
+        self.hidden_bytes
+    }
+
+    /// Returns the key that was hidden first, with the earliest time at which it may be purged.
+    pub(in crate::kv) fn oldest_hidden(&self) -> Option<(Instant, &Remnant)> {
+        let (at, number) = self.hidden.first()?;
+        Some((*at, self.at(*number)?))
     }
 
     /// Approximate memory.
@@ -82,7 +96,7 @@ impl Remains {
         self.checks.first().map(|(at, _)| *at)
     }
 
-    /// Returns the remnant whose check is next, if that is due.
+    /// Returns the tombstone whose check is next, if that is due.
     pub(in crate::kv) fn due(&self, now: Instant) -> Option<&Remnant> {
         self.checks.first().filter(|(at, _)| *at <= now).and_then(|(_, number)| self.at(*number))
     }
@@ -112,19 +126,27 @@ impl Remains {
             check_at,
             is_hidden: !item.is_deletion(),
         };
-        self.hidden += usize::from(remnant.is_hidden);
+        if remnant.is_hidden {
+            self.hidden.insert((check_at, number));
+            self.hidden_bytes += remnant.bytes();
+        } else {
+            self.checks.insert((check_at, number));
+        }
         self.bytes += remnant.bytes();
         self.by_number.insert(number, remnant);
         self.numbers.insert(key.clone(), number);
-        self.checks.insert((check_at, number));
         number
     }
 
     pub(super) fn remove(&mut self, key: &Key) -> Option<Item> {
         let number = self.numbers.remove(key)?;
         let remnant = self.by_number.remove(&number)?;
-        self.checks.remove(&(remnant.check_at, number));
-        self.hidden -= usize::from(remnant.is_hidden);
+        if remnant.is_hidden {
+            self.hidden.remove(&(remnant.check_at, number));
+            self.hidden_bytes -= remnant.bytes();
+        } else {
+            self.checks.remove(&(remnant.check_at, number));
+        }
         self.bytes -= remnant.bytes();
         Some(remnant.open())
     }

@@ -41,6 +41,11 @@ pub(in crate::kv) struct Stability {
     /// members that come and go would hold it up for ever.
     awaited: Option<BTreeMap<Identity, u64>>,
     tended: Instant,
+    /// The last time at which a member was down, had left, or had just arrived, and whether that was the last check.
+    absence_at: Instant,
+    has_absence: bool,
+    /// The number of live members at the last check.
+    live_members: usize,
 }
 
 impl Stability {
@@ -56,6 +61,25 @@ impl Stability {
     /// Whether all members have reached a state that this node had after this time.
     pub(in crate::kv) fn has_heard_all_since(&self, time: Instant) -> bool {
         self.reached_began > time || self.reached == self.number
+    }
+
+    /// Like [`Self::has_heard_all_since`], but also waits for members that have left, and for those that arrived since.
+    pub(in crate::kv) fn has_heard_everyone_since(&self, time: Instant) -> bool {
+        !self.has_absence && self.has_heard_all_since(time.max(self.absence_at))
+    }
+
+    /// Records the number of known and of live members. Earlier states were reached without the members that were absent,
+    /// so if hidden keys are waiting, the end of an absence begins a new state that they must reach too.
+    fn record_members(&mut self, now: Instant, known: usize, live: usize, has_hidden_keys: bool) {
+        let were_keys_waiting = self.has_absence && has_hidden_keys;
+        self.has_absence = known > live || live > self.live_members.max(1);
+        self.live_members = live;
+        if self.has_absence {
+            self.absence_at = now;
+        } else if let Some((_, number)) = self.former.back_mut().filter(|_| were_keys_waiting) {
+            self.number += 1;
+            *number = self.number;
+        }
     }
 
     /// Whether this node has had a fingerprint lately.
@@ -119,6 +143,10 @@ impl<P: Peer> KvState<P> {
         self.record_fingerprint();
         let me = cx.me.id;
         let stability = &mut self.stability;
+        if cfg!(feature = "values") {
+            let has_hidden_keys = self.store.remains().hidden() > 0;
+            stability.record_members(cx.now, cx.table.len(), cx.table.live().len(), has_hidden_keys);
+        }
         if cx.now < stability.tended + PERIOD {
             return;
         }

@@ -126,7 +126,7 @@ impl Store {
         &self.remains
     }
 
-    /// Puts off the next check of remains.
+    /// Puts off the next check of a tombstone.
     pub(crate) fn postpone_check(&mut self, until: Instant) {
         self.remains.postpone(until);
     }
@@ -423,7 +423,7 @@ impl Store {
         slot
     }
 
-    /// Returns when the next entry expires or the next remains may be forgotten.
+    /// Returns when the next entry expires or the next tombstone may be forgotten.
     #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         crate::time::earliest([self.remains.next_check(), self.expiring.first().map(|(at, _)| *at)])

@@ -74,5 +74,10 @@ impl<P: Peer> KvState<P> {
         }
         self.doubt_dropped(dropped);
         self.expire(cx);
+
+        // Other members may have renewed the keys that had expired before the restart.
+        if self.store.remains().hidden() > 0 {
+            self.contact.record_interruption(cx);
+        }
     }
 }

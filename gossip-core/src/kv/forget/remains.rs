@@ -1,12 +1,13 @@
-//! Decides how long remains stay while there is room.
+//! Decides how long tombstones stay while there is room. See [`super::retention`] for hidden keys.
 //!
-//! A tombstone spares a member that has missed the deletion a comparison of keys. A hidden key lets a late write start at
-//! zero, and tells a member that has missed the lifetime of it. Neither is needed to keep a deleted value away.
+//! A tombstone spares a member that has missed the deletion a comparison of keys. It is not needed to keep a deleted
+//! value away.
 
 use core::time::Duration;
 
 use gossip_crdt::Dot;
 
+use super::retention::MIN_RETENTION;
 use crate::config::Safeguard;
 use crate::identity::Identity;
 use crate::kv::KvState;
@@ -17,7 +18,7 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// The least time for which a hidden key stays, and between two checks of the same remains.
+/// The least time between two checks of the same tombstone.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 impl<P: Peer> KvState<P> {
@@ -26,10 +27,10 @@ impl<P: Peer> KvState<P> {
         if item.is_deletion() {
             return Some(cx.now + cx.config.kv.tombstone_ttl.saturating_sub(age(item, cx.now).unwrap_or_default()));
         }
-        is_hidden(item, cx.now).then(|| cx.now + CHECK_INTERVAL)
+        is_hidden(item, cx.now).then(|| cx.now + MIN_RETENTION)
     }
 
-    /// Forgets the remains whose time is over.
+    /// Forgets the tombstones whose time is over.
     pub(in crate::kv) fn forget_old_remains(&mut self, cx: &Cx<'_, P>) {
         if self.store.remains().due(cx.now).is_some() {
             self.update_stability(cx);
@@ -43,14 +44,10 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Returns for how long remains have waited for other members. None if they may go.
+    /// Returns for how long a tombstone has waited for other members. None if it may go.
     fn overdue(&self, cx: &Cx<'_, P>, item: &Item) -> Option<Duration> {
         let ttl = cx.config.kv.tombstone_ttl;
-        let Some(age) = age(item, cx.now) else {
-            // A member that was not heard since the expiry may have renewed the key.
-            let expired_at = item.expires.filter(|at| !self.stability.has_heard_all_since(*at))?;
-            return Some(cx.now.since(expired_at)).filter(|time| *time < ttl);
-        };
+        let age = age(item, cx.now)?;
         // A write behind a lost one never becomes stable, and neither does a retired one.
         let overdue = age.saturating_sub(ttl);
         let has_heard_all = self.stability.has_heard_all_since(cx.now.saturating_sub(overdue));

@@ -46,6 +46,7 @@ impl<P: Peer> KvState<P> {
             self.store = Store::new(cx.hashes, cx.config.kv.max_entries);
         }
         self.store.count_bytes();
+        self.retention.limit_to(cx.budget.keys);
         self.context.max_runs = Some(cx.budget.writers * RUNS_PER_WRITER);
         self.doubts = Doubts::new(cx.budget.writers * RUNS_PER_WRITER);
     }

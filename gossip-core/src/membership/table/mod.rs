@@ -354,7 +354,7 @@ impl<P: Peer> Table<P> {
         self.rows.len()
     }
 
-    pub(super) fn down(&self) -> &[u32] {
+    pub(crate) fn down(&self) -> &[u32] {
         &self.down
     }
 

@@ -24,6 +24,12 @@ impl<P: Peer> Membership<P> {
         self.former.shown_at.is_none().then_some(&self.former)
     }
 
+    /// Whether a member from before the restart is known to be down or to have left.
+    #[cfg(feature = "kv")]
+    pub(crate) fn has_former_members(&self) -> bool {
+        self.former.len_without_rows() > 0
+    }
+
     /// Asks for, shows or forgets the former members, whichever is due. It is called once in a probe interval.
     pub(in crate::membership) fn review_former_members(&mut self, cx: &mut Cx<'_, P>) {
         if self.former.members.is_empty() {

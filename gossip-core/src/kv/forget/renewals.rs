@@ -1,0 +1,113 @@
+//! Decides what a write to a hidden key does with the expired content.
+//!
+//! Normally the write deletes that content, so that a counter restarts from zero even on members whose copy expires a
+//! little later. But if this node has missed a renewal, the content is still live elsewhere, and deleting it would lose
+//! data. A node that may have missed one therefore only drops and doubts its own copy. The new value then merges with any
+//! renewed content.
+
+use core::time::Duration;
+
+use gossip_crdt::Dot;
+
+use crate::identity::Identity;
+use crate::kv::KvMut;
+use crate::kv::data::context::max_writers_for_local_write;
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
+use crate::kv::version::{Salts, writer_of};
+use crate::membership::Status;
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::Instant;
+
+/// The number of probe intervals without a packet after which this node assumes that it is partitioned or was paused.
+const MAX_SILENT_INTERVALS: u32 = 3;
+/// The minimum time allowed for anti-entropy to deliver the writes that were missed during an interruption.
+const MIN_CATCH_UP_TIME: Duration = Duration::from_secs(10);
+
+/// Tracks interruptions of this node's contact with the cluster.
+#[derive(Debug, Default)]
+pub(in crate::kv) struct Contact {
+    last_heard: Option<Instant>,
+    /// The end of the catch-up time after the last interruption.
+    caught_up_at: Instant,
+    /// The number of members that were down at `last_heard`.
+    members_down: usize,
+}
+
+impl Contact {
+    /// Records a packet from a member. It may end a silence, or follow the return of a member that was down.
+    pub(in crate::kv) fn record_packet<P: Peer>(&mut self, cx: &Cx<'_, P>) {
+        if self.is_silent(cx) || self.has_member_returned(cx) {
+            self.record_interruption(cx);
+        }
+        self.last_heard = Some(cx.now);
+        self.members_down = cx.table.down().len();
+    }
+
+    /// Records that an interruption has just ended.
+    pub(in crate::kv) fn record_interruption<P>(&mut self, cx: &Cx<'_, P>) {
+        self.caught_up_at = cx.now + max_silence(cx).max(MIN_CATCH_UP_TIME);
+    }
+
+    fn is_silent<P>(&self, cx: &Cx<'_, P>) -> bool {
+        self.last_heard.is_some_and(|at| cx.now.since(at) > max_silence(cx))
+    }
+
+    fn has_member_returned<P: Peer>(&self, cx: &Cx<'_, P>) -> bool {
+        cx.table.down().len() < self.members_down
+    }
+
+    fn is_interrupted<P: Peer>(&self, cx: &Cx<'_, P>) -> bool {
+        cx.now < self.caught_up_at || self.has_member_returned(cx) || has_peers(cx) && self.is_silent(cx)
+    }
+}
+
+fn max_silence<P>(cx: &Cx<'_, P>) -> Duration {
+    cx.config.membership.probe_interval.saturating_mul(MAX_SILENT_INTERVALS)
+}
+
+/// Whether another member may be running. Members that have left cannot renew a key.
+fn has_peers<P: Peer>(cx: &Cx<'_, P>) -> bool {
+    cx.table.live().len() > 1 || !cx.table.down().is_empty()
+}
+
+impl<P: Peer> KvMut<'_, P> {
+    /// Whether another member may have renewed a hidden key without this node's knowledge.
+    pub(in crate::kv) fn may_have_missed_renewal(&self, key: &Key, hidden: &Item) -> bool {
+        let Self { state, cx, .. } = self;
+        if key.owner().is_some() {
+            return false;
+        }
+        if state.contact.is_interrupted(cx) || self.membership.is_in_minority(cx.table) {
+            return true;
+        }
+
+        // A member that is down and has not seen the TTL needs the deletion, or its older content would merge back in.
+        // One that has seen the TTL lets its copy expire, unless it renews the key.
+        let all_know_ttl = hidden.heads().iter().all(|head| state.stability.is_stable(head));
+        let is_writer_unreachable = |dot: &Dot<Identity>| match cx.table.find(dot.writer.id) {
+            Some(index) => matches!(cx.table.row(index).status, Status::Suspect | Status::Down),
+            None => !self.membership.hears_all(cx.table),
+        };
+        all_know_ttl && !cx.table.down().is_empty() || hidden.dots().iter().any(is_writer_unreachable)
+    }
+
+    /// Returns the salts for a write that drops a hidden key.
+    ///
+    /// A write replaces its writer's earlier writes to the key. If other members hold those, and may have renewed them,
+    /// this node continues as a new writer. The new writer's writes become stable only when all members are reachable
+    /// again, so that happens once per outage.
+    pub(in crate::kv) fn salts_after_drop(&self, hidden: &Item) -> Salts {
+        let Self { state, cx, .. } = self;
+        let writer = state.writer_identity(*cx.me);
+        let mut own_writes = hidden.dots();
+        own_writes.retain(|dot| dot.writer == writer);
+        let are_replicated = !own_writes.is_empty() && own_writes.iter().all(|dot| state.stability.is_stable(dot));
+
+        let next = state.salts.next();
+        let max_writers = max_writers_for_local_write(cx.config);
+        let has_room = state.context.has_room_for_writer(max_writers, writer_of(*cx.me, next.current));
+        if are_replicated && has_peers(cx) && has_room { next } else { state.salts }
+    }
+}
