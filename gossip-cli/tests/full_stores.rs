@@ -74,6 +74,21 @@ fn status_shows_a_deleted_counter_that_waits_for_its_writer() {
 }
 
 #[test]
+fn status_shows_the_memory_of_expired_keys() {
+    let site = Site::new();
+    let a = site.start("a", &[]);
+    let b = site.start("b", &["--join", a.addr()]);
+    a.wait_for_alive(&["b"]);
+    b.kill();
+    a.run(&["incr", "visits", "--expires", "1ms"]).ok();
+    let bytes = a.poll("the expiry", |a| a.get("/v1/status")["expired_bytes"].as_u64().filter(|bytes| *bytes > 0));
+    let status = a.run(&["status"]).stdout;
+    assert!(status.contains(&format!("expired keys use {bytes} of 4194304 bytes")), "{status}");
+    let metrics = a.http_get("/metrics").body;
+    assert!(metrics.contains(&format!("gossip_kv_expired_bytes {bytes}\n")), "{metrics}");
+}
+
+#[test]
 fn an_import_beyond_the_budget_names_the_budget() {
     let site = Site::new();
     site.file("gossip.toml", "[extra]\nmemory = 2_000_000\n");

@@ -41,6 +41,10 @@ impl Metrics {
         self.gauge("kv_entries", "Keys in the key-value store.", kv.len());
         self.gauge("kv_tombstones", "Deleted keys that are still remembered.", kv.tombstones());
         self.gauge("kv_deleted_counters", "Deleted counters and sketches that keep their room.", kv.deleted_counters());
+        let help = "Memory of expired keys that are retained for absent members.";
+        self.gauge("kv_expired_bytes", help, kv.expired_bytes());
+        let help = "Memory of expired keys above which the oldest are evicted.";
+        self.gauge("kv_expired_max_bytes", help, kv.max_expired_bytes());
         let (holding, known) = monitor.holding();
         self.gauge("convergence_members", "Members that can hold the keys: all but those that left.", known);
         self.gauge("convergence_holding", "Members that have all writes, as far as this one knows.", holding);

@@ -75,6 +75,12 @@ fn lines(health: &Health) -> Vec<String> {
             "               if they stay for over a minute, start or `force-leave` members that are down, and upgrade old ones".into(),
         );
     }
+    let Health { expired_bytes, max_expired_bytes, .. } = health;
+    if *expired_bytes > 0 {
+        lines.push(format!(
+            "  expired      retained expired keys use {expired_bytes} of {max_expired_bytes} bytes; beyond that, the oldest are evicted"
+        ));
+    }
     for problem in &health.problems {
         lines.push(format!("{}: {}", if problem.failure { "failure" } else { "warning" }, problem.problem));
         lines.extend(problem.age_ms.map(|ms| format!("  began: {} ago", seconds(ms))));

@@ -89,6 +89,10 @@ grown! {
             /// Agents up to 0.1.3 send none.
             #[serde(skip_serializing_if = "Vec::is_empty")]
             pub limits: Vec<LimitUsage>,
+            /// Memory of the expired keys that are retained for absent members. Agents up to 0.1.5 omit it.
+            pub expired_bytes: usize,
+            /// The limit on `expired_bytes`, above which the oldest keys are evicted.
+            pub max_expired_bytes: usize,
         }
     }
 }

@@ -47,6 +47,8 @@ pub(crate) fn show(state: &State) -> Health {
             keys: crate::agent::keyname::count_shown(node),
             problems: problems.collect(),
             limits: limits.collect(),
+            expired_bytes: node.kv().expired_bytes(),
+            max_expired_bytes: node.kv().max_expired_bytes(),
         })
     })
 }
