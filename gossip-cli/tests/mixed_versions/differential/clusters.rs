@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::Version;
 use super::outcome::Outcome::{Count, Exact, Kilobytes};
-use super::outcome::Outcomes;
+use super::outcome::{Outcome, Outcomes};
 use crate::mixed_versions::host::Host;
 use crate::support::{Site, poll_until, until};
 
@@ -88,6 +88,15 @@ fn saved_state_size(site: &Site, host: &Host) -> usize {
     panic!("the journal was not compacted");
 }
 
+/// Writes sets with a total size of 6 MB, which expire after a second.
+fn write_expiring_sets(host: &Host) {
+    let change = json!({ "type": "set", "value": (0..6).map(|n| n.to_string().repeat(10_000)).collect::<Vec<_>>() });
+    for number in 0..100 {
+        let write = json!({ "key": format!("set-{number}"), "change": change, "expires_ms": 1000 });
+        host.agent.call("POST", "/v1/key", &write);
+    }
+}
+
 /// Sets with a total size of 6 MB expire while a member is down.
 pub(super) fn member_down(version: &Version) -> Outcomes {
     let site = Site::with_failure_detection();
@@ -99,11 +108,7 @@ pub(super) fn member_down(version: &Version) -> Outcomes {
     wait_for_status(&hosts, "b", "down");
 
     let survivor = &hosts[0];
-    let change = json!({ "type": "set", "value": (0..6).map(|n| n.to_string().repeat(10_000)).collect::<Vec<_>>() });
-    for number in 0..100 {
-        let write = json!({ "key": format!("set-{number}"), "change": change, "expires_ms": 1000 });
-        survivor.agent.call("POST", "/v1/key", &write);
-    }
+    write_expiring_sets(survivor);
     survivor.run(&["incr", "restarted_counter", "--expires", "1s"]);
     until("the expiry", || value(survivor, "restarted_counter").is_null());
     sleep(RETENTION_WAIT);
@@ -113,6 +118,33 @@ pub(super) fn member_down(version: &Version) -> Outcomes {
     let mut outcomes = converged_values(&hosts, &["counter", "restarted_counter"]);
     outcomes.insert("saved_state".into(), Kilobytes(saved_state_size(&site, survivor) / 1000));
     outcomes
+}
+
+/// A set gets a TTL and expires while a member is down. Many more keys expire before that member returns.
+pub(super) fn busy_outage(version: &Version) -> Outcomes {
+    let site = Site::with_failure_detection();
+    let mut hosts = Vec::new();
+    add_members(&site, version, &["a", "b"], &mut hosts);
+    // The writer's journal has the set when the command returns.
+    hosts[1].run(&["add", "expired_set", "old"]);
+    converged_values(&hosts, &["expired_set"]);
+    hosts.truncate(1);
+    wait_for_status(&hosts, "b", "down");
+
+    hosts[0].run(&["add", "expired_set", "new", "--expires", "1s"]);
+    until("the expiry", || value(&hosts[0], "expired_set").is_null());
+    write_expiring_sets(&hosts[0]);
+    sleep(RETENTION_WAIT);
+
+    add_members(&site, version, &["b"], &mut hosts);
+    converged_values(&hosts, &["expired_set"]);
+    Outcomes::from([members_without_expired_set(&hosts)])
+}
+
+/// This outcome is a count, so that a fix is an improvement rather than a changed value.
+fn members_without_expired_set(hosts: &[Host]) -> (String, Outcome) {
+    let count = hosts.iter().filter(|host| value(host, "expired_set").is_null()).count();
+    ("members_without_expired_set".into(), Count(count))
 }
 
 /// Keys are changed, deleted and expire while a member reboots gracefully.
@@ -140,10 +172,8 @@ pub(super) fn reboot(version: &Version) -> Outcomes {
 
     add_members(&site, version, &["b"], &mut hosts);
     let mut outcomes = converged_values(&hosts, &KEYS);
-    // As a count, a fix is an improvement rather than a changed value.
     outcomes.remove("expired_set");
-    let without_set = hosts.iter().filter(|host| value(host, "expired_set").is_null()).count();
-    outcomes.insert("members_without_expired_set".into(), Count(without_set));
+    outcomes.extend([members_without_expired_set(&hosts)]);
     outcomes
 }
 

@@ -63,13 +63,14 @@ fn no_outcome_is_worse_than_on_the_older_version() {
     let old = Version::from_env("GOSSIP_OLD").expect("GOSSIP_OLD names the older version");
     let new = Version::from_env("GOSSIP_NEW").unwrap_or_else(Version::current);
     let manual = fs::read_to_string(Path::new(REPOSITORY).join("docs/compatibility.md")).unwrap();
-    let workloads: [(&str, Workload<'_>); 8] = [
+    let workloads: [(&str, Workload<'_>); 9] = [
         ("commands", &programs::commands),
         ("python", &|version| programs::python(version, "basics")),
         ("full_memory", &|version| programs::python(version, "full_memory")),
         ("killed_worker", &|version| programs::python(version, "killed_worker")),
         ("crashing_job", &|version| programs::python(version, "crashing_job")),
         ("member_down", &clusters::member_down),
+        ("busy_outage", &clusters::busy_outage),
         ("reboot", &clusters::reboot),
         ("upgrade", &|version| clusters::upgrade(&old, version)),
     ];
