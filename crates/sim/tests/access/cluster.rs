@@ -3,20 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use gossip_core::access::{Admin, Change, Grant, Invite, View};
+use gossip_core::access::{AccessStatus, Admin, Change, Grant, Invite, View};
+use gossip_core::kv::Scope;
 use gossip_core::{Config, Instant, KeyPair, Node};
 use gossip_sim::lab::Lab;
 
-use super::Verdicts;
+use super::Observer;
 
 pub(super) const S: Duration = Duration::from_secs(1);
+/// A day in milliseconds.
+pub(super) const DAY: u64 = 86_400_000;
 /// The Unix time in milliseconds at which each run begins.
 const BEGIN: u64 = 1_800_000_000_000;
 
 pub(super) type Key = [u8; 32];
 
 pub(super) struct Cluster {
-    pub(super) lab: Lab<Verdicts>,
+    pub(super) lab: Lab<Observer>,
     pub(super) config: Config,
     pub(super) founding: Invite,
     admin: Admin,
@@ -25,7 +28,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) fn new(lab: Lab<Verdicts>) -> Self {
+    pub(super) fn new(lab: Lab<Observer>) -> Self {
         let admin = Admin::new(KeyPair::new(&[1; 32]), "");
         Self {
             lab,
@@ -57,13 +60,34 @@ impl Cluster {
         disk.0 += 1;
         let (generation, saved) = disk.clone();
         let date = self.date();
-        self.lab.start(member, generation, self.config.clone(), None, |_| Verdicts::default());
+        self.lab.start(member, generation, self.config.clone(), None, |_| Observer::default());
         self.with(member, |node, now| {
             node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
             node.handle_wall_clock(now, date);
             node.set_access(now, invite, Some(&saved)).unwrap();
             contacts.into_iter().filter(|it| *it != member).for_each(|it| node.join(now, it as u64).unwrap());
         });
+    }
+
+    /// Deletes the saved access state of a stopped member.
+    pub(super) fn erase_disk(&mut self, member: usize) {
+        self.disks.entry(member).or_default().1.clear();
+    }
+
+    pub(super) fn reload(&mut self, member: usize, invite: &Invite) {
+        self.with(member, |node, now| node.set_access(now, invite, None)).unwrap();
+    }
+
+    pub(super) fn status(&mut self, member: usize) -> AccessStatus {
+        self.with(member, |node, _| node.access_status()).unwrap()
+    }
+
+    pub(super) fn write(&mut self, member: usize, name: &str) {
+        self.with(member, |node, now| node.kv_mut(now).set(Scope::Shared, name.as_bytes(), b"").map(drop)).unwrap();
+    }
+
+    pub(super) fn has(&mut self, member: usize, name: &str) -> bool {
+        self.with(member, |node, _| node.kv().get(Scope::Shared, name.as_bytes()).is_some())
     }
 
     pub(super) fn view(&mut self, member: usize) -> View {

@@ -1,26 +1,39 @@
 //! The invariants of `gossip_core::access`. Its own tests have the bounds of the list.
 
 mod cluster;
+mod expelled;
 mod random;
+mod refusals;
 
-use gossip_core::access::Change;
+use gossip_core::access::{Change, Refusal};
 use gossip_core::{Event, Identity, Instant, Layer, MemberChange, Node, Status};
 use gossip_sim::lab::{Filter, Lab, Nat, NatKind};
 
 use self::cluster::{Cluster, S};
 
-/// Counts the members that its node has declared down.
+/// Records what a node's events report.
 #[derive(Default)]
-struct Verdicts(usize);
+struct Observer {
+    /// Number of members that the node has declared down.
+    verdicts: usize,
+    /// Whether the node was told that its invite is revoked, even if only briefly.
+    was_refused: bool,
+    unknown_keys: usize,
+}
 
-impl Layer<u64> for Verdicts {
+impl Layer<u64> for Observer {
     fn port(&self) -> u8 {
         5
     }
 
-    fn handle_event(&mut self, _: &mut Node<u64>, _: Instant, event: &Event<u64>) -> bool {
-        if let Event::Members(changes) = event {
-            self.0 += changes.iter().filter(|it| it.change == MemberChange::Down).count();
+    fn handle_event(&mut self, node: &mut Node<u64>, _: Instant, event: &Event<u64>) -> bool {
+        match event {
+            Event::Members(changes) => {
+                self.verdicts += changes.iter().filter(|it| it.change == MemberChange::Down).count()
+            }
+            Event::Access => self.was_refused |= node.access_status().unwrap().refusal == Some(Refusal::Closed),
+            Event::ForeignKey { .. } => self.unknown_keys += 1,
+            _ => {}
         }
         true
     }
@@ -34,6 +47,13 @@ impl Layer<u64> for Verdicts {
     fn has_news(&self) -> bool {
         false
     }
+}
+
+/// Returns `default` seeds, or `GOSSIP_SEEDS` seeds from `GOSSIP_FIRST_SEED` on.
+fn seeds(default: u64) -> std::ops::Range<u64> {
+    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
+    let first = number("GOSSIP_FIRST_SEED", 0);
+    first..first + number("GOSSIP_SEEDS", default)
 }
 
 /// A tenth of the members is behind NAT, one is behind a thin link, and 5 % of the datagrams are lost.
@@ -54,12 +74,13 @@ fn change_the_key(seed: u64, members: usize) {
     cluster.wait(120 * S, |cluster| cards(cluster) == members);
     cluster.run(20 * S);
 
-    (0..members).for_each(|member| _ = cluster.lab.with(member, |verdicts, _, _| verdicts.0 = 0));
+    (0..members).for_each(|member| _ = cluster.lab.with(member, |observer, _, _| observer.verdicts = 0));
     cluster.lab.network.loss = 0.05;
     cluster.change(0, Change::Rotate);
     let took = cluster.wait(15 * S, |cluster| cluster.keys(0..members).len() == 1);
     cluster.run(20 * S);
-    let verdicts: usize = (0..members).filter_map(|member| cluster.lab.with(member, |verdicts, _, _| verdicts.0)).sum();
+    let verdicts: usize =
+        (0..members).filter_map(|member| cluster.lab.with(member, |observer, _, _| observer.verdicts)).sum();
     println!("{members} members have the key after {took:?}, with {verdicts} verdicts");
     assert_eq!(verdicts, 0);
 }

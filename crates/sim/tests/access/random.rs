@@ -9,10 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use gossip_core::access::{Change, Invite};
 use gossip_sim::lab::Lab;
 
-use super::cluster::{Cluster, Key, S};
+use super::cluster::{Cluster, DAY, Key, S};
 
 const HONEST: usize = 5;
-const DAY: u64 = 86_400_000;
 
 /// A machine that gets expelled. It has an invite of its own.
 struct Intruder {
@@ -151,7 +150,7 @@ impl Run {
 
 #[test]
 fn random_runs_keep_the_invariants() {
-    for seed in 0..std::env::var("GOSSIP_SEEDS").map_or(crate::sized(3, 8), |text| text.parse().unwrap()) {
+    for seed in super::seeds(crate::sized(3, 8)) {
         println!("seed {seed}");
         let mut run = Run::new(seed);
         run.cluster.lab.network.loss = 0.05 * (seed % 3) as f64;
