@@ -19,7 +19,7 @@ use crate::time::{Instant, earliest};
 /// Minimum time between two questions to one address.
 const ASK_PAUSE: Duration = Duration::from_millis(400);
 /// Maximum number of questions in that time, and of packets that wait for the transport.
-const MAX_PENDING: usize = 128;
+pub(super) const MAX_PENDING: usize = 128;
 /// Maximum number of messages a second whose signatures are checked.
 pub(super) const MAX_CHECKS: u32 = 200;
 
@@ -118,7 +118,7 @@ impl<P: Peer> Access<P> {
     }
 
     pub(super) fn question(&self) -> Ask {
-        let held = self.list().map(|list| list.head.key).unwrap_or_default();
+        let held = self.key_hash();
         let mut ask =
             Ask { held, one_time: self.exchange.one_time.public, card: self.card.clone(), signature: [0; 96] };
         ask.signature = self.realm.sign(&KeyPair::new(&self.secret), Purpose::Ask, &ask.signed_part());
@@ -152,7 +152,7 @@ impl<P: Peer> Access<P> {
             return self.handle_piece(arrival, index, piece);
         }
 
-        let (grant, list_key) = self.held.as_ref()?;
+        let (grant, list_key) = self.held.as_ref().filter(|_| self.rejection.is_none())?;
         // The asker sets the pace. Pieces cannot wait for room on the uplink: measuring that needs a peer with the new key.
         if let Message::Fetch(index) = Message::decode(open_packet(list_key, packet)?)? {
             let piece = Message::Piece(index, grant.list.bytes.chunks(PIECE_LEN).nth(index as usize)?);
@@ -167,13 +167,16 @@ impl<P: Peer> Access<P> {
             self.ask(arrival.now, arrival.from, arrival.lane);
         }
         let is_ahead = self.exchange.fetch.as_ref().is_some_and(|fetch| fetch.head.key == ask.held);
-        let Some((grant, _)) = self.held.as_ref().filter(|_| !is_ahead) else { return Some(Effect::None) };
+        let is_outdated = is_ahead || self.rejection.is_some();
+        let Some((grant, _)) = self.held.as_ref().filter(|_| !is_outdated) else { return Some(Effect::None) };
 
         let head = grant.list.head.clone();
         let answer = if ask.held == head.key {
             Answer::Same
         } else if let Err(refusal) = grant.list.check_member(&ask.card.entry, unix_seconds(arrival.unix_ms)) {
-            Answer::Refuse(head, refusal)
+            // A refusal stops the requester from using its key, which only a successor of its list may demand.
+            let is_successor = ask.held == KeyHash::default() || grant.list.may_retire(&ask.held);
+            if is_successor { Answer::Refuse(head, refusal) } else { Answer::Same }
         } else {
             let is_proved = self.exchange.may_check(arrival.now)
                 && ask.card.is_valid(&self.realm)
@@ -189,15 +192,19 @@ impl<P: Peer> Access<P> {
         for question in self.exchange.questions.iter_mut().filter(|question| question.to == *arrival.from) {
             question.is_answered = true;
         }
-        let (Answer::Refuse(head, _) | Answer::Give(head, _)) = &answer else { return Some(Effect::None) };
+        let (Answer::Refuse(head, _) | Answer::Give(head, _)) = &answer else {
+            self.handle_same(arrival.from);
+            return Some(Effect::None);
+        };
         if self.list().into_iter().chain(&self.rivals).any(|list| list.covers(head)) {
             return Some(Effect::None);
         }
         if !self.exchange.may_check(arrival.now) || !head.is_valid(&self.realm) {
             return None;
         }
-        if let Answer::Refuse(_, refusal) = answer {
-            self.refusal = Some(refusal);
+        if let Answer::Refuse(head, refusal) = answer {
+            self.handle_refusal(arrival, head, refusal);
+            return Some(Effect::None);
         }
         let Answer::Give(head, wrapped) = answer else { return Some(Effect::None) };
 
@@ -244,12 +251,13 @@ impl<P: Peer> Access<P> {
         if let Phase::Starting(until) = self.phase {
             let questions = &self.exchange.questions;
             let is_answered = !questions.is_empty() && questions.iter().all(|question| question.is_answered);
-            // A contact whose name is not resolved yet may still give what another one has refused.
-            if until <= now || is_answered && self.refusal.is_none() {
+            // A contact that has not been asked yet may have a newer list, or may grant what another has refused.
+            if until <= now || is_answered && !self.is_resolving && self.refusal.is_none() {
                 self.phase = Phase::Waiting;
             }
         }
-        if self.phase == Phase::Waiting && self.has_key() && self.refusal.is_none() && self.exchange.fetch.is_none() {
+        let is_refused = self.refusal.is_some() || self.rejection.is_some();
+        if self.phase == Phase::Waiting && self.has_key() && !is_refused && self.exchange.fetch.is_none() {
             self.phase = Phase::Running;
         }
     }

@@ -147,6 +147,11 @@ impl List {
         self.head.key == *key || self.body.retired.contains(key)
     }
 
+    /// Whether this list may have retired a key. After many changes it has forgotten the oldest keys.
+    pub(super) fn may_retire(&self, key: &KeyHash) -> bool {
+        self.body.retired.contains(key) || self.body.retired.len() >= MAX_REMEMBERED
+    }
+
     /// Decides whether a new member may come by an invite. `today` is 0 if the date is not known.
     pub(super) fn check_invite(&self, invite: &Terms, today: u32) -> Result<(), Refusal> {
         match invite.expires {

@@ -34,6 +34,7 @@ mod fetch;
 mod invite;
 mod list;
 mod message;
+mod rejection;
 mod saved;
 mod state;
 #[cfg(test)]

@@ -10,9 +10,10 @@ use rand_core::SeedableRng as _;
 use zeroize::Zeroizing;
 
 use super::card::Card;
-use super::crypto::{OneTimeKey, Realm, Secret, draw_secret};
+use super::crypto::{KeyHash, OneTimeKey, Realm, Secret, draw_secret};
 use super::exchange::Exchange;
 use super::list::{Grant, List};
+use super::rejection::Rejection;
 use super::saved::{self, Record};
 use super::{AccessError, Invite, InviteId, Refusal, View, unix_seconds};
 use crate::identity::{Identity, NodeId};
@@ -45,6 +46,11 @@ pub struct AccessStatus {
     pub is_shut_out: bool,
     /// Whether two changes were made at once. The cluster is split until the next change merges them.
     pub has_rival: bool,
+    /// Whether a newer access list refused the node while it was running. The node then neither uses nor shares its key
+    /// until it obtains a list that is at least as new, which usually requires a new invite.
+    pub is_suspended: bool,
+    /// Whether the node's list is older than its invite, which means that a change was lost or has not arrived yet.
+    pub is_list_outdated: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -68,7 +74,10 @@ pub(crate) struct Access<P> {
     former: Option<Record>,
     pub(super) rivals: Vec<List>,
     pub(super) refusal: Option<Refusal>,
+    pub(super) rejection: Option<Rejection<P>>,
     pub(super) phase: Phase,
+    /// Whether some contacts cannot be asked yet, because their names are still being resolved.
+    pub(crate) is_resolving: bool,
     pub(super) rng: ChaCha20Rng,
     pub(super) exchange: Exchange<P>,
 }
@@ -98,6 +107,8 @@ impl<P: Peer> Access<P> {
             held: None,
             rivals: Vec::new(),
             refusal: None,
+            rejection: None,
+            is_resolving: false,
             former,
             realm,
             secret,
@@ -123,6 +134,11 @@ impl<P: Peer> Access<P> {
         self.held.as_ref().map(|(grant, _)| &grant.list)
     }
 
+    /// Returns the hash of this node's key, or zeros if it has none.
+    pub(super) fn key_hash(&self) -> KeyHash {
+        self.list().map(|list| list.head.key).unwrap_or_default()
+    }
+
     /// Takes a verified list if it retires this node's key. If neither retires the other's, it is kept as a rival.
     /// Returns whether the key has changed.
     pub(super) fn take(&mut self, grant: Grant) -> bool {
@@ -130,9 +146,10 @@ impl<P: Peer> Access<P> {
             return false;
         }
         self.rivals.retain(|rival| !grant.list.covers(&rival.head));
-        self.refusal = None;
         self.exchange.renew_question(OneTimeKey::new(&mut self.rng));
-        if self.list().is_some_and(|own| !grant.list.covers(&own.head)) {
+        let is_rival = self.list().is_some_and(|own| !grant.list.covers(&own.head));
+        self.review_refusal(&grant.list, is_rival);
+        if is_rival {
             self.rivals.insert(0, grant.list);
             self.rivals.truncate(MAX_RIVALS);
             return false;
@@ -160,7 +177,15 @@ impl<P: Peer> Access<P> {
 
     /// Whether the node may send and accept the packets of the other protocols.
     pub(crate) fn is_running(&self) -> bool {
+        self.has_started() && self.rejection.is_none()
+    }
+
+    pub(crate) fn has_started(&self) -> bool {
         self.phase == Phase::Running
+    }
+
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.has_started() && self.rejection.is_some()
     }
 
     pub(crate) fn has_key(&self) -> bool {
@@ -197,6 +222,8 @@ impl<P: Peer> Access<P> {
             refusal: self.refusal,
             is_shut_out: self.phase == Phase::Waiting && self.refusal.is_some() && self.exchange.fetch.is_none(),
             has_rival: !self.rivals.is_empty(),
+            is_suspended: self.is_suspended(),
+            is_list_outdated: self.list().is_some_and(|list| list.head.number < invite.number),
         }
     }
 

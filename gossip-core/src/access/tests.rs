@@ -1,5 +1,7 @@
 //! Each check of the protocol, with the packet or the list that only it refuses.
 
+mod refusals;
+
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -134,6 +134,8 @@ impl<P: Peer> Contacts<P> {
             }
             Err(error) => contact.error = Some((contact.error.as_ref().map_or(now, |(since, _)| *since), error)),
         }
+        #[cfg(feature = "access")]
+        node.set_resolving_contacts(self.contacts.iter().any(|contact| contact.lookup != Lookup::Idle));
         self.handle_timeout(node, now);
         self.refresh(node, now);
     }

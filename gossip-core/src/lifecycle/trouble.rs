@@ -64,8 +64,13 @@ impl ContactFault {
             Self::Silent => {
                 "check that a member with the same cluster label runs there, and that no firewall blocks UDP (or the transport of libp2p)"
             }
-            Self::SilentSealed => "check that a member with the same keyring and cluster label runs there",
-            Self::ForeignKey | Self::Unreadable => "give all members the same keyring and cluster label",
+            Self::SilentSealed => {
+                "check that a member with the same keyring and cluster label runs there; if the cluster has an admin, \
+                 use an invite from that admin"
+            }
+            Self::ForeignKey | Self::Unreadable => {
+                "give all members the same keyring and cluster label, or an invite from the admin if the cluster has one"
+            }
             Self::Gone => "start it again, or give this agent a contact that is still in use",
             #[cfg(feature = "access")]
             Self::InviteRefused(Refusal::NoDate) => "correct the contact's clock",

@@ -14,7 +14,7 @@ use crate::event::Event;
 use crate::identity::{Identity, NodeId};
 use crate::kv::{Scope, WriteOptions};
 use crate::lane::Lane;
-use crate::membership::{ME, Status};
+use crate::membership::{ME, Status, Table};
 use crate::peer::Peer;
 use crate::protocol::Target;
 use crate::reserved::key::ACCESS;
@@ -36,6 +36,15 @@ pub(super) struct AccessLayer<P> {
     review_at: Instant,
 }
 
+impl<P: Peer> AccessLayer<P> {
+    /// Whether it is normal for `from` to use another key. After a key change, that is true of live members until they
+    /// have switched, and of expelled members until they have been refused.
+    pub(super) fn expects_other_key(&self, table: &Table<P>, from: &P) -> bool {
+        let Some(row) = table.find_addr(from).map(|index| table.row(index)) else { return false };
+        row.status.is_live() || self.state.expelled().iter().any(|expelled| expelled.id == row.member.id)
+    }
+}
+
 impl<P: Peer> Node<P> {
     /// Lets the admin of an invite decide on the cluster's key, in place of [`Node::set_keyring`]. Call it before
     /// [`Node::join`]. A running node takes a new invite by the same call.
@@ -50,7 +59,8 @@ impl<P: Peer> Node<P> {
         let is_renewed = self.access.as_mut().map_or(Ok(false), |access| access.state.renew_invite(invite))?;
         if !is_renewed {
             let seed = core::array::from_fn(|_| self.shared.rng.u32() as u8);
-            let is_running = self.seal.is_some() && self.shared.table.len() > 1;
+            // A running node keeps its key until the new admin's arrives, but a suspended node must not resume with it.
+            let is_running = self.seal.is_some() && self.shared.table.len() > 1 && !self.is_suspended();
             let mut state = Access::new(self.shared.now, self.shared.me.id, invite, saved, seed, is_running)?;
             if state.has_key() || !is_running {
                 self.replace_keyring(state.keyring());
@@ -75,6 +85,17 @@ impl<P: Peer> Node<P> {
     /// Whether the node may use no key yet, because it has none or is still asking for a newer one.
     pub(crate) fn awaits_key(&self) -> bool {
         self.access.as_ref().is_some_and(|access| !access.state.is_running())
+    }
+
+    pub(super) fn is_suspended(&self) -> bool {
+        self.access.as_ref().is_some_and(|access| access.state.is_suspended())
+    }
+
+    /// Keeps a starting node from trusting the first contacts to respond while the names of others are being resolved.
+    pub(crate) fn set_resolving_contacts(&mut self, is_resolving: bool) {
+        if let Some(access) = &mut self.access {
+            access.state.is_resolving = is_resolving;
+        }
     }
 
     /// The members that the last change has expelled, each with its last known generation.
@@ -103,6 +124,7 @@ impl<P: Peer> Node<P> {
     pub fn change_access(&mut self, now: Instant, grant: Grant) -> Result<(), AccessError> {
         self.shared.advance(now);
         self.access.as_mut().ok_or(AccessError::NoAdmin)?.state.install(grant)?;
+        self.notify_expelled();
         self.use_new_key();
         self.advance_access();
         Ok(())
@@ -172,6 +194,27 @@ impl<P: Peer> Node<P> {
         Some(Transmit { to, len: packet.len() })
     }
 
+    /// Replaces an outgoing packet of a suspended node with a key request. Returns `false` for packets of the access
+    /// protocol, which may still be sent.
+    ///
+    /// The packet has already been written, so the protocols treat it as lost and recover as they do from a partition.
+    pub(super) fn intercept(&mut self, to: &P, lane: Lane, packet: &[u8]) -> bool {
+        let Some(access) = self.access.as_mut().filter(|_| packet.first() != Some(&FIRST_BYTE)) else { return false };
+        access.state.ask(self.shared.now, to, lane);
+        true
+    }
+
+    /// Sends the expelled members a key request. They ask for the unknown key in return and are refused, which suspends
+    /// them right away instead of at their next probe.
+    fn notify_expelled(&mut self) {
+        let table = &self.shared.table;
+        let rows = self.expelled().iter().filter_map(|member| table.find(member.id));
+        let addrs: Vec<P> = rows.map(|row| table.row(row).addr.clone()).collect();
+        if let Some(access) = &mut self.access {
+            addrs.iter().for_each(|addr| access.state.ask(self.shared.now, addr, Lane::Datagram));
+        }
+    }
+
     fn use_new_key(&mut self) {
         let Some(keyring) = self.access.as_mut().map(|access| access.state.keyring()) else { return };
         self.replace_keyring(keyring);
@@ -206,6 +249,7 @@ impl<P: Peer> Node<P> {
             neighbours.extend(addr.map(|addr| (addr, lane)));
         }
         if let Some(access) = &mut self.access {
+            neighbours.extend(access.state.rejected_by());
             neighbours.iter().for_each(|(addr, lane)| access.state.ask(self.shared.now, addr, *lane));
         }
     }
@@ -215,9 +259,10 @@ impl<P: Peer> Node<P> {
         let now = self.shared.now;
         let unix_ms = self.date().unwrap_or(0);
         let Some(access) = &mut self.access else { return };
-        let was_running = access.state.is_running();
+        let was_running = access.state.is_running() && !access.reported.is_some_and(|status| status.is_suspended);
         access.state.advance(now);
         if access.state.is_running() && !was_running {
+            access.review_at = now;
             // Their joins were not sent.
             access.state.asked().for_each(|contact| self.membership.retry_join(&mut self.shared.cx(now), contact));
         }
@@ -226,9 +271,9 @@ impl<P: Peer> Node<P> {
         if access.reported.replace(status) != Some(status) {
             self.shared.events.push(Event::Access);
         }
-        if access.state.is_running() && access.review_at <= now {
+        if access.state.has_started() && access.review_at <= now {
             access.review_at = now + REVIEW_INTERVAL;
-            if access.state.has_key() { self.renew_card() } else { self.ask_neighbours() }
+            if access.state.has_key() && !status.is_suspended { self.renew_card() } else { self.ask_neighbours() }
         }
     }
 

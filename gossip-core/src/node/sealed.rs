@@ -108,9 +108,14 @@ impl<P: Peer> Node<P> {
         {
             access.state.ask(cx.now, from, lane);
         }
-        // Under an admin, another key is part of each change.
         #[cfg(feature = "access")]
-        let foreign = foreign.filter(|_| self.access.is_none());
+        let foreign = match &self.access {
+            Some(access) if foreign.is_some() && access.expects_other_key(cx.table, from) => {
+                seal.reset_report_limit();
+                None
+            }
+            _ => foreign,
+        };
         if let Some(mark) = foreign {
             cx.events.push(Event::ForeignKey { peer: from.clone(), mark });
         }

@@ -122,6 +122,18 @@ impl<P: Peer> Node<P> {
     /// rate.
     #[inline(never)]
     pub fn poll_transmit(&mut self, now: Instant, lane: Lane, buf: &mut [u8]) -> Option<Transmit<P>> {
+        #[cfg(feature = "access")]
+        while self.is_suspended() {
+            let transmit = self.next_packet(now, lane, buf)?;
+            if !self.intercept(&transmit.to, lane, buf) {
+                return Some(transmit);
+            }
+        }
+        self.next_packet(now, lane, buf)
+    }
+
+    /// Writes the most urgent packet of all protocols.
+    fn next_packet(&mut self, now: Instant, lane: Lane, buf: &mut [u8]) -> Option<Transmit<P>> {
         loop {
             self.shared.advance(now);
             #[cfg(feature = "access")]
@@ -148,7 +160,7 @@ impl<P: Peer> Node<P> {
                 return (relay?.poll_queued)(self, lane, buf, true);
             };
             #[cfg(feature = "access")]
-            if let Some(access) = self.access.as_mut().filter(|access| !access.state.is_running()) {
+            if let Some(access) = self.access.as_mut().filter(|access| !access.state.has_started()) {
                 access.state.ask(self.shared.now, &target.addr, lane);
                 continue;
             }

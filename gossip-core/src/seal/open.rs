@@ -336,6 +336,12 @@ impl<P: Peer> Seal<P> {
         Dropped { asks, foreign: reports.then_some(mark), ..PacketError::Unopened.into() }
     }
 
+    /// Allows the next unknown key to be reported immediately, because the caller has discarded the last report.
+    #[cfg(feature = "access")]
+    pub(crate) fn reset_report_limit(&mut self) {
+        self.reported = None;
+    }
+
     /// Notes the line that a sender used, and its name if it is no live member at its address.
     fn note(
         &mut self,

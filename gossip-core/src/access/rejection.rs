@@ -1,0 +1,86 @@
+//! Decides what a node does after another member refuses to give it the cluster key.
+//!
+//! A refusal by a newer access list means that the node's key is retired, and that anyone still using that key may have
+//! been expelled. The node is then *rejected*: it neither uses nor shares a key until it obtains a list that is at
+//! least as new. Peers that still have its key prove nothing, because they may have been expelled too.
+//!
+//! The admin signs the header of the refusing list, but not the refusal. Two kinds of refusal therefore reject nobody:
+//!
+//! - One that depends on the sender's clock, unless this node's clock agrees.
+//! - One by a *rival* list, which was made concurrently and does not retire this node's key. A header does not name
+//!   the retired keys, so the node can rule out only lists that are not newer than its own. For the others it relies on
+//!   the responder, which sends `Same` instead of refusing a key that it has not retired.
+
+use super::crypto::KeyHash;
+use super::exchange::Arrival;
+use super::list::{Head, List};
+use super::state::Access;
+use super::{Refusal, unix_seconds};
+use crate::lane::Lane;
+use crate::peer::Peer;
+
+/// The newest list that has refused this node.
+pub(super) struct Rejection<P> {
+    head: Head,
+    sender: (P, Lane),
+    /// The key that this node had when it was last refused, or zeros if it had none.
+    refused_key: KeyHash,
+}
+
+impl<P: Peer> Access<P> {
+    /// Handles a refusal. The caller has verified the signature of `head`.
+    pub(super) fn handle_refusal(&mut self, arrival: &Arrival<'_, P>, head: Head, refusal: Refusal) {
+        if self.list().is_some_and(|own| own.head.number >= head.number) {
+            return;
+        }
+        if !self.is_conclusive(&head, refusal, unix_seconds(arrival.unix_ms)) {
+            // Report it, unless that would hide the reason for a rejection.
+            if self.rejection.is_none() || self.refusal.is_none() {
+                self.refusal = Some(refusal);
+            }
+            return;
+        }
+
+        self.refusal = Some(refusal);
+        let refused_key = self.key_hash();
+        match &mut self.rejection {
+            Some(newer) if newer.head.number > head.number => newer.refused_key = refused_key,
+            slot => *slot = Some(Rejection { head, sender: (arrival.from.clone(), arrival.lane), refused_key }),
+        }
+    }
+
+    /// Whether a refusal holds even if its sender's clock is wrong. `today` is this node's Unix time in seconds.
+    fn is_conclusive(&self, head: &Head, refusal: Refusal, today: u32) -> bool {
+        match refusal {
+            Refusal::Closed => true,
+            Refusal::Expired => (1..=head.date.max(today)).contains(&self.card.entry.invite.expires),
+            Refusal::NoDate => false,
+        }
+    }
+
+    /// Handles a `Same` response.
+    ///
+    /// A rejected node may since have obtained another list with a lower number. If the member that refused it does
+    /// not object to the new key, that list is a rival rather than a predecessor, and the node may use it.
+    pub(super) fn handle_same(&mut self, from: &P) {
+        let key = self.key_hash();
+        if self.rejection.take_if(|it| it.sender.0 == *from && it.refused_key != key).is_some() {
+            self.refusal = None;
+        }
+    }
+
+    /// Clears the refusal after this node has obtained `list`, unless that is older than the refusing list.
+    ///
+    /// A rival leaves the node with its previous key, so it helps only if it shows that the refusing list is a rival too.
+    pub(super) fn review_refusal(&mut self, list: &List, is_rival: bool) {
+        self.rejection.take_if(|it| if is_rival { list.covers(&it.head) } else { list.head.number >= it.head.number });
+        if self.rejection.is_none() {
+            self.refusal = None;
+        }
+    }
+
+    /// Returns the member that rejected this node, which is known to have had a newer list.
+    pub(crate) fn rejected_by(&self) -> Option<(P, Lane)> {
+        self.rejection.as_ref().map(|rejection| rejection.sender.clone())
+    }
+}
