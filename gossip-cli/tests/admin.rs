@@ -1,6 +1,7 @@
 //! The admin's commands: `gossip invite --admin`, `expel`, `revoke` and `rotate`.
 
 mod manual;
+mod suspension;
 
 use std::fs::{self, File, Permissions};
 use std::io::Write as _;

@@ -55,11 +55,19 @@ pub(crate) struct Log<'a, P: Address> {
     bound: SocketAddr,
     /// Live members that were logged by name. The name arrives some time after the first event of a member.
     announced: HashSet<NodeId>,
+    #[cfg(feature = "encryption")]
+    access: crate::access::AccessLog,
 }
 
 impl<'a, P: Address> Log<'a, P> {
     pub(crate) fn new(shared: &'a Shared<P>, bound: SocketAddr) -> Self {
-        Self { shared, bound, announced: HashSet::new() }
+        Self {
+            shared,
+            bound,
+            announced: HashSet::new(),
+            #[cfg(feature = "encryption")]
+            access: crate::access::AccessLog::start(shared),
+        }
     }
 
     pub(crate) fn event(&mut self, event: &Event<P>) {
@@ -99,6 +107,17 @@ impl<'a, P: Address> Log<'a, P> {
             Event::Stranger { addr, .. } => tracing::warn!(
                 "a member of another cluster at {addr} tried to join and was kept out; `gossip join {addr}` merges the clusters"
             ),
+            #[cfg(feature = "encryption")]
+            Event::Access => self.access.update(self.shared),
+            #[cfg(feature = "encryption")]
+            Event::ForeignKey { peer, mark }
+                if self.shared.handle.inspect(|node, _| node.access_status().is_some()) =>
+            {
+                tracing::warn!(
+                    "{peer} uses an unknown key whose id begins with {mark:02x}; unless it is returning after a key \
+                     change, it needs an invite from `gossip invite --admin FILE`"
+                );
+            }
             #[cfg(feature = "encryption")]
             Event::ForeignKey { peer, mark } => {
                 let keys = self

@@ -91,6 +91,7 @@ fn expelled_machine_stays_out_through_disaster_recovery() {
 
     machines.run(&procedure("security.md", "Revoking access"));
     machines.write("after-expulsion");
+    machines.agents["host-c"].poll("it is suspended", |c| c.try_get("/readyz").is_none().then_some(()));
     machines.agents["host-c"].set("intruder", "value");
     machines.run("# On host-a\ngossip snapshot save monday.snapshot");
 

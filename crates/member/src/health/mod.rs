@@ -115,7 +115,7 @@ kinds! {
     ResultsDropped = "results_dropped": "Results or ended tasks were dropped early, for lack of memory.",
     Unencrypted = "unencrypted": "This member has no key, but its data directory was used with one.",
     KeyRotation = "key_rotation": "The keyring has several lines, so a change of the key is not finished.",
-    Access = "access": "This member lacks the cluster's key, or two changes of access have split the cluster.",
+    Access = "access": "This member lacks the cluster's key or an access change, or concurrent changes have split the cluster.",
     Invite = "invite": "This member has no data directory, and its invite would not let it in again.",
 }
 

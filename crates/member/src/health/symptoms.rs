@@ -68,6 +68,9 @@ impl<P: Peer> Symptoms<P> {
                 self.partition = Some(Partition::new(node, now, self.partition.as_ref(), *reachable, *roster));
             }
             Event::Healed { .. } => self.partition = None,
+            // With an admin, members that return after a key change fetch the new key by themselves.
+            #[cfg(feature = "access")]
+            Event::ForeignKey { .. } if node.access_status().is_some() => {}
             // Anybody can send such a packet, so only the addresses of members count.
             #[cfg(feature = "identities")]
             Event::ForeignKey { peer, .. } if node.members().iter().any(|member| member.addr == peer) => {
@@ -92,7 +95,8 @@ impl<P: Peer> Symptoms<P> {
                 Kind::Keyring,
                 Some(foreign.since),
                 format!("the member at {:?} encrypts by a key that is not in this keyring", foreign.fact),
-                "give all members the same keyring, or stop that agent if you have removed it; `gossip keyring` shows the keys in use",
+                "give all members the same keyring, or stop that agent if you have removed it; `gossip keyring` shows the keys in use; \
+                 if the cluster now has an admin, give this agent an invite from `gossip invite --admin FILE`",
             )
         });
         let partition = self.partition.as_ref().and_then(|partition| partition.problem(node));

@@ -15,7 +15,8 @@ pub(crate) use unsaved::UnsavedWrites;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Phase {
-    /// The member does not know the cluster's state yet. A key or a leader that it lacks may exist.
+    /// The member does not know the cluster's state yet. A key or a leader that it lacks may exist. A ready member
+    /// returns to this phase only while the cluster refuses it access.
     Joining,
     /// The member has met the cluster, has its keys, and votes if it has a seat. A later partition does not end this.
     Ready,
@@ -49,6 +50,8 @@ pub enum Awaited {
     Committee,
     /// The member's own vote in the committee.
     Vote,
+    /// Readmission, after the cluster has refused a running member its new key.
+    Access,
 }
 
 impl fmt::Display for Awaited {
@@ -58,6 +61,7 @@ impl fmt::Display for Awaited {
             Self::Keys => "the cluster's members and keys",
             Self::Committee => "the committee's state",
             Self::Vote => "its vote in the committee",
+            Self::Access => "the cluster to readmit it",
         })
     }
 }

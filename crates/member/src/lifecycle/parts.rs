@@ -44,7 +44,7 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
         let has_failed = self.readiness.has_failed(node, now);
         let mut problems = health::node::problems(node, now);
         #[cfg(feature = "access")]
-        problems.extend(health::access::problem(node, now, self.disk.is_some()));
+        problems.extend(health::access::problems(node, now, self.disk.is_some()));
         if self.readiness.knows_cluster() {
             problems.extend(health::node::alone_after_restart(node));
         }

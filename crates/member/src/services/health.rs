@@ -3,6 +3,7 @@
 use gossip_core::{Instant, Node, Peer};
 
 use super::Services;
+use super::lifecycle::Step;
 use crate::health::limit::Limit;
 use crate::health::{self, Kind, Problem, limits};
 use crate::lifecycle::{Awaited, Phase};
@@ -23,6 +24,7 @@ impl<P: Peer> Services<P> {
         }
         let mut problems = self.ask_parts(|part| part.problems(node, now));
         let blames_contact = problems.iter().any(|problem| matches!(problem.kind, Kind::Contact | Kind::Keyring));
+        let waiting_since = if let Step::Suspended { since } = self.step { since } else { self.started };
         match self.awaited(node).first() {
             Some(Awaited::Contact) if blames_contact && !self.readiness.is_stranded() => {
                 problems.push(Problem { is_implied: true, ..health::joining(Awaited::Contact, self.started) });
@@ -31,7 +33,7 @@ impl<P: Peer> Services<P> {
             Some(Awaited::Contact) if self.contacts.names().next().is_none() => {}
             // The last contact was removed a moment ago.
             Some(Awaited::Contact) if self.readiness.has_failed(node, now) && !self.contacts.has_missing() => {}
-            Some(awaited) => problems.push(health::joining(*awaited, self.started)),
+            Some(awaited) => problems.push(health::joining(*awaited, waiting_since)),
             None if self.phase() == Phase::Draining => problems.push(health::draining()),
             None => {}
         }

@@ -31,6 +31,11 @@ const MAX_CHECK_PAUSE: Duration = Duration::from_secs(1);
 pub(super) enum Step {
     Joining,
     Ready,
+    /// The member was ready, but the cluster has refused it access.
+    #[cfg_attr(not(feature = "access"), allow(dead_code))]
+    Suspended {
+        since: Instant,
+    },
     /// Tasks, requests and the seat end or move. They may still write and publish.
     Finishing {
         since: Instant,
@@ -48,7 +53,7 @@ impl<P: Peer> Services<P> {
     /// The phase of the member. [`Output::Ready`] and [`Output::HandedOver`] tell of changes.
     pub fn phase(&self) -> Phase {
         match self.step {
-            Step::Joining => Phase::Joining,
+            Step::Joining | Step::Suspended { .. } => Phase::Joining,
             Step::Ready => Phase::Ready,
             Step::Finishing { .. } | Step::Delivering { .. } | Step::HandedOver => Phase::Draining,
             Step::Stopped => Phase::Stopped,
@@ -62,7 +67,11 @@ impl<P: Peer> Services<P> {
 
     /// The things that a joining member still needs.
     pub fn awaited(&self, node: &Node<P>) -> Vec<Awaited> {
-        if self.step == Step::Joining { self.ask_parts(|part| part.awaited(node)) } else { Vec::new() }
+        match self.step {
+            Step::Joining => self.ask_parts(|part| part.awaited(node)),
+            Step::Suspended { .. } => vec![Awaited::Access],
+            _ => Vec::new(),
+        }
     }
 
     /// The work that the member has not handed over. Ask after [`Output::HandedOver`], or after the node has left.
@@ -128,7 +137,20 @@ impl<P: Peer> Services<P> {
             }
             Step::Finishing { since } => self.finish_work(node, since, now),
             Step::Delivering { since, work_until } => self.deliver(node, since, work_until, now),
-            Step::Ready | Step::HandedOver | Step::Stopped => {}
+            Step::Ready | Step::Suspended { .. } | Step::HandedOver | Step::Stopped => {}
+        }
+        #[cfg(feature = "access")]
+        self.follow_suspension(node, now);
+    }
+
+    /// Withdraws readiness while the node is suspended, and restores it once the node has a key that it may use.
+    #[cfg(feature = "access")]
+    pub(super) fn follow_suspension(&mut self, node: &Node<P>, now: Instant) {
+        let Some(status) = node.access_status() else { return };
+        match self.step {
+            Step::Ready if status.is_suspended => self.step = Step::Suspended { since: now },
+            Step::Suspended { .. } if !status.is_suspended && status.number.is_some() => self.step = Step::Ready,
+            _ => {}
         }
     }
 

@@ -338,8 +338,10 @@ impl<P: Peer> Layer<P> for Services<P> {
         if self.reputation.handle_event(&mut self.tasks, node, now, event) {
             return true;
         }
-        #[cfg(all(feature = "access", feature = "tasks"))]
+        #[cfg(feature = "access")]
         if let Event::Access | Event::Lagged(_) = event {
+            self.follow_suspension(node, now);
+            #[cfg(feature = "tasks")]
             self.cancel_tasks_of_expelled(node, now);
         }
         let is_taken = self.layers().any(|layer| layer.handle_event(node, now, event));
