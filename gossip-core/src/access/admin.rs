@@ -1,4 +1,4 @@
-//! The admin signs invites and lists. It has no state but its key pair, and runs on no member.
+//! The admin, which signs invites and access lists. Its only state is its key pair, and it runs outside the members.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -12,33 +12,33 @@ use super::{AccessError, Invite, InviteId, Ticket, View, unix_seconds};
 use crate::identity::{Identity, NodeId};
 use crate::seal::{KeyPair, Keyring};
 
-/// A change of access. Each one replaces the key, and merges the rival lists that the member has met.
+/// An access change. Every change rotates the cluster key, and merges any rival lists that the member has seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
-    /// Only replaces the key.
+    /// Only rotates the key.
     Rotate,
-    /// Closes an invite.
+    /// Revokes an invite.
     Revoke {
-        /// The invite.
+        /// The invite to revoke.
         invite: InviteId,
-        /// Whether its members are expelled.
+        /// Whether to also expel the members that joined with it.
         all: bool,
     },
-    /// Closes all invites so far, also those that nobody has used. All members stay.
+    /// Revokes all invites issued so far, including unused ones. No member is expelled.
     RevokeAll,
-    /// Shuts a member out, and closes its invite. If that is not known, it closes all invites.
+    /// Expels a member and revokes its invite, or all invites if its invite is unknown.
     Expel {
-        /// The member.
+        /// The member to expel.
         member: NodeId,
-        /// Whether the other members of that invite are expelled too.
+        /// Whether to also expel the other members that joined with that invite.
         all: bool,
     },
 }
 
 /// The key pair that decides who belongs to a cluster.
 ///
-/// Each `key` and `random` must come from a secure source of randomness, and must be used only once.
+/// Every `key` and `random` argument must come from a secure random number generator, and must be used only once.
 #[derive(Clone)]
 pub struct Admin {
     key_pair: KeyPair,
@@ -46,13 +46,13 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// The admin of the cluster with this label. Use a key pair for one cluster only, and for no member.
+    /// Creates the admin of the cluster with this label. Do not reuse the key pair for another cluster or for a member.
     pub fn new(key_pair: KeyPair, cluster: &str) -> Self {
         Self { realm: Realm { admin: key_pair.id(), cluster: cluster.into() }, key_pair }
     }
 
-    /// Makes the founding invite, without contacts. It has the first key, so it cannot expire. Pass the present key to adopt
-    /// a running cluster.
+    /// Creates the founding invite, without contacts. It contains the initial cluster key, so it cannot expire. To
+    /// adopt a running cluster, pass its current key.
     pub fn found(&self, key: &[u8; 32], random: &[u8; 32], unix_ms: u64) -> Invite {
         let first = List::sign(&self.realm, &self.key_pair, 0, unix_seconds(unix_ms), key, Body::default());
         let ticket = Ticket { first: Some(first.head), ..self.ticket(0, 0, random) };
@@ -60,17 +60,18 @@ impl Admin {
         Invite { keyring: Keyring::from_keys([Some(key)]).unwrap_or_default(), ..self.invite_with(ticket) }
     }
 
-    /// Makes an invite without contacts, which may expire at a Unix time. Nothing in the cluster changes.
+    /// Creates an invite without contacts, which optionally expires at a Unix time in milliseconds. This does not
+    /// change the cluster.
     ///
     /// # Errors
-    /// [`AccessError::OtherAdmin`].
+    /// Returns [`AccessError::OtherAdmin`] if the view's cluster has a different admin.
     pub fn invite(&self, view: &View, expires_ms: Option<u64>, random: &[u8; 32]) -> Result<Invite, AccessError> {
         self.check(view)?;
         let expires = expires_ms.map_or(0, |ms| unix_seconds(ms.saturating_add(999)).max(1));
         Ok(self.invite_with(self.ticket(view.number(), expires, random)))
     }
 
-    /// Whether this admin has made an invite.
+    /// Returns whether this admin issued the invite.
     pub fn has_signed(&self, ticket: &Ticket) -> bool {
         self.realm.is_signed(self.realm.admin, Purpose::Invite, &ticket.terms.encode(), &ticket.by_admin)
     }
@@ -89,10 +90,12 @@ impl Admin {
         view.lists().all(|list| list.head.is_valid(&self.realm)).then_some(()).ok_or(AccessError::OtherAdmin)
     }
 
-    /// Signs the next list, for [`Node::change_access`](crate::Node::change_access) at the member of the view.
+    /// Signs the next access list. Pass it to [`Node::change_access`](crate::Node::change_access) on the member that
+    /// provided the view.
     ///
     /// # Errors
-    /// [`AccessError::OtherAdmin`] and [`AccessError::OwnMember`].
+    /// Returns [`AccessError::OtherAdmin`] if the view's cluster has a different admin, and [`AccessError::OwnMember`]
+    /// if the change would expel the member that provided the view.
     pub fn change(&self, view: &View, change: Change, key: &[u8; 32], unix_ms: u64) -> Result<Grant, AccessError> {
         self.check(view)?;
         let date = unix_seconds(unix_ms);
@@ -111,12 +114,12 @@ impl Admin {
         Ok(Grant { list: List::sign(&self.realm, &self.key_pair, number, date, key, body), key: Secret::new(*key) })
     }
 
-    /// The members that all lists admit, each with the date at which its card was last seen.
+    /// Returns the members that all lists admit, each with the time at which its card was last seen.
     fn members(&self, view: &View, date: u32) -> Vec<(Entry, u32)> {
         let cards: BTreeSet<Entry> =
             view.all_cards().filter(|card| card.is_valid(&self.realm)).map(|card| card.entry).collect();
         let mut members: BTreeMap<Entry, u32> = view.lists().flat_map(|list| list.body.kept.iter().copied()).collect();
-        // A kept member must not gain a place under an invite that is over.
+        // A member that is already kept must not gain another entry under a revoked or expired invite.
         let is_open =
             |entry: &&Entry| view.lists().all(|list| list.check_invite(&entry.invite, list.head.date).is_ok());
         members.extend(cards.iter().filter(is_open).map(|entry| (*entry, date)));
@@ -129,7 +132,7 @@ impl Admin {
     }
 }
 
-/// The keys and invites that any of the lists has ended.
+/// Returns a body with all the keys that the view's lists retire or use, and all the invites that they revoke.
 fn inherited(view: &View) -> Body {
     let mut body = Body::default();
     let earlier = (0..MAX_REMEMBERED).flat_map(|age| view.lists().filter_map(move |list| list.body.retired.get(age)));
@@ -147,7 +150,7 @@ fn inherited(view: &View) -> Body {
     body
 }
 
-/// Closes invites and drops members. Returns those members.
+/// Revokes invites and removes members as `change` requires. Returns the removed members.
 fn apply(body: &mut Body, change: Change, number: u32) -> BTreeSet<NodeId> {
     let entries = || body.kept.iter().map(|(entry, _)| entry);
     let invites_of = |members: &BTreeSet<NodeId>| -> BTreeSet<InviteId> {
@@ -171,7 +174,7 @@ fn apply(body: &mut Body, change: Change, number: u32) -> BTreeSet<NodeId> {
     expelled
 }
 
-/// Applies the bounds of a list.
+/// Enforces the size limits of a list.
 fn trim(body: &mut Body, view: &View) {
     let max_members = view.max_members as usize;
     body.retired.truncate(MAX_REMEMBERED);

@@ -1,4 +1,5 @@
-//! A member's *card* names its access key. Its invite has signed the card, and the admin has signed the invite.
+//! Member certificates. A *card* binds a member's id to its access key. It is signed by the member's invite, which is
+//! in turn signed by the admin.
 
 use alloc::vec::Vec;
 
@@ -8,13 +9,13 @@ use super::crypto::{Purpose, Realm, Signature, signer};
 use super::{DAY_SECONDS, InviteId};
 use crate::identity::NodeId;
 
-/// The public facts of an invite.
+/// The public attributes of an invite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Terms {
     pub(super) id: InviteId,
-    /// The number of the list under which it was made.
+    /// The number of the access list that was current when the invite was issued.
     pub(super) number: u32,
-    /// Its end in Unix seconds, or 0 for none.
+    /// The expiry as a Unix time in seconds, or 0 if the invite never expires.
     pub(super) expires: u32,
 }
 
@@ -32,14 +33,14 @@ impl Terms {
     }
 }
 
-/// The statement of a card: this member has come by this invite.
+/// The signed content of a card: this member joined with this invite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     /// The id of the member's access key.
     pub(super) key: NodeId,
     pub(super) member: NodeId,
     pub(super) invite: Terms,
-    /// Whether the member keeps its access key through a restart.
+    /// Whether the member's access key survives a restart.
     pub(super) has_disk: bool,
 }
 
@@ -57,7 +58,7 @@ impl Entry {
         })
     }
 
-    /// Seconds after which a member that is not seen loses its card, and then its place in the list.
+    /// Returns how many seconds a member may be absent before it loses its card, and then its entry in the list.
     pub(super) fn lifetime(&self) -> u32 {
         if self.has_disk { 90 * DAY_SECONDS } else { 2 * DAY_SECONDS }
     }
@@ -81,7 +82,7 @@ impl Card {
             && realm.is_signed(invite.id, Purpose::Card, &self.entry.encode(), &self.by_invite)
     }
 
-    /// Whether the card claims to be of this admin. It checks no signature.
+    /// Whether the card claims to come from this admin. No signature is verified.
     pub(super) fn names_admin(&self, realm: &Realm) -> bool {
         signer(&self.by_admin) == realm.admin
     }
@@ -103,7 +104,7 @@ pub(super) fn read_u32(rest: &mut Cursor<'_>) -> Option<u32> {
     rest.array().map(u32::from_be_bytes)
 }
 
-/// Reads a count, and as many items.
+/// Reads a count, followed by that many items.
 pub(super) fn read_all<'a, T>(rest: &mut Cursor<'a>, read: impl Fn(&mut Cursor<'a>) -> Option<T>) -> Option<Vec<T>> {
     (0..read_u32(rest)?).map(|_| read(rest)).collect()
 }

@@ -1,4 +1,4 @@
-//! All uses of cryptography: Ed25519, SHA-256, HKDF, HPKE (RFC 9180), and the cipher of sealed packets.
+//! The cryptography of access control: Ed25519, SHA-256, HKDF, HPKE (RFC 9180), and the cipher that encrypts packets.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -18,14 +18,14 @@ use crate::lane::Lane;
 use crate::seal::cipher::{Bound, HEADER, Key, TAG};
 use crate::seal::{KeyPair, id_of};
 
-/// The first byte of each packet. Nodes without this protocol read it as an unknown version.
+/// The first byte of every access packet. Nodes without this protocol treat it as an unknown version.
 pub(crate) const FIRST_BYTE: u8 = 0xa0;
 
 pub(super) type Secret = Zeroizing<[u8; 32]>;
-/// The signer's public key, and the signature.
+/// The signer's public key, followed by the signature.
 pub(super) type Signature = [u8; 96];
 pub(super) type KeyHash = [u8; 16];
-/// HPKE's encapsulated key, then the encrypted key of the cluster with its tag.
+/// The HPKE encapsulated key, followed by the encrypted cluster key and its authentication tag.
 pub(super) type WrappedKey = [u8; 80];
 
 #[derive(Clone, Copy)]
@@ -47,7 +47,7 @@ impl Purpose {
     }
 }
 
-/// A cluster and its admin. Each signature and each derived key is bound to both.
+/// Identifies a cluster and its admin. Every signature and derived key is bound to both.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Realm {
     pub(super) admin: NodeId,
@@ -67,24 +67,24 @@ impl Realm {
         KeyPair::has_signed(by, purpose.name(), &[&self.digest(), message].concat(), signature)
     }
 
-    /// The key of questions and their answers. Each invite yields it, so it only keeps strangers away.
+    /// Returns the key that encrypts key requests and responses. Any invite yields it, so it only keeps outsiders away.
     pub(super) fn door_key(&self) -> Key {
         self.derive(self.admin.as_bytes(), b"gossip/1 access door")
     }
 
-    /// The key under which a list travels. Only those who were given that list's key have it.
+    /// Returns the key that encrypts a list in transit. Deriving it requires that list's cluster key.
     pub(super) fn list_key(&self, key: &Secret) -> Key {
         self.derive(&**key, b"gossip/1 access list")
     }
 
     fn derive(&self, secret: &[u8], purpose: &[u8]) -> Key {
         let mut bytes = Secret::default();
-        // Only outputs of more than 8 kB are refused.
+        // This fails only for outputs of more than 8 kB.
         _ = Hkdf::<Sha256>::new(Some(&self.digest()), secret).expand(purpose, &mut *bytes);
         Key::new(&bytes)
     }
 
-    /// Encrypts the cluster's key for a [`OneTimeKey`]. `None` if that public key is invalid.
+    /// Encrypts the cluster key for a [`OneTimeKey`]. Returns `None` if the public key is invalid.
     pub(super) fn wrap(&self, key: &Secret, public: &[u8; 32], rng: &mut ChaCha20Rng) -> Option<WrappedKey> {
         let public = <Kem as hpke::Kem>::PublicKey::from_bytes(public).ok()?;
         let sealed = hpke::single_shot_seal_with_rng::<Aead, Kdf, Kem>(
@@ -100,7 +100,9 @@ impl Realm {
     }
 }
 
-/// An X25519 key pair that is dropped once it has brought a key. So a later theft opens no recording.
+/// An ephemeral X25519 key pair, which is discarded once it has been used to receive a key. Stealing a disk later
+/// therefore does not help to decrypt a recorded exchange. Stealing the process's memory may, because the random number
+/// generator keeps its seed.
 pub(super) struct OneTimeKey {
     secret: <Kem as hpke::Kem>::PrivateKey,
     pub(super) public: [u8; 32],
@@ -142,7 +144,7 @@ pub(super) fn key_hash(key: &[u8; 32]) -> KeyHash {
     core::array::from_fn(|at| digest[at])
 }
 
-/// The id of the public key in a signature.
+/// Returns the id of the public key in a signature.
 pub(super) fn signer(signature: &Signature) -> NodeId {
     id_of(&core::array::from_fn(|at| signature[at]))
 }
@@ -156,7 +158,7 @@ pub(super) fn seal_packet(key: &Key, message: &[u8], nonce: u64) -> Vec<u8> {
     packet
 }
 
-/// Decrypts a packet in place, and returns its message. A packet that does not open stays as it is.
+/// Decrypts a packet in place and returns its message. If decryption fails, the packet is unchanged.
 pub(super) fn open_packet<'a>(key: &Key, packet: &'a mut [u8]) -> Option<&'a [u8]> {
     let header = *packet.first_chunk().filter(|header| header[1] == 0)?;
     key.open(&bound(header), packet).then(|| &packet[HEADER..packet.len() - TAG])

@@ -1,16 +1,16 @@
-//! The reasons why an invite or a change does not work.
+//! The reasons why an invite is refused or an access change fails.
 
 use core::fmt;
 
-/// The reason why a member does not give the key.
+/// Why a member refuses to share the cluster key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Refusal {
     /// The invite was revoked, or one of its members was expelled.
     Closed,
-    /// The invite's date has passed.
+    /// The invite has expired.
     Expired,
-    /// The invite has a date, and the asked member does not know today's.
+    /// The invite has an expiry time, and the responding member's clock is unset or behind.
     NoDate,
 }
 
@@ -24,27 +24,27 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// An error of [`crate::access`]. Nothing has changed after it.
+/// An error from [`crate::access`]. The failed call has had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AccessError {
-    /// The text is no invite.
+    /// The text is not an invite.
     NoInvite,
-    /// A part of the invite is missing or changed.
+    /// The invite is truncated or has been modified.
     DamagedInvite,
-    /// A contact or the label is longer than 255 bytes.
+    /// A contact or the cluster label is longer than 255 bytes.
     TooLong,
-    /// Saved or passed bytes are damaged.
+    /// The saved state or serialised data is corrupt.
     Damaged,
-    /// The invite, or the node's invite, has no admin.
+    /// The given invite, or the one that the node uses, was not issued by an admin.
     NoAdmin,
-    /// The cluster has another admin.
+    /// The cluster has a different admin.
     OtherAdmin,
-    /// The node has not been given the key yet.
+    /// The node has not received the cluster key yet.
     NoKey,
-    /// The change would shut out the node that is to spread it.
+    /// The change would expel the node that has to propagate it.
     OwnMember,
-    /// The node has taken another list since the view for this change.
+    /// The node has accepted another list since the view for this change was taken.
     Outdated,
 }
 

@@ -1,4 +1,7 @@
-//! Asks for the key, and gives it. A giver keeps no state, and needs no trust: the head proves the key.
+//! The request-response protocol by which members obtain the cluster key from each other.
+//!
+//! The responder is stateless and need not be trusted, because the admin's signature on the list header authenticates
+//! the key.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -16,27 +19,27 @@ use crate::peer::Peer;
 use crate::seal::KeyPair;
 use crate::time::{Instant, earliest};
 
-/// Minimum time between two questions to one address.
+/// Minimum interval between key requests to the same address.
 const ASK_PAUSE: Duration = Duration::from_millis(400);
-/// Maximum number of questions in that time, and of packets that wait for the transport.
+/// Maximum number of key requests within that interval, and of packets queued for the transport.
 pub(super) const MAX_PENDING: usize = 128;
-/// Maximum number of messages a second whose signatures are checked.
+/// Maximum number of messages per second whose signatures are verified.
 pub(super) const MAX_CHECKS: u32 = 200;
 
-/// The circumstances of a packet.
+/// When and from where a packet was received.
 pub(crate) struct Arrival<'a, P> {
     pub(crate) now: Instant,
-    /// It is 0 if the date is not known.
+    /// The wall-clock time, or 0 if it is unknown.
     pub(crate) unix_ms: u64,
     pub(crate) from: &'a P,
     pub(crate) lane: Lane,
 }
 
-/// The step that a packet asks of the node.
+/// What the node has to do after a packet has been handled.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Effect {
     None,
-    /// A new list is on its way.
+    /// A new list is being downloaded.
     Progress,
     NewKey,
 }
@@ -50,9 +53,9 @@ struct Question<P> {
 
 pub(super) struct Exchange<P> {
     one_time: OneTimeKey,
-    /// The signed ASK, once it was needed.
+    /// The signed `ASK` message, cached on first use.
     ask: Option<Vec<u8>>,
-    /// The last questions, the oldest first.
+    /// The most recent requests, oldest first.
     questions: VecDeque<Question<P>>,
     pub(super) fetch: Option<Fetch<P>>,
     outbox: VecDeque<(P, Lane, Vec<u8>)>,
@@ -78,7 +81,7 @@ impl<P: Peer> Exchange<P> {
         self.ask = None;
     }
 
-    /// At the limit the packet is dropped. Its request is repeated.
+    /// Queues a packet, or drops it if the queue is full. The requester will retry.
     fn send(&mut self, to: &P, lane: Lane, packet: Vec<u8>) {
         if self.outbox.len() < MAX_PENDING {
             self.outbox.push_back((to.clone(), lane, packet));
@@ -97,7 +100,8 @@ impl<P: Peer> Exchange<P> {
 }
 
 impl<P: Peer> Access<P> {
-    /// Asks whether a peer has another key, unless it was asked just now, or a list is arriving.
+    /// Asks a peer whether it has a different key, unless it was asked recently or a download already has enough
+    /// sources.
     pub(crate) fn ask(&mut self, now: Instant, to: &P, lane: Lane) {
         if self.is_running() && self.exchange.fetch.as_ref().is_some_and(Fetch::is_supplied) {
             return;
@@ -125,7 +129,7 @@ impl<P: Peer> Access<P> {
         ask
     }
 
-    /// The addresses that were asked last.
+    /// Returns the addresses of the most recent requests.
     pub(crate) fn asked(&self) -> impl Iterator<Item = &P> {
         self.exchange.questions.iter().map(|question| &question.to)
     }
@@ -135,7 +139,8 @@ impl<P: Peer> Access<P> {
         self.exchange.outbox.remove(at).map(|(to, _, packet)| (to, packet))
     }
 
-    /// `None` means that the packet does not open or is invalid. A stranger's packet costs three decryptions at most.
+    /// Returns `None` if the packet cannot be decrypted or is invalid. A packet from an outsider costs at most three
+    /// decryption attempts.
     pub(crate) fn handle_packet(&mut self, arrival: &Arrival<'_, P>, packet: &mut [u8]) -> Option<Effect> {
         if let Some(message) = open_packet(&self.door_key, packet) {
             return match Message::decode(message)? {
@@ -153,7 +158,8 @@ impl<P: Peer> Access<P> {
         }
 
         let (grant, list_key) = self.held.as_ref().filter(|_| self.rejection.is_none())?;
-        // The asker sets the pace. Pieces cannot wait for room on the uplink: measuring that needs a peer with the new key.
+        // The requester controls the rate. Pieces bypass the uplink's congestion control, because measuring the uplink
+        // requires a peer that already has the new key.
         if let Message::Fetch(index) = Message::decode(open_packet(list_key, packet)?)? {
             let piece = Message::Piece(index, grant.list.bytes.chunks(PIECE_LEN).nth(index as usize)?);
             self.exchange.send(arrival.from, arrival.lane, seal_packet(list_key, &piece.encode(), self.rng.next_u64()));
@@ -213,7 +219,7 @@ impl<P: Peer> Access<P> {
         let fetch = self.exchange.fetch.get_or_insert_with(|| Fetch::new(&self.realm, arrival.now, head.clone(), key));
         if fetch.head == head {
             fetch.add_source((arrival.from.clone(), arrival.lane));
-            // A further giver joins the running round, so that one on a thin link does not hold the fetch up.
+            // Use an additional source immediately, so that one with a slow link does not delay the download.
             if arrival.now < fetch.retry_at {
                 self.request_piece(arrival.from, arrival.lane);
             }
@@ -240,7 +246,7 @@ impl<P: Peer> Access<P> {
         }
     }
 
-    /// Repeats requests, and ends the start. Call it after each input.
+    /// Retries requests and completes the startup phase. Call it after every input.
     pub(crate) fn advance(&mut self, now: Instant) {
         if let Some(fetch) = self.exchange.fetch.as_mut().filter(|fetch| fetch.retry_at <= now) {
             match fetch.begin_round(now) {
@@ -267,7 +273,7 @@ impl<P: Peer> Access<P> {
         earliest([start_ends, self.exchange.fetch.as_ref().map(|fetch| fetch.retry_at)])
     }
 
-    /// Seals any message as a member would.
+    /// Encrypts an arbitrary message as a member would, for tests and fuzzing.
     pub(crate) fn forge(&self, is_for_list: bool, message: &[u8]) -> Vec<u8> {
         let key = self.held.as_ref().filter(|_| is_for_list).map_or(&self.door_key, |(_, key)| key);
         seal_packet(key, message, 0)

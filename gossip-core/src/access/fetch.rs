@@ -1,4 +1,4 @@
-//! Fetches the body of a list whose head and key this node was given.
+//! Downloads the body of an access list in pieces, after this node has received the list's header and key.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -11,13 +11,13 @@ use crate::lane::Lane;
 use crate::seal::cipher::Key;
 use crate::time::Instant;
 
-/// Number of pieces that are requested at once. They take a third of a second at 256 kbit/s.
+/// Number of pieces requested concurrently. They take a third of a second at 256 kbit/s.
 pub(super) const WINDOW: usize = 20;
-/// Time without a piece after which the missing ones are requested again.
+/// The missing pieces are requested again if none arrives for this long.
 const RETRY_TIME: Duration = Duration::from_millis(400);
-/// Number of such retries in a row after which the fetch is given up.
+/// Number of consecutive retries after which the download is abandoned.
 const MAX_RETRIES: u8 = 10;
-/// Maximum number of givers that are asked in turn.
+/// Maximum number of sources, which are used round-robin.
 const MAX_SOURCES: usize = 4;
 
 pub(super) struct Fetch<P> {
@@ -29,13 +29,13 @@ pub(super) struct Fetch<P> {
     bytes: Vec<u8>,
     is_missing: Vec<bool>,
     missing: usize,
-    /// The first piece that this round has not requested.
+    /// Index of the first piece that has not been requested in this round.
     next: usize,
     retries: u8,
 }
 
 impl<P: Clone + PartialEq> Fetch<P> {
-    /// The head's signature must have been checked, because its length is allocated.
+    /// The caller must have verified the header's signature, because this allocates the length that the header states.
     pub(super) fn new(realm: &Realm, now: Instant, head: Head, key: Secret) -> Self {
         let len = head.body_len as usize;
         let pieces = len.div_ceil(PIECE_LEN);
@@ -59,12 +59,12 @@ impl<P: Clone + PartialEq> Fetch<P> {
         self.sources.truncate(MAX_SOURCES);
     }
 
-    /// Whether there are enough givers, and their pieces arrive.
+    /// Whether there are enough sources and pieces are arriving.
     pub(super) fn is_supplied(&self) -> bool {
         self.sources.len() == MAX_SOURCES && usize::from(self.retries) < MAX_SOURCES
     }
 
-    /// Begins a round of requests, and returns the giver to ask. `None` means that the fetch has failed.
+    /// Starts a round of requests and returns the source to use, or `None` if the download has failed.
     pub(super) fn begin_round(&mut self, now: Instant) -> Option<(P, Lane)> {
         let source = self.sources.first().filter(|_| self.retries < MAX_RETRIES)?.clone();
         self.sources.rotate_left(1);
@@ -80,7 +80,7 @@ impl<P: Clone + PartialEq> Fetch<P> {
         Some(index as u32)
     }
 
-    /// Returns whether the piece was missing.
+    /// Stores a piece, and returns whether it was missing.
     pub(super) fn insert(&mut self, now: Instant, index: usize, piece: &[u8]) -> bool {
         let place = self.bytes.chunks_mut(PIECE_LEN).nth(index);
         let Some(place) = place.filter(|place| place.len() == piece.len() && self.is_missing[index]) else {
@@ -98,7 +98,7 @@ impl<P: Clone + PartialEq> Fetch<P> {
         self.missing == 0
     }
 
-    /// `None` if the pieces are not the head's body.
+    /// Returns `None` if the assembled body does not match the header.
     pub(super) fn finish(self) -> Option<Grant> {
         Some(Grant { list: List::new(self.head, self.bytes)?, key: self.key })
     }

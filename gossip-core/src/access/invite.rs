@@ -1,7 +1,7 @@
-//! Invites as text: `gossip1:` and hexadecimal digits.
+//! The text encoding of invites: `gossip1:` followed by hexadecimal digits.
 //!
-//! The digits stand for fields, and then for 4 bytes of FNV-1a over those. A field is its kind, its length and its bytes.
-//! A reader skips kinds that it does not know.
+//! The digits encode a sequence of fields and a 4-byte FNV-1a checksum over them. Each field is a type, a length and a
+//! value. Readers skip unknown types.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -17,30 +17,30 @@ use super::{AccessError, InviteId};
 use crate::identity::NodeId;
 use crate::seal::{KeyPair, Keyring};
 
-/// A line of the keyring: a key, or no bytes for `unsealed`.
+/// A keyring entry: a key, or an empty value for `unsealed`.
 const KEY: u8 = 1;
 const CLUSTER: u8 = 2;
 const CONTACT: u8 = 3;
 const TICKET: u8 = 4;
 const FIRST_HEAD: u8 = 5;
 
-/// The part of an invite that an admin has signed. `Debug` shows no secret.
+/// The admin-signed part of an invite. The `Debug` output omits the secret.
 #[derive(Clone)]
 pub struct Ticket {
     pub(super) secret: Secret,
     pub(super) terms: Terms,
     pub(super) by_admin: Signature,
-    /// The head of the first list, in a founding invite.
+    /// The header of the initial access list. Only a founding invite has it.
     pub(super) first: Option<Head>,
 }
 
 impl Ticket {
-    /// The id of the invite.
+    /// Returns the id of the invite.
     pub fn id(&self) -> InviteId {
         self.terms.id
     }
 
-    /// The Unix time in milliseconds at which the invite expires.
+    /// Returns when the invite expires, as a Unix time in milliseconds.
     pub fn expires_ms(&self) -> Option<u64> {
         self.terms.expires_ms()
     }
@@ -67,28 +67,28 @@ impl fmt::Debug for Ticket {
     }
 }
 
-/// Everything that a new member needs. It is a secret, and `Debug` shows no key.
+/// A join token, with everything that a new member needs. Keep it secret. The `Debug` output omits the keys.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Invite {
-    /// Members to join through.
+    /// The contacts (seed nodes) to join through.
     pub contacts: Vec<String>,
-    /// The label of the cluster.
+    /// The cluster label.
     pub cluster: String,
-    /// The keys of the cluster. Among the invites of an admin, only the founding one has a key.
+    /// The cluster's keys. Of an admin's invites, only the founding one contains a key.
     pub keyring: Keyring,
-    /// `None` if the cluster has no admin.
+    /// The admin's authorisation, or `None` if the cluster has no admin.
     pub ticket: Option<Ticket>,
 }
 
 impl Invite {
-    /// The beginning of each invite.
+    /// The prefix of every invite.
     pub const PREFIX: &'static str = "gossip1:";
 
-    /// Reads an invite. Quotes around it, white space and line breaks do not count.
+    /// Parses an invite, ignoring surrounding quotes, whitespace and line breaks.
     ///
     /// # Errors
-    /// If the text is no invite, or a part of it is missing or changed.
+    /// Returns an error if the text is not an invite, or has been truncated or modified.
     pub fn parse(text: &str) -> Result<Self, AccessError> {
         let text = text.trim_matches(|c: char| c.is_whitespace() || "\u{feff}\"'`".contains(c));
         let digits = text.strip_prefix(Self::PREFIX).ok_or(AccessError::NoInvite)?;
@@ -124,7 +124,7 @@ impl Invite {
         Some(invite)
     }
 
-    /// Checks the admin's signatures. Also returns the first list and key of a founding invite.
+    /// Verifies the admin's signatures. For a founding invite, also returns the initial list and key.
     pub(super) fn verify(&self) -> Result<(Realm, &Ticket, Option<Grant>), AccessError> {
         let ticket = self.ticket.as_ref().ok_or(AccessError::NoAdmin)?;
         let realm = Realm { admin: signer(&ticket.by_admin), cluster: self.cluster.clone() };
@@ -141,10 +141,10 @@ impl Invite {
         Ok((realm, ticket, first))
     }
 
-    /// Returns the secret string.
+    /// Encodes the invite as text, which is secret.
     ///
     /// # Errors
-    /// If a contact or the label is longer than 255 bytes.
+    /// Returns an error if a contact or the cluster label is longer than 255 bytes.
     pub fn expose(&self) -> Result<Zeroizing<String>, AccessError> {
         let encode = |it: &Ticket| Zeroizing::new([&it.secret[..], &it.terms.encode(), &it.by_admin].concat());
         let ticket = self.ticket.as_ref().map(encode);
@@ -156,7 +156,7 @@ impl Invite {
         fields.extend(ticket.as_ref().map(|ticket| (TICKET, &ticket[..])));
         fields.extend(first.as_deref().map(|head| (FIRST_HEAD, head)));
 
-        // One allocation each: a shorter one would stay behind in memory.
+        // Allocate each buffer only once, because growing it would leave a copy of the secret in memory.
         let len = fields.iter().map(|(_, field)| 2 + field.len()).sum::<usize>() + 4;
         let mut bytes = Zeroizing::new(Vec::with_capacity(len));
         for (kind, field) in fields {

@@ -1,4 +1,5 @@
-//! The list that says who is admitted. Its *head* is signed, and proves both its *body* and its key.
+//! The access list, which defines who is admitted to a cluster. The admin signs its header, which contains hashes of
+//! the list's body and of the cluster key.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -12,15 +13,15 @@ use super::{AccessError, InviteId, Refusal};
 use crate::identity::{Identity, NodeId};
 use crate::seal::KeyPair;
 
-/// Maximum number of retired keys in a list, and of closed invites.
+/// Maximum number of retired keys in a list, and also of revoked invites.
 pub(super) const MAX_REMEMBERED: usize = 256;
-/// A clock that is so many seconds behind the list's date is wrong.
+/// A clock is considered wrong if it is more than this many seconds behind the list's signing time.
 const CLOCK_TOLERANCE: u32 = 3600;
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) number: u32,
-    /// The Unix time of its signing, in seconds.
+    /// When the list was signed, as a Unix time in seconds.
     pub(super) date: u32,
     pub(super) key: KeyHash,
     pub(super) body_len: u32,
@@ -56,13 +57,14 @@ impl Head {
 
 #[derive(Clone, Default)]
 pub(super) struct Body {
-    /// The keys that this list replaces, the newest first.
+    /// The keys that this list replaces, newest first.
     pub(super) retired: Vec<KeyHash>,
-    /// The closed invites, each behind the number of the list that has closed it.
+    /// The revoked invites, each with the number of the list that revoked it.
     pub(super) closed: Vec<(u32, InviteId)>,
-    /// All invites that were made under a list with a lower number are closed.
+    /// All invites that were issued under a list with a lower number are revoked.
     pub(super) closed_below: u32,
-    /// The members that stay although their invite ends, ascending. Each has the date at which its card was last seen.
+    /// The members that remain admitted even if their invite is revoked or expires, in ascending order. Each comes with
+    /// the time at which its card was last seen.
     pub(super) kept: Vec<(Entry, u32)>,
     /// The members that this change has expelled, each with its last known generation.
     pub(super) expelled: Vec<Identity>,
@@ -122,7 +124,7 @@ impl List {
         Self { head, body, bytes }
     }
 
-    /// `None` if the bytes are not the head's body. The caller checks the head's signature.
+    /// Returns `None` if the bytes do not match the header. The caller must verify the header's signature.
     pub(super) fn new(head: Head, bytes: Vec<u8>) -> Option<Self> {
         let body = (hash(&[&bytes]) == head.body).then(|| Body::read(&mut Cursor::new(&bytes)))??;
         Some(Self { head, body, bytes })
@@ -138,7 +140,7 @@ impl List {
         Self::new(head, bytes)
     }
 
-    /// Whether this list is the one with that head, or a later one in its line.
+    /// Whether this is the list with the given header, or one of its successors.
     pub(super) fn covers(&self, head: &Head) -> bool {
         self.knows(&head.key) || self.head.number.saturating_sub(head.number) as usize > MAX_REMEMBERED
     }
@@ -152,7 +154,8 @@ impl List {
         self.body.retired.contains(key) || self.body.retired.len() >= MAX_REMEMBERED
     }
 
-    /// Decides whether a new member may come by an invite. `today` is 0 if the date is not known.
+    /// Decides whether a new member may join with an invite. `today` is the Unix time in seconds, or 0 if it is
+    /// unknown.
     pub(super) fn check_invite(&self, invite: &Terms, today: u32) -> Result<(), Refusal> {
         match invite.expires {
             _ if self.body.has_closed(invite) => Err(Refusal::Closed),
@@ -173,7 +176,7 @@ impl List {
     }
 }
 
-/// A list and its key, from [`Admin::change`](super::Admin::change). It is as secret as a keyring.
+/// An access list and its cluster key, returned by [`Admin::change`](super::Admin::change). Protect it like a keyring.
 #[derive(Clone)]
 pub struct Grant {
     pub(super) list: List,
@@ -181,35 +184,35 @@ pub struct Grant {
 }
 
 impl Grant {
-    /// The number of the list.
+    /// Returns the sequence number of the list.
     pub fn number(&self) -> u32 {
         self.list.head.number
     }
 
-    /// The members that this change expels.
+    /// Returns the members that this change expels.
     pub fn expelled(&self) -> impl Iterator<Item = NodeId> {
         self.list.body.expelled.iter().map(|member| member.id)
     }
 
-    /// The invites that this change closes.
+    /// Returns the invites that this change revokes.
     pub fn closed(&self) -> impl Iterator<Item = InviteId> {
         self.list.body.closed.iter().filter(|(number, _)| *number == self.number()).map(|(_, id)| *id)
     }
 
-    /// Whether this change closes all invites so far.
+    /// Returns whether this change revokes all invites issued so far.
     pub fn closes_all(&self) -> bool {
         self.list.body.closed_below == self.number()
     }
 
-    /// Returns the secret bytes, for the way from the admin's process to a member.
+    /// Serialises the grant for transfer from the admin's process to a member. The bytes are secret.
     pub fn expose(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new([&self.key[..], &self.list.encode()].concat())
     }
 
-    /// Reads those bytes.
+    /// Deserialises the output of [`Grant::expose`].
     ///
     /// # Errors
-    /// [`AccessError::Damaged`].
+    /// Returns [`AccessError::Damaged`] if the bytes are corrupt.
     pub fn decode(bytes: &[u8]) -> Result<Self, AccessError> {
         Self::read(&mut Cursor::new(bytes)).ok_or(AccessError::Damaged)
     }

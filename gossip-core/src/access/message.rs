@@ -1,8 +1,9 @@
-//! The messages. No response is longer than its request.
+//! The messages by which members exchange the cluster key and the access list. No response is longer than its request,
+//! which prevents traffic amplification.
 //!
 //! ```text
-//! ASK    ->  SAME, REFUSE or GIVE     under the door key
-//! FETCH  ->  PIECE                    under the key of the list
+//! ASK    ->  SAME, REFUSE or GIVE     encrypted with a key that any invite yields
+//! FETCH  ->  PIECE                    encrypted with a key derived from the list's cluster key
 //! ```
 
 use alloc::vec::Vec;
@@ -14,9 +15,9 @@ use super::card::{Card, read_u32};
 use super::crypto::{KeyHash, Signature, WrappedKey};
 use super::list::Head;
 
-/// Length of a piece of a list's body. Its packet fits the smallest `transport.datagram_mtu`.
+/// Length of one piece of a list's body. Its packet fits into the smallest `transport.datagram_mtu`.
 pub(super) const PIECE_LEN: usize = 448;
-/// The refusals, by their code.
+/// The refusal reasons, indexed by their wire code.
 const REFUSALS: [Refusal; 3] = [Refusal::Closed, Refusal::Expired, Refusal::NoDate];
 
 const ASK: u8 = 1;
@@ -28,11 +29,11 @@ const PIECE: u8 = 6;
 
 #[derive(Clone, PartialEq)]
 pub(super) struct Ask {
-    /// The hash of the asker's key, or zeros.
+    /// The hash of the requester's cluster key, or zeros if it has none.
     pub(super) held: KeyHash,
     pub(super) one_time: [u8; 32],
     pub(super) card: Card,
-    /// By the card's access key.
+    /// Made with the access key that the card certifies.
     pub(super) signature: Signature,
 }
 
@@ -52,7 +53,7 @@ pub(super) enum Answer {
 #[derive(Clone, PartialEq)]
 pub(super) enum Message<'a> {
     Ask(Ask),
-    /// It repeats the one-time key of its question, so that a recorded answer is worthless.
+    /// Echoes the ephemeral key of the request, so that a recorded response cannot be replayed.
     Answer([u8; 32], Answer),
     Fetch(u32),
     Piece(u32, &'a [u8]),

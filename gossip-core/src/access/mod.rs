@@ -1,7 +1,12 @@
-//! Access that can be taken back: invites that expire, and one command to expel a member.
+//! Revocable access control: invites (join tokens) that can expire, and expulsion of members.
 //!
-//! The members still share one key, but invites do not have it. An [`Admin`] signs a *list* that says who is admitted, and
-//! any member gives the key to whoever the list admits. Each change is a new list with a new key.
+//! All members share one encryption key, but invites do not contain it. Instead, an [`Admin`] signs an *access list*
+//! that defines who is admitted, and any member gives the key to a node that the list admits. Every change produces a
+//! new list and rotates the key.
+//!
+//! Each member has an *access key* pair and presents a *card*, a certificate for that key which is signed by its
+//! invite. A list *closes* (revokes) invites, *keeps* members whose invite is no longer valid, and *retires* the keys
+//! of its predecessors. Concurrent changes produce *rival* lists, which the next change merges.
 //!
 //! No cryptographer has reviewed this protocol.
 //!
@@ -9,7 +14,7 @@
 //! use gossip_core::access::{Admin, Change};
 //! use gossip_core::{Config, Identity, Instant, KeyPair, Node, NodeId};
 //!
-//! // Each array stands for bytes from a secure source of randomness.
+//! // In a real program, fill each array from a secure random number generator.
 //! let unix_ms = 1_800_000_000_000;
 //! let admin = Admin::new(KeyPair::new(&[1; 32]), "");
 //! let invite = admin.found(&[2; 32], &[3; 32], unix_ms);
@@ -52,7 +57,7 @@ pub(crate) use self::state::Access;
 pub use self::state::AccessStatus;
 pub use self::view::{InviteUse, View};
 
-/// The id of an invite: the hash of its public key. It is no secret.
+/// The id of an invite, which is the hash of its public key. It is not secret.
 pub type InviteId = crate::NodeId;
 
 const DAY_SECONDS: u32 = 24 * 3600;

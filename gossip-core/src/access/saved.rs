@@ -1,4 +1,5 @@
-//! The saved state: its format's name, a checksum, and a record for each admin. The present admin comes first.
+//! The persistent format of a node's access state: a format name, a checksum, and one record per admin. The current
+//! admin comes first.
 
 use alloc::vec::Vec;
 
@@ -13,9 +14,9 @@ const MAGIC: &[u8] = b"gossip-access-1\n";
 
 #[derive(Clone)]
 pub(super) struct Record {
-    /// The digest of the admin and the cluster's label.
+    /// The digest of the admin's id and the cluster label.
     pub(super) realm: [u8; 32],
-    /// The secret of the access key.
+    /// The secret half of the node's access key pair.
     pub(super) secret: Secret,
     pub(super) grant: Grant,
 }
@@ -36,7 +37,7 @@ pub(super) fn encode<'a>(records: impl Iterator<Item = &'a Record>) -> Zeroizing
     Zeroizing::new([&[MAGIC, &hash(&content)][..], &content].concat().concat())
 }
 
-/// No bytes stand for a first start.
+/// Empty input means that this is the first start.
 pub(super) fn decode(saved: &[u8]) -> Result<Vec<Record>, AccessError> {
     if saved.is_empty() {
         return Ok(Vec::new());

@@ -1,4 +1,4 @@
-//! The state of a node whose cluster has an admin, and the rule by which it takes a list.
+//! The access control state of a node whose cluster has an admin, and the rules for accepting a new access list.
 
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
@@ -25,26 +25,27 @@ use crate::time::Instant;
 
 /// Maximum number of rival lists that are kept for a merge.
 const MAX_RIVALS: usize = 4;
-/// Maximum time for which a starting node asks whether its key is outdated, before it uses that key.
+/// How long a starting node waits to learn whether its key is outdated before it uses that key.
 const START_TIME: Duration = Duration::from_secs(2);
 
-/// The state of a node's access, from [`Node::access_status`](crate::Node::access_status).
+/// A node's access control status, returned by [`Node::access_status`](crate::Node::access_status).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AccessStatus {
-    /// The number of the node's list. `None` until it has the key.
+    /// The sequence number of the node's access list, or `None` until the node has the cluster key.
     pub number: Option<u32>,
-    /// The node's own invite.
+    /// The id of the node's invite.
     pub invite: InviteId,
-    /// The Unix time in milliseconds at which that expires.
+    /// When the invite expires, as a Unix time in milliseconds.
     pub expires_ms: Option<u64>,
-    /// The reason why a new member could not come by that invite now. A restart without saved state is such a member.
+    /// Why a new member could not join with this invite now. This also applies to a restart without saved state.
     pub invite_refusal: Option<Refusal>,
-    /// The reason why a member has refused this node a key that it lacks.
+    /// Why another member has refused to give this node a key that it is missing.
     pub refusal: Option<Refusal>,
-    /// Whether the node was refused at its start, and no member gave it a key. It uses no key then.
+    /// Whether the node was refused at startup and has not obtained a usable key from another member. It sends only key
+    /// requests in this state.
     pub is_shut_out: bool,
-    /// Whether two changes were made at once. The cluster is split until the next change merges them.
+    /// Whether two changes were made concurrently. The cluster stays split until the next change merges them.
     pub has_rival: bool,
     /// Whether a newer access list refused the node while it was running. The node then neither uses nor shares its key
     /// until it obtains a list that is at least as new, which usually requires a new invite.
@@ -55,9 +56,9 @@ pub struct AccessStatus {
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Phase {
-    /// The node only asks, until all have answered or this time has come.
+    /// The node sends only key requests, until all of them are answered or this deadline passes.
     Starting(Instant),
-    /// The node only asks, because it has no key, or has heard of a newer one.
+    /// The node sends only key requests, because it has no key or knows of a newer one.
     Waiting,
     Running,
 }
@@ -65,12 +66,12 @@ pub(super) enum Phase {
 pub(crate) struct Access<P> {
     pub(super) realm: Realm,
     pub(super) door_key: Key,
-    /// The secret of the access key.
+    /// The secret half of this node's access key pair.
     pub(super) secret: Secret,
     pub(super) card: Card,
-    /// The list and its key, and the key under which the list travels.
+    /// The current list with its cluster key, and the derived key that encrypts the list in transit.
     pub(super) held: Option<(Grant, Key)>,
-    /// The state under another admin. It is kept until the key changes, in case the new invite was a mistake.
+    /// The saved state for a previous admin. It is kept until the key changes, in case the new invite was a mistake.
     former: Option<Record>,
     pub(super) rivals: Vec<List>,
     pub(super) refusal: Option<Refusal>,
@@ -83,7 +84,7 @@ pub(crate) struct Access<P> {
 }
 
 impl<P: Peer> Access<P> {
-    /// `is_running` says that the node is in a cluster already.
+    /// Set `is_running` if the node is already part of a cluster.
     pub(crate) fn new(
         now: Instant,
         me: NodeId,
@@ -118,7 +119,7 @@ impl<P: Peer> Access<P> {
         Ok(access)
     }
 
-    /// Takes a new invite of the same admin. Returns false for that of another admin.
+    /// Switches to a new invite from the same admin. Returns `false` if the invite is from another admin.
     pub(crate) fn renew_invite(&mut self, invite: &Invite) -> Result<bool, AccessError> {
         let (realm, ticket, _) = invite.verify()?;
         let entry = self.card.entry;
@@ -139,8 +140,8 @@ impl<P: Peer> Access<P> {
         self.list().map(|list| list.head.key).unwrap_or_default()
     }
 
-    /// Takes a verified list if it retires this node's key. If neither retires the other's, it is kept as a rival.
-    /// Returns whether the key has changed.
+    /// Accepts a verified list if it retires this node's key. If neither list retires the other's key, records it as a
+    /// rival. Returns whether the key has changed.
     pub(super) fn take(&mut self, grant: Grant) -> bool {
         if self.list().is_some_and(|own| own.covers(&grant.list.head)) {
             return false;
@@ -162,7 +163,7 @@ impl<P: Peer> Access<P> {
         true
     }
 
-    /// Takes a list from the admin.
+    /// Accepts a list that comes directly from the admin.
     pub(crate) fn install(&mut self, grant: Grant) -> Result<(), AccessError> {
         let own = self.list().ok_or(AccessError::NoKey)?;
         if !grant.list.head.is_valid(&self.realm) {
@@ -192,16 +193,17 @@ impl<P: Peer> Access<P> {
         self.held.is_some()
     }
 
-    /// The keyring of the list. Without a list, it has a key that nobody else has.
+    /// Returns a keyring with the cluster key. Without a list, it contains a random key that no other node has.
     pub(crate) fn keyring(&mut self) -> Keyring {
         let key = self.held.as_ref().map_or_else(|| draw_secret(&mut self.rng), |(grant, _)| grant.key.clone());
         // One key is always a valid keyring.
         Keyring::from_keys([Some(&*key)]).unwrap_or_default()
     }
 
-    /// The name of the own card in the key-value store, the card, and the time for which the store keeps it.
+    /// Returns the key under which this node's card is published in the key-value store, the card, and its TTL.
     ///
-    /// Each invite has its own name. So an expulsion also finds the invite of an earlier machine with this member's id.
+    /// The key depends on the invite, so an expulsion also finds the invites of earlier machines with the same member
+    /// id.
     pub(crate) fn card(&self) -> (Vec<u8>, Vec<u8>, Duration) {
         let entry = self.card.entry;
         let name = [ACCESS, entry.invite.id.to_string().as_bytes()].concat();
@@ -245,7 +247,7 @@ impl<P: Peer> Access<P> {
         })
     }
 
-    /// `None` until the node has a list. So a wrong invite replaces no saved state.
+    /// Returns `None` until the node has a list, so that a wrong invite never overwrites the saved state.
     pub(crate) fn save(&self) -> Option<Zeroizing<Vec<u8>>> {
         let (grant, _) = self.held.as_ref()?;
         let own = Record { realm: self.realm.digest(), secret: self.secret.clone(), grant: grant.clone() };

@@ -1,4 +1,4 @@
-//! Each check of the protocol, with the packet or the list that only it refuses.
+//! Tests each check of the access protocol with a packet or list that only that check rejects.
 
 mod refusals;
 
@@ -64,7 +64,7 @@ fn sent(by: &mut Member) -> Vec<Vec<u8>> {
     core::iter::from_fn(|| by.poll_transmit(Lane::Datagram)).map(|(_, packet)| packet).collect()
 }
 
-/// The answer of a giver to a question.
+/// Returns a member's response to a key request.
 fn answer(giver: &mut Member, ask: Ask, unix_ms: u64) -> Option<Answer> {
     receive(giver, unix_ms, giver.forge(false, &Message::Ask(ask).encode()));
     let mut packet = sent(giver).pop()?;
@@ -80,7 +80,7 @@ fn refusal(giver: &mut Member, asker: &Member, unix_ms: u64) -> Option<Refusal> 
     }
 }
 
-/// Lets one member ask another, and returns all packets.
+/// Runs a complete exchange between two members, and returns all its packets.
 fn talk(asker: &mut Member, giver: &mut Member) -> Vec<Vec<u8>> {
     let mut requests = Vec::from([asker.forge(false, &Message::Ask(asker.question()).encode())]);
     let mut all = Vec::new();

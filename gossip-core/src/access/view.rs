@@ -1,4 +1,4 @@
-//! The state of one member from which an admin makes the next list.
+//! A snapshot of one member's access state, from which the admin derives the next access list.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -12,38 +12,39 @@ use super::list::{List, encode_identity, read_identity};
 use super::{AccessError, InviteId};
 use crate::identity::{Identity, NodeId};
 
-/// A member's lists and cards, from [`Node::access_view`](crate::Node::access_view). It has no key.
+/// A member's access lists and the cards that it knows, returned by [`Node::access_view`](crate::Node::access_view). It
+/// does not contain the cluster key.
 #[derive(Clone)]
 pub struct View {
     pub(super) cluster: String,
     pub(super) list: List,
     pub(super) rivals: Vec<List>,
     pub(super) own: Card,
-    /// The cards of other members. Their signatures are not checked yet.
+    /// The cards of other members. Their signatures have not been verified yet.
     pub(super) cards: Vec<Card>,
     pub(super) members: Vec<Identity>,
     pub(super) max_members: u32,
 }
 
-/// An invite, and the members that have come by it.
+/// The state of an invite, and the members that joined with it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct InviteUse {
-    /// Whether it was revoked, or one of its members was expelled.
+    /// Whether the invite was revoked, directly or by expelling one of its members.
     pub is_closed: bool,
-    /// The Unix time in milliseconds at which it expires.
+    /// When the invite expires, as a Unix time in milliseconds.
     pub expires_ms: Option<u64>,
     /// The members that are still admitted.
     pub members: Vec<NodeId>,
 }
 
 impl View {
-    /// The label of the cluster.
+    /// Returns the cluster label.
     pub fn cluster(&self) -> &str {
         &self.cluster
     }
 
-    /// The number of the member's list. It counts the changes.
+    /// Returns the sequence number of the member's access list, which counts the changes.
     pub fn number(&self) -> u32 {
         self.list.head.number
     }
@@ -61,7 +62,7 @@ impl View {
         self.list.body.kept.iter().map(|(entry, _)| entry).chain(cards)
     }
 
-    /// The invites that were used or closed. Nobody keeps a record of the others.
+    /// Returns the invites that have been used or revoked. Unused invites are not recorded anywhere.
     pub fn invites(&self) -> BTreeMap<InviteId, InviteUse> {
         let closed = InviteUse { is_closed: true, ..InviteUse::default() };
         let mut invites: BTreeMap<_, _> = self.list.body.closed.iter().map(|(_, id)| (*id, closed.clone())).collect();
@@ -76,12 +77,12 @@ impl View {
         invites
     }
 
-    /// Whether some member saves the list. Otherwise it is lost when all stop.
+    /// Returns whether any member persists the list. Otherwise the list is lost when all members stop.
     pub fn has_disk(&self) -> bool {
         self.admitted().any(|entry| entry.has_disk)
     }
 
-    /// Returns the bytes for the way from a member to the admin's process.
+    /// Serialises the view for transfer from a member to the admin's process.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = [&self.max_members.to_be_bytes()[..], &self.list.encode(), &self.own.encode()].concat();
         write_all(&mut out, &self.rivals, List::encode);
@@ -92,10 +93,10 @@ impl View {
         out
     }
 
-    /// Reads those bytes.
+    /// Deserialises the output of [`View::encode`].
     ///
     /// # Errors
-    /// [`AccessError::Damaged`].
+    /// Returns [`AccessError::Damaged`] if the bytes are corrupt.
     pub fn decode(bytes: &[u8]) -> Result<Self, AccessError> {
         Self::read(&mut Cursor::new(bytes)).ok_or(AccessError::Damaged)
     }

@@ -1,4 +1,4 @@
-//! Connects [`crate::access`] to the node's packets, keyring, members and keys.
+//! Connects access control ([`crate::access`]) to the node's packets, keyring, member table and key-value store.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -20,18 +20,18 @@ use crate::protocol::Target;
 use crate::reserved::key::ACCESS;
 use crate::time::Instant;
 
-/// Number of random members that are told of a new key.
+/// Number of random members to notify of a new key.
 const FANOUT: usize = 4;
-/// Maximum number of pings for one call of [`Node::members_without_key`].
+/// Maximum number of pings per call of [`Node::members_without_key`].
 const MAX_PINGS: usize = 32;
-/// Time between two checks of the own card.
+/// Interval at which the node checks that its card is published, or requests the key if it cannot use one.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 const CARD_RENEWAL: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Debug)]
 pub(super) struct AccessLayer<P> {
     pub(super) state: Access<P>,
-    /// The status of the last event.
+    /// The status when the last [`Event::Access`] was emitted.
     reported: Option<AccessStatus>,
     review_at: Instant,
 }
@@ -46,14 +46,19 @@ impl<P: Peer> AccessLayer<P> {
 }
 
 impl<P: Peer> Node<P> {
-    /// Lets the admin of an invite decide on the cluster's key, in place of [`Node::set_keyring`]. Call it before
-    /// [`Node::join`]. A running node takes a new invite by the same call.
+    /// Enables access control, so that the invite's admin manages the cluster key. Use this instead of
+    /// [`Node::set_keyring`], and call it before [`Node::join`]. Call it again to give a running node a new invite.
     ///
-    /// `saved` is `None` for a node without storage. Otherwise it has the last bytes of [`Node::saved_access`], or none at
-    /// the first start. The node's secrets follow from its seed, which must be secret and new.
+    /// If the program stores [`Node::saved_access`], pass the latest bytes as `saved`. **On the first start, pass empty
+    /// bytes rather than `None`**, for example by borrowing from `Some(fs::read(path).unwrap_or_default())`.
+    ///
+    /// `None` declares that the node never stores its state. The cluster then keeps it admitted for only 2 days of
+    /// absence instead of 90, after which it needs a valid invite.
+    ///
+    /// The node derives its secrets from its seed, which must therefore be secret and never reused.
     ///
     /// # Errors
-    /// If the invite has no admin or is changed, or the saved bytes are damaged.
+    /// Returns an error if the invite has no admin or has been modified, or if the saved bytes are corrupt.
     pub fn set_access(&mut self, now: Instant, invite: &Invite, saved: Option<&[u8]>) -> Result<(), AccessError> {
         self.shared.advance(now);
         let is_renewed = self.access.as_mut().map_or(Ok(false), |access| access.state.renew_invite(invite))?;
@@ -72,17 +77,21 @@ impl<P: Peer> Node<P> {
         Ok(())
     }
 
-    /// The secret bytes to store after each [`Event::Access`]. They have the cluster's key.
+    /// Returns the state to persist after each [`Event::Access`], or `None` if there is nothing to store yet. The bytes
+    /// contain the cluster key, so keep them secret.
+    ///
+    /// Pass them to [`Node::set_access`] after a restart. On the first start, pass `Some(Vec::new())` in their place,
+    /// as `Some(fs::read(path).unwrap_or_default())` does. Passing `None` means that the node has no storage at all.
     pub fn saved_access(&self) -> Option<Zeroizing<Vec<u8>>> {
         self.access.as_ref()?.state.save()
     }
 
-    /// `None` if the node's invite has no admin.
+    /// Returns the access control status, or `None` if the node's invite has no admin.
     pub fn access_status(&self) -> Option<AccessStatus> {
         Some(self.access.as_ref()?.state.status(self.date().unwrap_or(0)))
     }
 
-    /// Whether the node may use no key yet, because it has none or is still asking for a newer one.
+    /// Whether the node has no usable key: it has none, is still checking for a newer one, or has been refused.
     pub(crate) fn awaits_key(&self) -> bool {
         self.access.as_ref().is_some_and(|access| !access.state.is_running())
     }
@@ -98,15 +107,16 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// The members that the last change has expelled, each with its last known generation.
+    /// Returns the members that the latest change expelled, each with its last known generation.
     pub fn expelled(&self) -> &[Identity] {
         self.access.as_ref().map_or(&[], |access| access.state.expelled())
     }
 
-    /// Returns the state that an [`Admin`](crate::access::Admin) needs. It reads all own keys of all members.
+    /// Returns the state that an [`Admin`](crate::access::Admin) needs. This scans the own keys of all members.
     ///
     /// # Errors
-    /// [`AccessError::NoAdmin`] and [`AccessError::NoKey`].
+    /// Returns [`AccessError::NoAdmin`] if the node's invite has no admin, and [`AccessError::NoKey`] if the node has
+    /// no key yet.
     pub fn access_view(&self) -> Result<View, AccessError> {
         let access = self.access.as_ref().ok_or(AccessError::NoAdmin)?;
         let own_keys = self.kv().keys_after(None, b"", (Scope::Own(NodeId::from_bytes([0; 16])), b""));
@@ -117,10 +127,11 @@ impl<P: Peer> Node<P> {
         access.state.view(cards.collect(), members, self.shared.config.membership.max_members)
     }
 
-    /// Takes the admin's next list and key, and spreads them.
+    /// Applies the admin's next access list and key, and propagates them to the other members.
     ///
     /// # Errors
-    /// After [`AccessError::Outdated`], make the change again from a new view.
+    /// Returns [`AccessError::Outdated`] if another change was applied first. In that case, sign the change again with
+    /// a new view.
     pub fn change_access(&mut self, now: Instant, grant: Grant) -> Result<(), AccessError> {
         self.shared.advance(now);
         self.access.as_mut().ok_or(AccessError::NoAdmin)?.state.install(grant)?;
@@ -130,8 +141,8 @@ impl<P: Peer> Node<P> {
         Ok(())
     }
 
-    /// Returns the live members that have not used the present key towards this node, and pings some of them. Call it
-    /// until none is left, to await the end of a change.
+    /// Returns the live members from which this node has not received a packet with the current key, and pings some of
+    /// them. To wait for a change to complete, call it until the result is empty.
     pub fn members_without_key(&mut self, now: Instant) -> Vec<NodeId> {
         let cx = &mut self.shared.cx(now);
         let Some(seal) = &self.seal else { return Vec::new() };
@@ -142,14 +153,14 @@ impl<P: Peer> Node<P> {
         rows.into_iter().map(|row| cx.table.row(row).member.id).collect()
     }
 
-    /// Seals any message of the access protocol, for fuzzing.
+    /// Encrypts an arbitrary message of the access protocol, for fuzzing.
     #[doc(hidden)]
     pub fn forge_access_packet(&self, is_for_list: bool, message: &[u8]) -> Option<Vec<u8>> {
         Some(self.access.as_ref()?.state.forge(is_for_list, message))
     }
 
-    /// Handles a packet of the access protocol, or drops any other while the node may use no key. `None` leaves the packet
-    /// to the other protocols.
+    /// Handles a packet of the access protocol, and drops all other packets while the node has no usable key. Returns
+    /// `None` if the other protocols should handle the packet.
     pub(super) fn receive_access(
         &mut self,
         now: Instant,
@@ -177,7 +188,7 @@ impl<P: Peer> Node<P> {
         Some(effect.map(drop).ok_or(PacketError::Unopened))
     }
 
-    /// Asks the next hop of a join or a ping for its key, unless the receiver is known to be alive.
+    /// Sends a key request to the next hop of a join or ping, unless the receiver is known to be alive.
     pub(super) fn ask_if_silent(&mut self, target: &Target<P>, next_hop: &P, lane: Lane) {
         let Some(access) = &mut self.access else { return };
         let table = &self.shared.table;
@@ -231,8 +242,8 @@ impl<P: Peer> Node<P> {
         self.ask_neighbours();
     }
 
-    /// Asks a few random members, this node's relays, and the members behind NAT that it reaches directly. Those that have
-    /// another key ask back.
+    /// Sends key requests to a few random members, this node's relays, the members behind NAT that it reaches directly,
+    /// and any member that has rejected it. Members with a different key send a request in return.
     fn ask_neighbours(&mut self) {
         let relays = self.route(self.shared.me.id).map(|route| route.relays).unwrap_or_default();
         let table = &self.shared.table;
@@ -254,7 +265,7 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Runs the protocol's timers, and reports its changes.
+    /// Runs the protocol's timers, and emits an event if the status has changed.
     pub(super) fn advance_access(&mut self) {
         let now = self.shared.now;
         let unix_ms = self.date().unwrap_or(0);
@@ -263,7 +274,7 @@ impl<P: Peer> Node<P> {
         access.state.advance(now);
         if access.state.is_running() && !was_running {
             access.review_at = now;
-            // Their joins were not sent.
+            // Join requests to these addresses were withheld until now.
             access.state.asked().for_each(|contact| self.membership.retry_join(&mut self.shared.cx(now), contact));
         }
 
@@ -283,7 +294,8 @@ impl<P: Peer> Node<P> {
         let is_fresh = self.kv().expires_in(own, &name).is_some_and(|left| left + CARD_RENEWAL > lifetime);
         if !is_fresh || self.kv().get(own, &name).is_none_or(|stored| stored.value != card) {
             let options = WriteOptions { expires: Some(lifetime), ..WriteOptions::default() };
-            // The next review tries again. Meanwhile the admin's commands name this member as one without a card.
+            // On failure, the next review retries. Until then, the admin's commands report that this member has no
+            // card.
             _ = self.kv_mut(self.shared.now).set_with(own, &name, &card, &options);
         }
     }

@@ -1,4 +1,4 @@
-//! A node with a keyring.
+//! Connects packet encryption ([`crate::seal`]) to the node: sets the keyring, and decrypts incoming packets.
 
 use super::Node;
 use super::relayed::Origin;
@@ -27,11 +27,12 @@ impl From<Proof> for Origin {
 }
 
 impl<P: Peer> Node<P> {
-    /// Sets the keyring, or replaces it while the node runs. From now on the node drops packets that the keyring does
-    /// not open, and does not answer them. See [`Keyring`] for how to change keys without an interruption.
+    /// Sets the keyring, or replaces it at runtime. The node then drops packets that the keyring cannot decrypt,
+    /// without responding to them. See [`Keyring`] for how to rotate keys without downtime.
     ///
-    /// Set the first keyring before [`Node::join`]. Keyrings are not for transports that seal packets themselves, such
-    /// as libp2p. After `Node::set_access` this call does nothing, because the admin decides on the key.
+    /// Set the first keyring before calling [`Node::join`]. Do not use a keyring with a transport that has its own
+    /// encryption, such as libp2p. After `Node::set_access`, this method does nothing, because the admin manages the
+    /// key.
     pub fn set_keyring(&mut self, now: Instant, keyring: Keyring) {
         self.shared.advance(now);
         #[cfg(feature = "access")]
@@ -53,13 +54,13 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// The keyring, if one was set.
+    /// Returns the keyring, if one is set.
     pub fn keyring(&self) -> Option<&Keyring> {
         self.seal.as_ref().map(|seal| seal.keyring())
     }
 
-    /// The other live members, each with the key that packets to it are sealed with; `None` if they are not sealed. Once
-    /// nobody is left with a lower line of the keyring, that line can be removed on all members.
+    /// Returns the other live members, each with the key that encrypts packets to it, or `None` if they are sent in
+    /// plaintext. Once no member uses a lower line of the keyring, you can remove that line everywhere.
     pub fn keys_in_use(&self) -> impl Iterator<Item = (NodeId, Option<KeyId>)> + '_ {
         let table = &self.shared.table;
         let others = table.rows().skip(1).filter(|row| row.status.is_live()).map(|row| row.member.id);
@@ -69,14 +70,14 @@ impl<P: Peer> Node<P> {
         })
     }
 
-    /// Whether a member last used a line that has been removed from the keyring since. Such a member may be unable to
-    /// open packets by the key that [`Node::keys_in_use`] names.
+    /// Returns whether the keyring line that a member last used has since been removed. Such a member may be unable to
+    /// decrypt packets with the key that [`Node::keys_in_use`] reports.
     pub fn has_dropped_key_of(&self, id: NodeId) -> bool {
         let table = &self.shared.table;
         self.seal.as_ref().zip(table.find(id)).is_some_and(|(seal, index)| seal.has_dropped_line_of(table, index))
     }
 
-    /// Opens and checks a packet.
+    /// Decrypts and validates a packet.
     pub(super) fn open<'b>(
         &mut self,
         now: Instant,
@@ -120,7 +121,8 @@ impl<P: Peer> Node<P> {
             cx.events.push(Event::ForeignKey { peer: from.clone(), mark });
         }
         if asks {
-            // Shorter than the packet, so that two nodes that cannot open each other's packets soon fall silent.
+            // The response must be shorter than the packet, so that two nodes with different keys soon stop responding
+            // to each other.
             let source =
                 Source { addr: from, sender: *cx.me, row: None, max_answer: Some(len.saturating_sub(1) as u32), lane };
             self.membership.ask_who(cx, &source);

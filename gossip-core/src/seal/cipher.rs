@@ -1,7 +1,7 @@
-//! AES-256-GCM-SIV (RFC 8452) over the bytes of a packet, in place.
+//! Encrypts and decrypts packets in place with AES-256-GCM-SIV (RFC 8452).
 //!
-//! If a nonce is used twice, this cipher shows whether the two packets are equal, and nothing else. Clones of a running
-//! machine do use nonces twice, and devices without a clock or a disk may.
+//! If a nonce is reused, this cipher reveals only whether the two packets are equal. That matters because clones of a
+//! running machine do reuse nonces, and devices without a clock or disk may too.
 
 use core::fmt;
 
@@ -13,17 +13,17 @@ use super::keyring::KeyId;
 use crate::identity::Identity;
 use crate::lane::Lane;
 
-/// Length of the header, which is not sealed: version and flags, key, counter, sender.
+/// Length of the plaintext header: version and flags, key mark, sequence number, and sender.
 pub(crate) const HEADER: usize = 10;
-/// Length of the tag at the end.
+/// Length of the authentication tag at the end of a packet.
 pub(crate) const TAG: usize = 16;
 
-/// A key of 32 bytes. The cipher needs the encrypting half of AES only. Its memory is overwritten when it is dropped.
+/// A 32-byte key, which is zeroised on drop. This mode needs only the encryption half of AES.
 #[derive(Clone)]
 pub(crate) struct Key {
     id: KeyId,
     cipher: AesGcmSiv<Aes256Enc>,
-    /// The key itself. Keys between two members depend on it.
+    /// The raw key, from which pairwise keys are derived.
     #[cfg(feature = "identities")]
     secret: zeroize::Zeroizing<[u8; 32]>,
 }
@@ -31,7 +31,7 @@ pub(crate) struct Key {
 impl Key {
     pub(crate) fn new(bytes: &[u8; 32]) -> Self {
         let cipher = AesGcmSiv::new(bytes.into());
-        // The tag of an empty text says nothing about the key.
+        // The tag of an empty plaintext reveals nothing about the key.
         let tag = cipher.encrypt_inout_detached(&Nonce::default(), b"gossip/1 key id", (&mut [][..]).into());
         let tag = tag.unwrap_or_default();
         Self {
@@ -47,7 +47,7 @@ impl Key {
         &self.secret
     }
 
-    /// A key between two members, which stands for this line of the keyring.
+    /// Creates a pairwise key that has the same id as this keyring line.
     #[cfg(feature = "identities")]
     pub(super) fn for_pair(&self, bytes: &[u8; 32]) -> Self {
         Self { id: self.id, cipher: AesGcmSiv::new(bytes.into()), secret: zeroize::Zeroizing::default() }
@@ -57,16 +57,16 @@ impl Key {
         self.id
     }
 
-    /// Seals everything behind the header. The last 16 bytes of `packet` are room for the tag.
+    /// Encrypts everything after the header. The last 16 bytes of `packet` are reserved for the tag.
     pub(crate) fn seal(&self, bound: &Bound, packet: &mut [u8]) {
         let len = packet.len() - HEADER - TAG;
         let (sealed, to) = packet[HEADER..].split_at_mut(len);
-        // Only texts of more than 64 GiB are refused.
+        // This fails only for plaintexts of more than 64 GiB.
         let tag = self.cipher.encrypt_inout_detached(&bound.nonce.into(), &bound.data, sealed.into());
         to.copy_from_slice(&tag.unwrap_or_default());
     }
 
-    /// Opens a packet that [`Self::seal`] made. If it returns false, the packet is as it was.
+    /// Decrypts a packet produced by [`Self::seal`]. On failure, returns `false` and leaves the packet unchanged.
     pub(crate) fn open(&self, bound: &Bound, packet: &mut [u8]) -> bool {
         let Some(len) = packet.len().checked_sub(HEADER + TAG) else { return false };
         let (sealed, tag) = packet[HEADER..].split_at_mut(len);
@@ -81,14 +81,14 @@ impl fmt::Debug for Key {
     }
 }
 
-/// One generation of a member, and its short name.
+/// One generation of a member, with its 32-bit short name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Name {
     pub(crate) identity: Identity,
     pub(crate) short: u32,
 }
 
-/// The header, the receiver and everything else that a sealed packet cannot be separated from.
+/// The nonce and associated data that bind a packet to its header, cluster, lane and receiver.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bound {
     nonce: [u8; 12],
@@ -96,7 +96,7 @@ pub(crate) struct Bound {
 }
 
 impl Bound {
-    /// `high` is the upper half of the counter. Without a receiver the packet is for anybody.
+    /// `high` is the upper half of the sequence number. If `to` is `None`, any member can decrypt the packet.
     pub(crate) fn new(label: [u8; 8], header: [u8; HEADER], high: u32, lane: Lane, to: Option<&Name>) -> Self {
         let [first, _, counter @ .., s0, s1, s2, s3] = header;
         let (mut nonce, mut data) = ([0; 12], [0; 38]);

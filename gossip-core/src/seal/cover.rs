@@ -1,4 +1,4 @@
-//! Outgoing packets.
+//! Chooses the key, receiver and sequence number of each outgoing packet, and encrypts it.
 
 use alloc::vec::Vec;
 
@@ -11,43 +11,43 @@ use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::wire::{FLAG_ADDRESSED, FLAG_FULL, FLAG_SEALED, NoSpace, Sender, VERSION, Writer, tag};
 
-/// The purpose of a packet, as far as it matters to whom it is made.
+/// The purpose of a packet, which determines how it is addressed and which key encrypts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SealClass {
-    /// It answers, or tells something that its receiver can check.
+    /// A response, or information that the receiver can verify.
     ResponseOrVerifiable,
-    /// It tells something that only counts from its sender.
+    /// Information that the receiver accepts only from an authenticated sender.
     NeedsTrustedSender,
-    /// It answers a node that asked to be let in. That may be another generation of the member at its address.
+    /// A response to a join request, which may come from another generation of the member at that address.
     JoinResponse,
-    /// It asks for the full name of a sender.
+    /// A request for a sender's full identity.
     IdentityRequest,
-    /// It asks whether a node is there, which may have restarted.
+    /// A liveness probe of a node that may have restarted.
     LivenessQuery,
-    /// It asks a contact to be let in.
+    /// The first join request to a contact.
     FirstJoinRequest,
 }
 
-/// How a packet is sealed.
+/// The parameters for encrypting one packet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SealPlan {
-    /// Mark of the line of the keyring.
+    /// The mark of the keyring line to use.
     line: u8,
     from: Name,
-    /// The generation that can open it; `None` for anybody.
+    /// The generation that can decrypt the packet, or `None` if any member can.
     to: Option<Name>,
     number: u64,
-    /// Mark of the highest line, if the packet goes by another one. A KEY section says so.
+    /// The mark of the preferred keyring line, if the packet uses another one. It is sent in a `KEY` section.
     key: Option<u8>,
-    /// The highest number received from the receiver. A SEEN section says so.
+    /// The highest sequence number received from the receiver. It is sent in a `SEEN` section.
     seen: Option<u64>,
     asks_who: bool,
     /// Whether the receiver is a live member.
     is_member: bool,
-    /// The receiver, if the packet goes by the key of these two members.
+    /// The receiver, if the packet is encrypted with their pairwise key.
     #[cfg(feature = "identities")]
     pair: Option<MemberIndex>,
-    /// Whether a PAIR section asks the receiver to use that key.
+    /// Whether to add a `PAIR` section, which asks the receiver to use the pairwise key.
     #[cfg(feature = "identities")]
     agrees: bool,
 }
@@ -57,7 +57,7 @@ impl SealPlan {
         self.line != KeyId::UNSEALED
     }
 
-    /// Begins a packet. `known` means that the receiver knows this node's short name.
+    /// Starts writing a packet. `known` means that the receiver knows this node's short name.
     pub(crate) fn writer<'b>(
         &self,
         buf: &'b mut [u8],
@@ -66,7 +66,8 @@ impl SealPlan {
     ) -> Result<Writer<'b>, NoSpace> {
         let me = &self.from;
         let limit = if self.is_sealed() { buf.len().checked_sub(TAG).ok_or(NoSpace)? } else { buf.len() };
-        // The receiver of a WHO_ARE_YOU knows this node, or needs no name. So the packet is shorter than any question.
+        // The receiver of a `WHO_ARE_YOU` either knows this node or does not need its identity. Using the short name
+        // keeps the packet smaller than any request.
         let short = known && self.is_member || self.asks_who;
         #[cfg(feature = "identities")]
         let short = short || self.pair.is_some();
@@ -89,7 +90,7 @@ impl SealPlan {
             packet.bytes(&[tag::PAIR, 0])?;
         }
         if let Some(seen) = self.seen {
-            // It may be left out. The other section of this packet takes two bytes.
+            // This section is optional, so leave two bytes for the packet's other section.
             if packet.room() >= 12 {
                 packet.bytes(&[tag::SEEN, 8])?;
                 packet.u64(seen)?;
@@ -100,7 +101,8 @@ impl SealPlan {
 }
 
 impl<P: Peer> Seal<P> {
-    /// Chooses line, receiver and number for the next packet to `scene.peer`. `row` is the live member there.
+    /// Chooses the keyring line, receiver and sequence number of the next packet to `seal_cx.peer`. `row` is the live
+    /// member at that address.
     pub(crate) fn plan_packet(
         &mut self,
         seal_cx: &SealContext<'_, P>,
@@ -140,8 +142,8 @@ impl<P: Peer> Seal<P> {
                 agrees: has_key && !alone,
             };
         }
-        // A question must reach the node that is there now. Every second one is made for the node that was there before,
-        // because only such a one proves that this node is no recording.
+        // A probe must reach whichever node is at the address now. Every other probe is addressed to the node last seen
+        // there, because only an addressed packet proves that it is not a replay.
         let known = self.strangers.find(seal_cx.peer).and_then(|stranger| {
             let is_meant = match class {
                 SealClass::ResponseOrVerifiable
@@ -162,7 +164,7 @@ impl<P: Peer> Seal<P> {
             }
         };
         let number = self.pairs.next(seal_cx.table, to.as_ref());
-        // A joiner with the name of a member is a clone of it. The numbers of its packets are used up.
+        // A joining node with the identity of a member is a clone of it, whose sequence numbers have already been used.
         let original = to.filter(|_| class == SealClass::JoinResponse).and_then(|to| row_of(seal_cx.table, &to));
         SealPlan {
             line,
@@ -180,20 +182,21 @@ impl<P: Peer> Seal<P> {
         }
     }
 
-    /// Whether the last question from this address came from another node than the member there.
+    /// Whether the last request from this address came from a different node or generation than the member there.
     fn is_other_life(&mut self, seal_cx: &SealContext<'_, P>, row: MemberIndex) -> bool {
         let known = seal_cx.table.row(row).member;
         let name = self.strangers.find(seal_cx.peer).and_then(|stranger| stranger.name);
         name.is_some_and(|name| name.identity != known)
     }
 
-    /// Seals a packet in place. Its last 16 bytes are room for the tag.
+    /// Encrypts a packet in place. Its last 16 bytes are reserved for the tag.
     pub(crate) fn seal(&self, plan: &SealPlan, lane: Lane, packet: &mut [u8]) {
         let (Some(Line::Key(key)), Some(header)) = (self.keyring.find(plan.line), packet.first_chunk::<HEADER>())
         else {
             return;
         };
-        // The upper half is in the packet if the name is full. Else the receiver knows it from the packets before.
+        // A packet with a full identity includes the upper half. Otherwise, the receiver infers it from earlier
+        // packets.
         let follows = header[0] & FLAG_FULL == 0 && plan.to.is_some();
         let high = if follows { (plan.number >> 32) as u32 } else { 0 };
         let bound = Bound::new(self.label, *header, high, lane, plan.to.as_ref());

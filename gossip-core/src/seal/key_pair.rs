@@ -1,4 +1,4 @@
-//! The key pair of a member. Its id follows from the public key, so nobody else can speak under this id.
+//! A member's signing key pair. The member's id is derived from the public key, so nobody else can impersonate it.
 
 use alloc::format;
 use alloc::string::String;
@@ -14,36 +14,36 @@ use super::pass;
 use crate::identity::NodeId;
 use crate::wire::Signature;
 
-/// First word of a file with a key pair. A later kind of key gets another number.
+/// The first word of a key pair file. Future key types will use another number.
 const WORD: &str = "gossip-identity-1";
-/// The bytes before an Ed25519 key in a libp2p PeerId.
+/// The prefix of an Ed25519 key in a libp2p `PeerId`.
 const PEER_ID: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 
-/// The key pair (Ed25519) by which a member signs its statements. No two live members may share one.
+/// The Ed25519 key pair with which a member signs its statements. Two live members must never share one.
 ///
-/// The member's id is the first 16 bytes of the SHA-256 of its libp2p PeerId. So one key pair is the same member over
-/// UDP and over libp2p. `Debug` shows the id. The memory of the secret key is overwritten when it is dropped.
+/// The member's id is the first 16 bytes of the SHA-256 of its libp2p `PeerId`, so a key pair identifies the same
+/// member over UDP and libp2p. The `Debug` output shows only the id. The secret key is zeroised on drop.
 #[derive(Clone)]
 pub struct KeyPair {
     key: SigningKey,
     id: NodeId,
-    /// The signature of the key pair that admits this member.
+    /// The certificate that admits this member.
     pub(super) pass: Option<Signature>,
 }
 
 impl KeyPair {
-    /// Creates the key pair from a secret key: 32 random bytes.
+    /// Creates a key pair from a secret key of 32 random bytes.
     pub fn new(secret: &[u8; 32]) -> Self {
         let key = SigningKey::from_bytes(secret);
         let id = id_of(key.verifying_key().as_bytes());
         Self { key, id, pass: None }
     }
 
-    /// Reads a file with a key pair: the word `gossip-identity-1`, the id, and 64 hexadecimal digits. A line by
-    /// [`Self::admit`] may follow. Empty lines, and text after `#`, do not count.
+    /// Parses a key pair file: the word `gossip-identity-1`, the id, and 64 hexadecimal digits, optionally followed by
+    /// a line from [`Self::admit`]. Empty lines and text after `#` are ignored.
     ///
     /// # Errors
-    /// The error names the mistake. It never contains the key.
+    /// Returns an error that describes the problem. It never contains the key.
     pub fn parse(text: &str) -> Result<Self, KeyPairError> {
         let mut words = text.lines().flat_map(|line| line.split('#').next().unwrap_or_default().split_whitespace());
         let (Some(WORD), Some(id), Some(secret)) = (words.next(), words.next(), words.next()) else {
@@ -58,18 +58,18 @@ impl KeyPair {
         if id.parse() == Ok(pair.id) { Ok(pair) } else { Err(KeyPairError::Typing) }
     }
 
-    /// The line of a file with a key pair, for a secret key of 32 random bytes.
+    /// Returns the line of a key pair file for a secret key of 32 random bytes.
     pub fn line(secret: &[u8; 32]) -> String {
         write_secret(format!("{WORD} {} ", Self::new(secret).id), secret)
     }
 
-    /// The id of the member that has this key pair.
+    /// Returns the id of the member that has this key pair.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// Signs a message of a protocol above the node. The signature begins with the public key. It is valid for this
-    /// protocol only, so nobody can use it elsewhere.
+    /// Signs a message of an application protocol. The signature starts with the public key. It is valid only for this
+    /// protocol, so it cannot be reused elsewhere.
     pub fn sign_for(&self, protocol: &str, message: &[u8]) -> [u8; 96] {
         let signature = self.sign(&of_protocol(protocol, message));
         let mut bytes = [0; 96];
@@ -78,7 +78,7 @@ impl KeyPair {
         bytes
     }
 
-    /// Whether the member with this id has signed the message with [`Self::sign_for`].
+    /// Verifies that the member with this id signed the message using [`Self::sign_for`].
     pub fn has_signed(id: NodeId, protocol: &str, message: &[u8], signature: &[u8; 96]) -> bool {
         let (mut by, mut bytes) = ([0; 32], [0; 64]);
         by.copy_from_slice(&signature[..32]);
@@ -94,7 +94,7 @@ impl KeyPair {
         Signature { by: self.key.verifying_key().to_bytes(), bytes: self.key.sign(message).to_bytes() }
     }
 
-    /// The secret that this member shares with the one that has a public key (X25519).
+    /// Computes the X25519 secret shared with the owner of a public key.
     pub(crate) fn agree(&self, public: &[u8; 32]) -> Option<Zeroizing<[u8; 32]>> {
         let point = VerifyingKey::from_bytes(public).ok()?.to_montgomery();
         Some(Zeroizing::new(point.mul_clamped(self.key.to_scalar_bytes()).to_bytes()))
@@ -107,12 +107,12 @@ impl fmt::Debug for KeyPair {
     }
 }
 
-/// The bytes that are signed for a protocol. No statement of the node itself begins like this.
+/// Returns the bytes to sign for a protocol. The prefix separates them from the node's own statements.
 fn of_protocol(protocol: &str, message: &[u8]) -> Vec<u8> {
     [b"gossip/1 protocol ", protocol.as_bytes(), &[0], message].concat()
 }
 
-/// The id of the member with this public key.
+/// Returns the id of the member with this public key.
 pub(crate) fn id_of(public: &[u8; 32]) -> NodeId {
     let mut peer_id = [0; 38];
     peer_id[..6].copy_from_slice(&PEER_ID);
@@ -122,25 +122,26 @@ pub(crate) fn id_of(public: &[u8; 32]) -> NodeId {
     NodeId::from_bytes(id)
 }
 
-/// Whether the signature is that of its key over the message. Weak keys, whose signatures fit many messages, are refused.
+/// Verifies a signature against the public key that it contains. Weak keys, whose signatures match many messages, are
+/// rejected.
 pub(crate) fn is_signed(message: &[u8], signature: &Signature) -> bool {
     let key = VerifyingKey::from_bytes(&signature.by);
-    // `verify_strict` refuses weak points in signatures, too. Only the owner of the key can make such signatures, and the
-    // check takes a tenth of the time.
+    // `verify_strict` would also reject weak points in signatures. Only the key's owner can produce those, and that
+    // check accounts for a tenth of the verification time.
     key.is_ok_and(|key| !key.is_weak() && key.verify(message, &Bytes::from_bytes(&signature.bytes)).is_ok())
 }
 
-/// Why a file with a key pair was refused.
+/// An error from parsing a key pair file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeyPairError {
-    /// The file has other words than expected.
+    /// The file does not have the expected format.
     Format,
-    /// The key has not 64 hexadecimal digits.
+    /// The key is not 64 hexadecimal digits.
     Digits,
-    /// The key does not fit the id.
+    /// The key does not match the id.
     Typing,
-    /// The pass has not 192 hexadecimal digits.
+    /// The certificate is not 192 hexadecimal digits.
     Pass,
 }
 
@@ -200,7 +201,7 @@ mod tests {
 
     #[test]
     fn a_weak_key_signs_nothing() {
-        // The neutral point, for which a signature of zeros and this point fits every message.
+        // With the identity point as the key, a signature made of that point and zeros matches every message.
         let mut neutral = [0; 32];
         neutral[0] = 1;
         let mut bytes = [0; 64];

@@ -1,4 +1,4 @@
-//! The keyring: the file that makes a node a member of a sealed cluster.
+//! The keyring file, which holds the shared keys of an encrypted cluster.
 
 use alloc::format;
 use alloc::string::String;
@@ -11,24 +11,25 @@ use super::cipher::Key;
 
 /// Maximum number of lines.
 const MAX_LINES: usize = 4;
-/// First word of a line with a key. A later kind of key gets another number.
+/// The first word of a line that holds a key. Future key types will use another number.
 const KEY: &str = "gossip-key-1";
-/// The line that allows packets that are not sealed.
+/// The line that allows plaintext packets.
 const UNSEALED: &str = "unsealed";
 
-/// The keys of a cluster, in the order of preference. All members have the same keyring.
+/// The encryption keys of a cluster, in order of preference. All members have the same keyring.
 ///
 /// ```text
 /// gossip-key-1 9c4e 3fa01c…        the key's id, and 64 hexadecimal digits
-/// unsealed                         only while a running cluster changes over
+/// unsealed                         allows plaintext, while migrating a running cluster
 /// ```
 ///
-/// A node opens packets by each line, and sends to each member by the highest line that the member is known to hold. So
-/// every change takes the same steps, in any order of the members: put the new line on top everywhere, then remove the
-/// old one everywhere. `unsealed` counts as a line, so this rule also begins and ends the sealing of a running cluster.
+/// A node accepts packets for every line, and sends to each member using the highest line that the member is known to
+/// have. Every key rotation therefore has the same two steps, each of which can visit the members in any order: add the
+/// new line at the top everywhere, then remove the old line everywhere. Because `unsealed` counts as a line, the same
+/// steps enable or disable encryption in a running cluster.
 ///
-/// Spaces, empty lines, and text after `#` do not count. `Debug` shows the ids of the keys. The memory of the keys is
-/// overwritten when the keyring is dropped.
+/// Extra whitespace, empty lines and text after `#` are ignored. The `Debug` output shows only key ids. The keys are
+/// zeroised on drop.
 #[derive(Clone, Default)]
 pub struct Keyring {
     lines: Vec<Line>,
@@ -43,7 +44,7 @@ pub(super) enum Line {
 }
 
 impl Line {
-    /// The byte that stands for the line in packets.
+    /// Returns the *mark*, the byte that identifies this line in packets.
     pub(super) fn mark(&self) -> u8 {
         match self {
             Self::Key(key) => key.id().mark(),
@@ -52,20 +53,20 @@ impl Line {
     }
 }
 
-/// The public name of a key: four hexadecimal digits, derived from the key.
+/// The public id of a key: four hexadecimal digits derived from it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyId(u16);
 
 impl KeyId {
-    /// The mark of the line `unsealed`.
+    /// The mark of the `unsealed` line.
     pub(super) const UNSEALED: u8 = 0;
 
     pub(super) fn new(derived: u16) -> Self {
-        // No key has the mark of `unsealed`.
+        // Keep keys from colliding with the mark of `unsealed`.
         Self(if derived < 0x100 { derived | 0x100 } else { derived })
     }
 
-    /// The first two digits, which packets carry.
+    /// Returns the first two digits, which identify the key in packets.
     pub fn mark(self) -> u8 {
         (self.0 >> 8) as u8
     }
@@ -84,10 +85,10 @@ impl fmt::Debug for KeyId {
 }
 
 impl Keyring {
-    /// Reads a keyring file.
+    /// Parses a keyring file.
     ///
     /// # Errors
-    /// The error names the line and the mistake. It never contains a key.
+    /// Returns an error that gives the line and the problem. It never contains a key.
     pub fn parse(text: &str) -> Result<Self, KeyringError> {
         let mut keyring = Self { lines: Vec::with_capacity(MAX_LINES) };
         for (number, line) in (1..).zip(text.lines()) {
@@ -108,10 +109,10 @@ impl Keyring {
         keyring.finish()
     }
 
-    /// Creates a keyring from secret keys, the preferred one first. `None` stands for the line `unsealed`.
+    /// Creates a keyring from secret keys, in order of preference. `None` represents the `unsealed` line.
     ///
     /// # Errors
-    /// As [`Keyring::parse`].
+    /// Fails for the same reasons as [`Keyring::parse`].
     pub fn from_keys<'a>(keys: impl IntoIterator<Item = Option<&'a [u8; 32]>>) -> Result<Self, KeyringError> {
         let mut keyring = Self { lines: Vec::with_capacity(MAX_LINES) };
         for (number, key) in (1..).zip(keys) {
@@ -132,7 +133,7 @@ impl Keyring {
     }
 
     fn finish(&self) -> Result<Self, KeyringError> {
-        // The copy has no spare room. Shrinking the original could leave its keys behind in memory.
+        // Clone to drop the spare capacity, because shrinking in place could leave a copy of the keys in memory.
         if self.lines.is_empty() {
             Err(KeyringError { line: 0, mistake: Mistake::Empty })
         } else {
@@ -140,12 +141,12 @@ impl Keyring {
         }
     }
 
-    /// The line of a keyring file for a key of 32 random bytes.
+    /// Returns the keyring line for a key of 32 random bytes.
     pub fn line(key: &[u8; 32]) -> String {
         write_secret(format!("{KEY} {} ", Key::new(key).id()), key)
     }
 
-    /// The ids of the keys, the preferred one first. `None` stands for the line `unsealed`.
+    /// Returns the key ids in order of preference. `None` represents the `unsealed` line.
     pub fn ids(&self) -> impl Iterator<Item = Option<KeyId>> + '_ {
         self.lines.iter().map(|line| match line {
             Line::Key(key) => Some(key.id()),
@@ -153,7 +154,7 @@ impl Keyring {
         })
     }
 
-    /// The secret keys, in the order of [`Keyring::ids`].
+    /// Returns the secret keys, in the same order as [`Keyring::ids`].
     #[cfg(feature = "identities")]
     pub fn expose(&self) -> impl Iterator<Item = Option<&[u8; 32]>> {
         self.lines.iter().map(|line| match line {
@@ -162,23 +163,23 @@ impl Keyring {
         })
     }
 
-    /// Whether packets that are not sealed are accepted.
+    /// Returns whether plaintext packets are accepted.
     pub fn takes_unsealed(&self) -> bool {
         self.find(KeyId::UNSEALED).is_some()
     }
 
-    /// The preferred line.
+    /// Returns the preferred line.
     pub(super) fn top(&self) -> &Line {
         self.lines.first().unwrap_or(&Line::Unsealed)
     }
 
-    /// The line for a node that is known to hold one: that line, or the lowest if this keyring does not have it.
+    /// Returns the line that a peer is known to have, or the lowest line if that is unknown or not in this keyring.
     pub(super) fn line_for(&self, held: Option<u8>) -> &Line {
         let lowest = || self.lines.last().unwrap_or(&Line::Unsealed);
         held.and_then(|mark| self.find(mark)).unwrap_or_else(lowest)
     }
 
-    /// The line for the next node of which nothing is known. All lines take turns, beginning with the lowest.
+    /// Returns the line to try for an unknown node. Successive turns cycle through all lines, starting with the lowest.
     pub(super) fn turn(&self, turn: usize) -> &Line {
         self.lines.iter().rev().nth(turn % self.lines.len().max(1)).unwrap_or(&Line::Unsealed)
     }
@@ -195,9 +196,9 @@ impl fmt::Debug for Keyring {
     }
 }
 
-/// Appends 32 secret bytes to a line, in hexadecimal digits.
+/// Appends 32 secret bytes to a line as hexadecimal digits.
 pub(super) fn write_secret(mut line: String, secret: &[u8; 32]) -> String {
-    // One allocation: a shorter one would stay behind in memory.
+    // Allocate only once, because growing the string would leave a copy of the secret in memory.
     line.reserve_exact(64);
     for byte in secret {
         line.extend([byte >> 4, byte & 15].map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])));
@@ -205,7 +206,7 @@ pub(super) fn write_secret(mut line: String, secret: &[u8; 32]) -> String {
     line
 }
 
-/// Reads 32 secret bytes from 64 hexadecimal digits.
+/// Parses 32 secret bytes from 64 hexadecimal digits.
 pub(super) fn read_secret(digits: &str) -> Option<Zeroizing<[u8; 32]>> {
     let digits = digits.as_bytes();
     if digits.len() != 64 || !digits.iter().all(u8::is_ascii_hexdigit) {
@@ -228,10 +229,10 @@ fn value(digit: u8) -> u8 {
     (digit & 15) + if digit.is_ascii_digit() { 0 } else { 9 }
 }
 
-/// Why a keyring file was refused.
+/// An error from parsing a keyring file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyringError {
-    /// The number of the line, from 1; 0 if the file as a whole is wrong.
+    /// The line number, starting at 1, or 0 if the error concerns the whole file.
     pub line: usize,
     mistake: Mistake,
 }

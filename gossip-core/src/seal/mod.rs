@@ -1,17 +1,18 @@
-//! Sealed packets. Members share a [`Keyring`]. Without it nobody can read a packet, write one, or get an answer.
+//! Packet encryption and authentication (*sealing*). Members share a [`Keyring`], without which nobody can read or
+//! forge a packet, or get a response.
 //!
-//! A packet is made for one generation of one member, and has a number. So a recorded packet is worthless to its
-//! receiver, after a restart, and to everybody else. Only a question to a node that may have restarted is made for
-//! anybody. It is answered, and changes nothing. Neither random numbers nor a session are needed, and nothing has to be
-//! stored.
+//! Each packet is addressed to one generation (incarnation) of one member and carries a sequence number, so it cannot
+//! be replayed to that member, even after a restart, or to anyone else. The exception is a request to a node that may
+//! have restarted, which is unaddressed: it gets a response, but changes no state. The scheme needs no random numbers,
+//! sessions or persistent state.
 //!
 //! ```text
-//! keyring   the file with the keys
-//! cipher    the bytes of a packet
-//! pair      numbers between two lives
-//! open      incoming packets: which key, sender and number?
-//! cover     outgoing packets: which key, receiver and number?
-//! pair_key  keys that two members have for each other alone
+//! keyring   the key file
+//! cipher    encryption of a packet's bytes
+//! pair      sequence numbers and replay protection between two members
+//! open      incoming packets: finds the key, sender and sequence number
+//! cover     outgoing packets: chooses the key, receiver and sequence number
+//! pair_key  pairwise keys, which only two members share
 //! ```
 
 pub(crate) mod cipher;
@@ -57,23 +58,23 @@ use crate::peer::Peer;
 use crate::time::Instant;
 use crate::wire::ClusterKey;
 
-/// Number of bytes by which a sealed packet may be longer than the same sections unsealed: a header longer by 5, the
-/// upper half of the counter, the tag, and a KEY section.
+/// Maximum number of bytes that encryption adds to a packet: 5 for the longer header, 5 for the upper half of the
+/// sequence number, the authentication tag, and a `KEY` section.
 const OVERHEAD: usize = 5 + 5 + TAG + 3;
-/// How long packets for this node's former generation are still taken.
+/// How long packets addressed to this node's previous generation are still accepted.
 const OLD_GENERATION_GRACE: Duration = Duration::from_secs(60);
-/// Minimum time between two answers to packets that do not open, and between two looks at old packets of a member.
+/// Minimum interval between responses to undecryptable packets, and between inspections of a member's stale packets.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Minimum time between two reports of an unknown key.
+/// Minimum interval between reports of an unknown key.
 const REPORT: Duration = Duration::from_secs(60);
-/// Maximum number of unknown senders remembered. At the limit the oldest is replaced.
+/// Maximum number of unknown senders to track. Beyond that, the oldest is evicted.
 const MAX_STRANGERS: usize = 256;
 
-/// State of a node with a keyring.
+/// The encryption state of a node that has a keyring.
 #[derive(Debug)]
 pub(crate) struct Seal<P> {
     keyring: Keyring,
-    /// The configuration of the application. The protocols have one with shorter packets.
+    /// The application's original configuration. The protocols see a copy with lower packet size limits.
     config: Config,
     label: [u8; 8],
     own: Own,
@@ -81,20 +82,20 @@ pub(crate) struct Seal<P> {
     #[cfg(feature = "identities")]
     pair_keys: pair_key::PairKeys,
     strangers: Strangers<P>,
-    /// The packet that is being handled, if its sender has no row yet.
+    /// The packet currently being handled, if its sender is not in the member table yet.
     arrival: Option<Arrival>,
-    /// Number of nodes asked without knowing which line they hold. Each is asked by the next line.
+    /// Number of requests to nodes whose keyring line is unknown. Such requests cycle through the lines.
     turns: usize,
-    /// When a packet that did not open was last answered.
+    /// When this node last responded to an undecryptable packet.
     answered: Option<Instant>,
-    /// Whether the next WHO_ARE_YOU is such an answer.
+    /// Whether the next `WHO_ARE_YOU` is such a response.
     answers: bool,
     /// When an unknown key was last reported.
     reported: Option<Instant>,
 }
 
 impl<P: Peer> Seal<P> {
-    /// Shortens the packets that `config` allows, so that they have that length once they are sealed.
+    /// Lowers the packet size limits in `config`, so that encrypted packets stay within the original limits.
     pub(crate) fn new(keyring: Keyring, config: &mut Config, budget: &Budget, key: &ClusterKey, me: Identity) -> Self {
         let original = config.clone();
         config.transport.datagram_mtu -= OVERHEAD;
@@ -130,7 +131,7 @@ impl<P: Peer> Seal<P> {
         &self.config
     }
 
-    /// The key by which packets to a member go; `None` if they are not sealed.
+    /// Returns the key that encrypts packets to a member, or `None` if they are sent in plaintext.
     pub(crate) fn key_to(&self, table: &Table<P>, index: MemberIndex) -> Option<KeyId> {
         let pair = self.pairs.list.get(index.number()).filter(|pair| pair.peer == table.row(index).short());
         match self.keyring.line_for(pair.and_then(|pair| pair.line)) {
@@ -139,19 +140,19 @@ impl<P: Peer> Seal<P> {
         }
     }
 
-    /// Whether the line that a member last used is no longer in the keyring.
+    /// Whether the keyring line that a member last used has been removed.
     pub(crate) fn has_dropped_line_of(&self, table: &Table<P>, index: MemberIndex) -> bool {
         let pair = self.pairs.list.get(index.number()).filter(|pair| pair.peer == table.row(index).short());
         pair.and_then(|pair| pair.line).is_some_and(|mark| self.keyring.find(mark).is_none())
     }
 
-    /// Forgets which lines the members have used.
+    /// Forgets which keyring lines the members have used.
     #[cfg(feature = "access")]
     pub(crate) fn forget_lines(&mut self) {
         self.pairs.list.iter_mut().for_each(|pair| pair.line = None);
     }
 
-    /// Whether a packet of a member has opened since then.
+    /// Whether a packet from this member has been decrypted since the last call of [`Self::forget_lines`].
     #[cfg(feature = "access")]
     pub(crate) fn has_heard(&self, table: &Table<P>, index: MemberIndex) -> bool {
         self.pairs
@@ -160,25 +161,25 @@ impl<P: Peer> Seal<P> {
             .is_some_and(|pair| pair.peer == table.row(index).short() && pair.line.is_some())
     }
 
-    /// Notes that this node has another generation.
+    /// Updates the state if this node's generation has changed.
     fn follow(&mut self, now: Instant, key: &ClusterKey, me: Identity) {
         let own = &mut self.own;
         if own.present.identity != me {
             own.former = Some((own.present, now + OLD_GENERATION_GRACE));
             own.present = Name { identity: me, short: key.short(me) };
             own.number += 1;
-            // Other members need this node's new name first.
+            // Other members must learn this node's new identity before pairwise keys work again.
             #[cfg(feature = "identities")]
             self.pairs.list.iter_mut().for_each(|pair| pair.agreed = false);
         }
     }
 }
 
-/// The present generation of this node, and for a while the one before.
+/// This node's current generation and, for a grace period, the previous one.
 #[derive(Debug)]
 struct Own {
     present: Name,
-    /// The number of the present generation, from 1.
+    /// The *epoch* of the current generation: its index within this process, starting at 1.
     number: u32,
     former: Option<(Name, Instant)>,
 }
@@ -194,16 +195,16 @@ impl Own {
     }
 }
 
-/// The state for each row of the member table.
+/// The per-peer state, indexed like the member table.
 #[derive(Debug, Default)]
 struct Pairs {
     list: Vec<Pair>,
-    /// The last number sent to a node without a row. New pairs begin after it.
+    /// The last sequence number sent to a node outside the member table. New pairs start above it.
     sent: u64,
 }
 
 impl Pairs {
-    /// The state for the member in a row. It begins anew with each generation of the member.
+    /// Returns the state for a member. It is reset whenever the member's generation changes.
     fn of<P: Peer>(&mut self, table: &Table<P>, index: MemberIndex) -> &mut Pair {
         let (at, short) = (index.number(), table.row(index).short());
         if self.list.len() <= at {
@@ -216,13 +217,13 @@ impl Pairs {
         &mut self.list[at]
     }
 
-    /// Lets new pairs begin after a number, as far as their receivers can follow: they expect a high half of 0. Any
-    /// member can raise the numbers of its own pair, and must not silence this node towards others by that.
+    /// Makes new pairs start above `number`, up to a cap, because their receivers expect an upper half of 0. Any member
+    /// can inflate the sequence numbers of its own pair, and that must not cut this node off from the others.
     fn begin_after(&mut self, number: u64) {
         self.sent = self.sent.max(number.min(1 << 30));
     }
 
-    /// The number for a packet to this generation of a node, or to anybody.
+    /// Returns the next sequence number for the given receiver, or for an unaddressed packet.
     fn next<P: Peer>(&mut self, table: &Table<P>, to: Option<&Name>) -> u64 {
         if let Some(row) = to.and_then(|to| row_of(table, to)) {
             return self.of(table, row).next();
@@ -232,21 +233,21 @@ impl Pairs {
     }
 }
 
-/// The row of exactly this generation of another member.
+/// Finds the table row of another member, if its generation matches exactly.
 fn row_of<P: Peer>(table: &Table<P>, name: &Name) -> Option<MemberIndex> {
     table.find(name.identity.id).filter(|row| *row != ME && table.row(*row).member == name.identity)
 }
 
-/// A node that is no live member at its address: a joiner, a contact, or a member that is declared down. Answers are
-/// made for its present generation.
+/// A sender that is not a live member at its address: a joining node, a contact, or a member that was declared down.
+/// Responses are addressed to its current generation.
 #[derive(Debug)]
 struct Stranger<P> {
     addr: P,
-    /// Its present generation; `None` if it was not said.
+    /// Its current generation, or `None` if its packet did not include that.
     name: Option<Name>,
-    /// Mark of the line of the keyring that it used.
+    /// The mark of the keyring line that it used.
     line: u8,
-    /// Whether its last packet was made for this node, and it was asked nothing since.
+    /// Whether its last packet was addressed to this node, and no request has been sent to it since.
     fresh: bool,
     /// When that packet arrived.
     heard: Instant,
@@ -255,7 +256,7 @@ struct Stranger<P> {
 #[derive(Debug)]
 struct Strangers<P> {
     list: Vec<Stranger<P>>,
-    /// The place to use next once the list is full.
+    /// The index to overwrite next once the list is full.
     oldest: usize,
     max: usize,
 }
@@ -265,11 +266,12 @@ impl<P: Peer> Strangers<P> {
         self.list.iter_mut().find(|stranger| stranger.addr == *addr)
     }
 
-    /// Notes an unknown sender. `is_settled` says whether the one noted before at this address is a member there by now,
-    /// or has left.
+    /// Records an unknown sender. `is_settled` returns whether the previous sender at this address has since become a
+    /// member there, or has left.
     fn note(&mut self, stranger: Stranger<P>, is_settled: impl Fn(&Name) -> bool) {
         if let Some(known) = self.find(&stranger.addr) {
-            // A recorded question must not hide the node that is really there. A silent one may have been replaced.
+            // A replayed request must not displace the node that is really at this address, but a node that has gone
+            // silent may have been replaced.
             let is_there = known.fresh && stranger.heard.since(known.heard) < PAUSE;
             if stranger.fresh || !is_there || known.name.as_ref().is_some_and(is_settled) {
                 *known = stranger;

@@ -1,4 +1,4 @@
-//! Incoming packets.
+//! Decrypts incoming packets, rejects replays, and determines how far each packet is authenticated.
 
 use super::cipher::{Bound, HEADER, Key, Name, TAG};
 use super::keyring::{KeyId, Line};
@@ -17,26 +17,26 @@ use crate::wire::{
     ClusterKey, DecodeError, FLAG_ADDRESSED, FLAG_FULL, FLAG_SEALED, Packet, Reader, Sender, VERSION, tag,
 };
 
-/// The worth of a packet.
+/// What a packet proves about its sender and its freshness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Proof {
-    /// It is not sealed, and the keyring allows that.
+    /// The packet is in plaintext, which the keyring allows.
     Unsealed,
-    /// A member made it for this generation of this node, and it came for the first time.
+    /// A member addressed the packet to this node's generation, and it is not a replay.
     Fresh,
-    /// The same, and no other member than its sender could have made it.
+    /// Like `Fresh`, and only the claimed sender could have produced the packet.
     #[cfg(feature = "identities")]
     Own,
-    /// Any member may have made it, although its sender has a key pair. Its signatures count, and little else.
+    /// Any member could have produced the packet, although its claimed sender has a key pair. Little besides its signed
+    /// content is trusted.
     #[cfg(feature = "identities")]
     Shared,
-    /// A member made it, but maybe long ago, or for another node. It may ask, and nothing else.
+    /// A member produced the packet, but possibly long ago or for another node. It may only trigger a response.
     MaybeReplayed,
 }
 
 impl Proof {
-    /// Whether the sender made the packet for this generation of this node, as far as a node without a key pair can
-    /// tell.
+    /// Whether the sender addressed the packet to this node's generation, as far as a node without a key pair can tell.
     pub(crate) fn is_fresh(self) -> bool {
         #[cfg(feature = "identities")]
         if self == Self::Own {
@@ -50,9 +50,10 @@ impl Proof {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Dropped {
     pub(crate) error: PacketError,
-    /// Whether the sender gets a WHO_ARE_YOU. It shows the sender which line, name and number to use.
+    /// Whether to respond with `WHO_ARE_YOU`, which tells the sender which keyring line, identity and sequence number
+    /// to use.
     pub(crate) asks: bool,
-    /// The mark of the key, if this node does not have it, and has not reported one for a while.
+    /// The mark of the packet's key, if that key is unknown and no unknown key has been reported recently.
     pub(crate) foreign: Option<u8>,
 }
 
@@ -68,7 +69,7 @@ impl From<DecodeError> for Dropped {
     }
 }
 
-/// The number of a packet whose sender has no row yet.
+/// The sequence number of a packet whose sender is not in the member table yet.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Arrival {
     sender: Name,
@@ -93,7 +94,7 @@ impl Incoming<'_> {
         self.header[0] & flag != 0
     }
 
-    /// The lower half of the number.
+    /// Returns the lower half of the sequence number.
     fn low(&self) -> u32 {
         let [_, _, low @ .., _, _, _, _] = self.header;
         u32::from_be_bytes(low)
@@ -105,7 +106,7 @@ impl Incoming<'_> {
     }
 }
 
-/// A node's tables, the time, and the address that a packet comes from or goes to.
+/// The node's state that encryption needs, the current time, and the packet's source or destination address.
 #[derive(Clone, Copy)]
 pub(crate) struct SealContext<'a, P> {
     pub(crate) now: Instant,
@@ -118,7 +119,7 @@ pub(crate) struct SealContext<'a, P> {
 }
 
 impl<P: Peer> Seal<P> {
-    /// Opens a packet in place, and decodes it.
+    /// Decrypts a packet in place and decodes it.
     pub(crate) fn open<'b>(
         &mut self,
         seal_cx: &SealContext<'_, P>,
@@ -135,7 +136,7 @@ impl<P: Peer> Seal<P> {
             return self.take_unsealed(seal_cx, bytes);
         }
         let header = *bytes.first_chunk::<HEADER>().ok_or(DecodeError::Truncated)?;
-        // Moved out for the time being, because the cipher is used while the rest of `self` changes.
+        // Take the keyring temporarily, because its cipher is borrowed while the rest of `self` is modified.
         let keyring = core::mem::take(&mut self.keyring);
         let opened = match keyring.find(header[1]) {
             Some(Line::Key(key)) => {
@@ -176,7 +177,8 @@ impl<P: Peer> Seal<P> {
         Ok((packet, Proof::Unsealed))
     }
 
-    /// Opens a packet with a short name. Returns its worth, and where the name and the sections begin.
+    /// Decrypts a packet that identifies its sender by short name. Returns what it proves, and the offset at which the
+    /// name and the sections start.
     fn open_short(
         &mut self,
         seal_cx: &SealContext<'_, P>,
@@ -192,7 +194,7 @@ impl<P: Peer> Seal<P> {
             return opened.ok_or(PacketError::Unopened.into());
         }
         let Some(row) = row else {
-            // The sender is asked for its full name, which only a member can want.
+            // Only a packet that decrypts comes from a member, so only then is the sender asked for its full identity.
             let mut lives = [Some(lives.present), lives.former].into_iter().flatten();
             if !lives.any(|life| packet.opens(self.own.name(life), 0, bytes)) {
                 return Err(PacketError::Unopened.into());
@@ -230,7 +232,8 @@ impl<P: Peer> Seal<P> {
         }
     }
 
-    /// Opens a packet from a member with a key pair. Returns `None` if the key of the cluster is good enough.
+    /// Decrypts a packet from a member that has a key pair. Returns `None` if the caller should fall back to the
+    /// cluster key.
     #[cfg(feature = "identities")]
     fn open_pair(
         &mut self,
@@ -264,7 +267,8 @@ impl<P: Peer> Seal<P> {
         }
     }
 
-    /// Opens a packet with a full name and a whole number, which are sealed themselves.
+    /// Decrypts a packet whose ciphertext includes the sender's full identity and the upper half of the sequence
+    /// number.
     fn open_full(
         &mut self,
         seal_cx: &SealContext<'_, P>,
@@ -301,7 +305,7 @@ impl<P: Peer> Seal<P> {
             let pair = self.pairs.of(seal_cx.table, row);
             #[cfg(feature = "identities")]
             if seal_cx.membership.is_signed(row) && seal_cx.membership.takes_unsigned() == Some(false) {
-                // The sender has the key of the pair for this generation only if a PAIR section follows.
+                // The sender has the pairwise key for this generation only if a `PAIR` section follows.
                 pair.agreed = false;
                 if !pair.proved {
                     pair.begin(life, number);
@@ -320,8 +324,8 @@ impl<P: Peer> Seal<P> {
         Ok((Proof::Fresh, start))
     }
 
-    /// Handles a packet that no line opens. Unknown senders get no answer. A live member may have another keyring, or
-    /// not know that this node restarted.
+    /// Handles a packet that no key decrypts. Unknown senders get no response. A known member gets one, because it may
+    /// have a different keyring, or may not know that this node has restarted.
     fn unopened(&mut self, seal_cx: &SealContext<'_, P>, mark: u8) -> Dropped {
         let due = self.answered.is_none_or(|at| seal_cx.now.since(at) >= PAUSE);
         let asks = due && seal_cx.table.find_addr(seal_cx.peer).is_some_and(|row| row != ME);
@@ -342,7 +346,7 @@ impl<P: Peer> Seal<P> {
         self.reported = None;
     }
 
-    /// Notes the line that a sender used, and its name if it is no live member at its address.
+    /// Records the keyring line that a sender used, and also its identity unless it is a live member at this address.
     fn note(
         &mut self,
         seal_cx: &SealContext<'_, P>,
@@ -365,7 +369,8 @@ impl<P: Peer> Seal<P> {
         self.strangers.note(Stranger { addr: seal_cx.peer.clone(), name, line, fresh, heard: seal_cx.now }, is_settled);
     }
 
-    /// Handles KEY and SEEN, by which members say which packets they can take. Malformed ones are ignored.
+    /// Handles the `KEY`, `SEEN` and `PAIR` sections, which tell this node what packets a member accepts. Malformed
+    /// sections are ignored.
     pub(crate) fn handle(&mut self, table: &Table<P>, from: &Source<'_, P>, proof: Proof, tag: u8, body: &[u8]) {
         let row = from.row.filter(|row| *row != ME && proof != Proof::MaybeReplayed);
         match (tag, body) {
@@ -394,7 +399,7 @@ impl<P: Peer> Seal<P> {
         }
     }
 
-    /// Begins to count for a sender that got a row by the packet that was just handled.
+    /// Starts replay protection for a sender that the last packet added to the member table.
     pub(crate) fn track_new_member(&mut self, table: &Table<P>, from: &P) {
         let Some(arrival) = self.arrival.take() else { return };
         if let Some(row) = row_of(table, &arrival.sender) {

@@ -1,5 +1,5 @@
-//! Counters between two members. Every packet that one generation of a member makes for one generation of another has a
-//! number of its own, and the receiver takes each number once.
+//! Replay protection for encrypted packets. Every packet from one generation of a member to one generation of another
+//! has a unique sequence number, and the receiver accepts each number only once.
 
 use core::time::Duration;
 
@@ -8,33 +8,33 @@ use super::SealClass;
 use crate::lane::Lane;
 use crate::time::Instant;
 
-/// Number of datagrams by which one may be late. UDP reorders little between two members.
+/// Size of the replay window in datagrams. UDP rarely reorders much between two members.
 const WINDOW: u64 = 128;
-/// How far a peer can move this node's counter at a time.
+/// Maximum amount by which a peer can advance this node's sequence number in one step.
 const MAX_JUMP: u64 = 1 << 32;
-/// Number of unanswered pings by the key of two members, before pings go by the key of the cluster.
+/// Number of unanswered pings with the pairwise key after which pings fall back to the cluster key.
 #[cfg(feature = "identities")]
 const MAX_UNHEARD: u8 = 2;
 
-/// The numbers that were received from one generation of a member.
+/// The sequence numbers received from one generation of a member.
 #[derive(Clone, Copy, Debug, Default)]
 struct ReplayWindow {
-    /// The highest number of a datagram, and a bit for each of the 128 numbers up to it.
+    /// The highest sequence number of a datagram, and a bitmap of the 128 numbers up to it.
     datagram: u64,
     window: [u64; 2],
-    /// The highest number of a frame. Frames ascend, because a stream does not reorder them.
+    /// The highest sequence number of a stream frame. Streams preserve order, so frames need no window.
     frame: u64,
 }
 
 impl ReplayWindow {
-    /// The number with this lower half that is nearest to the next one (RFC 9000, appendix A.3).
+    /// Expands a truncated sequence number to the value closest to the next expected one (RFC 9000, appendix A.3).
     fn whole(&self, low: u32) -> u64 {
         let next = self.datagram.max(self.frame).saturating_add(1);
         let distance = low.wrapping_sub(next as u32) as i32;
         next.checked_add_signed(distance.into()).filter(|number| *number > 0).unwrap_or(low.into())
     }
 
-    /// Whether the number came before, or is too old to tell.
+    /// Whether the number has been received before, or is too old to tell.
     fn had(&self, lane: Lane, number: u64) -> bool {
         if lane == Lane::Stream {
             return number <= self.frame;
@@ -57,50 +57,50 @@ impl ReplayWindow {
         self.datagram = self.datagram.max(number);
     }
 
-    /// The window as one number. It is kept as two, which need less alignment.
+    /// Returns the window as one integer. It is stored as two halves to lower the alignment.
     fn bits(&self) -> u128 {
         u128::from(self.window[0]) << 64 | u128::from(self.window[1])
     }
 }
 
-/// Lives of this node for which packets may be made: the present one, and for a while the one before. Lives are numbered
-/// from 1.
+/// The generations of this node that packets may be addressed to: the current one and, for a grace period, the previous
+/// one. Each is given by its *epoch*, which counts the generations of this process from 1.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lives {
     pub(super) present: u32,
     pub(super) former: Option<u32>,
 }
 
-/// Why a packet was not taken.
+/// Why a packet was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refused {
-    /// No generation of this node opens it.
+    /// It cannot be decrypted for any generation of this node.
     Sealed,
-    /// Its number came before, or is too old to tell.
+    /// Its sequence number has been received before, or is too old to tell.
     Old,
 }
 
-/// Numbers sent to a member and received from it, and the line of the keyring that it holds: at most 72 bytes.
+/// The sequence numbers exchanged with one member, and the keyring line that it has. This takes at most 72 bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pair {
-    /// Short name of the member's generation that this is about.
+    /// The short name of the member's generation that this state belongs to.
     pub(super) peer: u32,
-    /// The generation of this node that `received` is about.
+    /// The generation of this node that `received` belongs to.
     life: u32,
-    /// The last number sent.
+    /// The last sequence number sent.
     sent: u64,
     received: ReplayWindow,
-    /// When an old packet was last opened all the same.
+    /// When a packet with a stale sequence number was last decrypted anyway.
     checked: Option<Instant>,
-    /// Mark of the highest line of the keyring that the member is known to hold.
+    /// The mark of the most preferred keyring line that the member is known to have.
     pub(super) line: Option<u8>,
-    /// Whether the member is known to have the key that it shares with this node alone.
+    /// Whether the member is known to have the pairwise key.
     #[cfg(feature = "identities")]
     pub(super) agreed: bool,
-    /// Whether a packet by that key has arrived.
+    /// Whether a packet encrypted with the pairwise key has arrived.
     #[cfg(feature = "identities")]
     pub(super) proved: bool,
-    /// Number of pings sent by that key since then.
+    /// Number of pings sent with the pairwise key since the last such packet.
     #[cfg(feature = "identities")]
     pub(super) unheard: u8,
 }
@@ -108,8 +108,7 @@ pub(super) struct Pair {
 const _: () = assert!(size_of::<Pair>() <= 72);
 
 impl Pair {
-    /// Whether the next packet goes by the key of these two members. A ping that gets no answer is repeated by the key of
-    /// the cluster.
+    /// Decides whether the next packet uses the pairwise key. Unanswered pings are retried with the cluster key.
     #[cfg(feature = "identities")]
     pub(super) fn is_for_pair(&mut self, class: SealClass) -> bool {
         let ping = class == SealClass::LivenessQuery;
@@ -117,25 +116,25 @@ impl Pair {
         class == SealClass::NeedsTrustedSender || self.agreed && (!ping || self.unheard <= MAX_UNHEARD)
     }
 
-    /// Notes that a packet by the key of these two members has arrived.
+    /// Records that a packet encrypted with the pairwise key has arrived.
     #[cfg(feature = "identities")]
     pub(super) fn hear(&mut self) {
         (self.agreed, self.proved, self.unheard) = (true, true, 0);
     }
 
-    /// The number of a packet that is tried without being counted, because any member may have made it.
+    /// Tries to decrypt a packet without recording its sequence number, because any member could have produced it.
     #[cfg(feature = "identities")]
     pub(super) fn try_uncounted(&self, low: u32, lives: Lives, mut opens: impl FnMut(u32, u64) -> bool) -> bool {
         [Some(lives.present), lives.former].into_iter().flatten().any(|life| opens(life, self.of(life).whole(low)))
     }
 
-    /// The state for a new generation of a member. Numbers go on after `sent`, so none is used twice between two
-    /// generations, even if this node forgot the member meanwhile.
+    /// Creates the state for a new generation of a member. Sequence numbers continue after `sent`, so that none is
+    /// reused between two generations, even if this node has forgotten the member in the meantime.
     pub(super) fn new(peer: u32, sent: u64) -> Self {
         Self { peer, sent, ..Self::default() }
     }
 
-    /// The number for the next packet.
+    /// Returns the sequence number for the next packet.
     pub(super) fn next(&mut self) -> u64 {
         self.sent = self.sent.saturating_add(1);
         self.sent
@@ -145,12 +144,12 @@ impl Pair {
         self.sent
     }
 
-    /// The highest number received.
+    /// Returns the highest sequence number received.
     pub(super) fn received(&self) -> u64 {
         self.received.datagram.max(self.received.frame)
     }
 
-    /// Whether to look at an old packet, which is done once in `pause`.
+    /// Decides whether to inspect a stale packet, which happens at most once per `pause`.
     pub(super) fn is_due(&mut self, now: Instant, pause: Duration) -> bool {
         let due = self.checked.is_none_or(|at| now.since(at) >= pause);
         if due {
@@ -159,14 +158,14 @@ impl Pair {
         due
     }
 
-    /// Goes on above `received`, the highest number that the member had. This node may have been put back to an earlier
-    /// state.
+    /// Continues above `received`, the highest sequence number that the member has seen. This is needed if this node
+    /// was rolled back to an earlier state.
     pub(super) fn skip_to(&mut self, received: u64) {
         self.sent = self.sent.max(received.min(self.sent.saturating_add(MAX_JUMP)));
     }
 
-    /// Takes a packet of which the lower half of its number is known. `opens` tries a generation of this node and a
-    /// number. An old packet is not tried.
+    /// Accepts a packet, given the lower half of its sequence number. `opens` tries to decrypt it for a generation of
+    /// this node and a full sequence number, and is not called for stale packets.
     pub(super) fn take(
         &mut self,
         lane: Lane,
@@ -174,7 +173,7 @@ impl Pair {
         lives: Lives,
         mut opens: impl FnMut(u32, u64) -> bool,
     ) -> Result<(), Refused> {
-        // Once a packet was made for the present generation, none for the former one counts.
+        // Once a packet for the current generation has arrived, those for the previous one are rejected.
         let former = lives.former.filter(|former| *former == self.life);
         for life in [Some(lives.present), former].into_iter().flatten() {
             let received = self.of(life);
@@ -190,7 +189,7 @@ impl Pair {
         Err(Refused::Sealed)
     }
 
-    /// Takes a packet that was opened already, and whose whole number is known.
+    /// Accepts a packet that is already decrypted, and whose full sequence number is known.
     pub(super) fn take_opened(&mut self, lane: Lane, life: u32, number: u64) -> Result<(), Refused> {
         if life < self.life || self.of(life).had(lane, number) {
             return Err(Refused::Old);
@@ -199,13 +198,13 @@ impl Pair {
         Ok(())
     }
 
-    /// Begins with a packet that was handled before there was a state for its sender. Earlier ones may have been, too, so
-    /// they count as received.
+    /// Initialises the window from a packet that was handled before its sender had any state. Earlier packets may have
+    /// been handled too, so they count as received.
     pub(super) fn begin(&mut self, life: u32, number: u64) {
         (self.life, self.received) = (life, ReplayWindow { datagram: number, window: [u64::MAX; 2], frame: number });
     }
 
-    /// The number of a packet that may be old, as it would be for the present window.
+    /// Returns the generation and full sequence number that a possibly stale packet has in the current window.
     pub(super) fn whole(&self, low: u32) -> (u32, u64) {
         (self.life, self.received.whole(low))
     }
@@ -276,13 +275,13 @@ mod tests {
         assert_eq!(pair.next(), 501 + MAX_JUMP + 1, "a lie of a peer costs at most this much");
     }
 
-    /// A process. A restart makes a new one, with a higher generation.
+    /// A process. Each restart creates a new one with a higher generation.
     struct Process {
         number: u32,
         generation: u32,
-        /// The generation before, and when it stops to count.
+        /// The previous generation, and when its grace period ends.
         former: Option<(u32, u64)>,
-        /// The generation that is known of each other node, and the pair with it.
+        /// The last known generation of each other node, and the state shared with it.
         peers: Vec<(u32, Pair)>,
     }
 
@@ -291,7 +290,7 @@ mod tests {
         from: (usize, u32),
         to: (usize, u32),
         counter: u64,
-        /// The process that it is made for.
+        /// The process that the packet is addressed to.
         process: u32,
         serial: usize,
     }
@@ -312,8 +311,8 @@ mod tests {
 
     const NODES: usize = 5;
 
-    /// Nodes that restart, take new generations and learn late of those of others, over a network that loses and
-    /// reorders. A recorder repeats old packets to anybody. Returns how many packets were sent, and taken.
+    /// Simulates nodes that restart, change generation and learn of such changes late, on a network that loses and
+    /// reorders packets. An attacker replays old packets to any node. Returns how many packets were sent and accepted.
     fn run(seed: u8) -> (usize, usize) {
         let mut rng = Rng::new([seed; 32]);
         let start = |generation| (0..NODES).map(|_| (generation, Pair::new(0, 0))).collect();
@@ -379,7 +378,7 @@ mod tests {
                 }
                 if real && now > 8200 {
                     quiet += 1;
-                    // The recorder may have been faster.
+                    // A replayed copy may have arrived first.
                     arrived += usize::from(taken[packet.serial]);
                 }
             }

@@ -1,4 +1,4 @@
-//! Keys that two members have for each other alone, so that no third one can send in the name of either.
+//! Pairwise encryption keys. Each is shared by only two members, so that no third member can impersonate either.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -14,16 +14,16 @@ use super::keyring::KeyId;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 
-/// A key for each row of the member table, made when it is needed first.
+/// The pairwise keys, indexed like the member table and derived on first use.
 #[derive(Debug, Default)]
 pub(super) struct PairKeys(Vec<Option<Box<PairKey>>>);
 
 struct PairKey {
-    /// The member's public key, and the secret that it shares with this node. To compute the secret takes long, so it is
-    /// kept: anybody can send packets that name one line of the keyring after the other.
+    /// The member's public key, and the X25519 secret shared with it. The secret is cached because it is expensive to
+    /// compute, and anyone can send packets that alternate between keyring lines.
     with: [u8; 32],
     shared: Zeroizing<[u8; 32]>,
-    /// The key, and the line of the keyring that it is for.
+    /// The pairwise key, and the keyring line that it is derived from.
     bytes: Zeroizing<[u8; 32]>,
     line: u8,
 }
@@ -35,8 +35,8 @@ impl fmt::Debug for PairKey {
 }
 
 impl PairKeys {
-    /// Makes the key for a member and a line of the keyring, unless it is there: HKDF-SHA-256 of their X25519 secret, with
-    /// the line's key as salt. Returns false if one of the two members has no key pair.
+    /// Derives the key for a member and a keyring line, unless it is cached. The key is HKDF-SHA-256 of their X25519
+    /// secret, salted with the line's key. Returns `false` if either member has no key pair.
     pub(super) fn agree<P: Peer>(&mut self, seal_cx: &SealContext<'_, P>, row: MemberIndex, line: &Key) -> bool {
         let Some(with) = seal_cx.membership.public_key(row).copied() else { return false };
         if self.0.len() <= row.number() {
@@ -51,18 +51,18 @@ impl PairKeys {
         let mark = line.id().mark();
         if let Some(known) = slot.as_mut().filter(|known| known.line != mark) {
             known.line = mark;
-            // Only outputs of more than 8 kB are refused.
+            // This fails only for outputs of more than 8 kB.
             _ = Hkdf::<Sha256>::new(Some(line.secret()), &*known.shared).expand(b"gossip/1 pair", &mut *known.bytes);
         }
         true
     }
 
-    /// The key that [`Self::agree`] made last for this row.
+    /// Returns the key that [`Self::agree`] last derived for this member.
     pub(super) fn of(&self, row: MemberIndex, line: &Key) -> Option<Key> {
         Some(line.for_pair(&self.0.get(row.number())?.as_ref()?.bytes))
     }
 
-    /// Forgets all keys, because the keyring has changed.
+    /// Discards all keys after a keyring change.
     pub(super) fn clear(&mut self) {
         self.0.clear();
     }

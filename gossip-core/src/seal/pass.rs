@@ -1,4 +1,5 @@
-//! Passes: signatures by which a key pair admits members, so that no list has to name each of them.
+//! Admission certificates (*passes*). A signing key pair certifies members, so that the members file does not have to
+//! list each of them.
 
 use alloc::format;
 use alloc::string::String;
@@ -9,31 +10,32 @@ use super::keyring::{read_secret, write_secret};
 use crate::identity::NodeId;
 use crate::wire::{ClusterKey, Signature};
 
-/// First word of the line with a certificate.
+/// The first word of a certificate line.
 pub(super) const WORD: &str = "pass";
 
 impl KeyPair {
-    /// Admits a member to the cluster with this label. The line belongs into the file with the member's key pair. It counts
-    /// for members whose allow list has the line `admit` with the id of this key pair.
+    /// Issues a certificate that admits a member to the cluster with this label. Append the returned line to the
+    /// member's key pair file. Members accept it if their members file has an `admit` line with the id of this key
+    /// pair.
     pub fn admit(&self, cluster: &str, member: NodeId) -> String {
         let Signature { by, bytes } = self.sign(&message(&ClusterKey::new(cluster), member));
         let parts = [bytes.first_chunk(), bytes.last_chunk(), Some(&by)];
         parts.into_iter().flatten().fold(format!("{WORD} "), write_secret)
     }
 
-    /// The id of the key pair that this member's certificate names as its signer. [`Self::is_admitted`] checks it.
+    /// Returns the id of the claimed issuer of this member's certificate. Use [`Self::is_admitted`] to verify it.
     pub fn admitted_by(&self) -> Option<NodeId> {
         self.pass.map(|pass| id_of(&pass.by))
     }
 
-    /// Whether the file of this key pair had a certificate, and whether that is for this member and the cluster with
-    /// this label.
+    /// Returns whether this key pair's certificate is valid for this member and the cluster with this label, or `None`
+    /// if its file had no certificate.
     pub fn is_admitted(&self, cluster: &str) -> Option<bool> {
         self.pass.map(|pass| is_pass(&ClusterKey::new(cluster), self.id(), &pass))
     }
 }
 
-/// Whether the signature is a certificate of the member for the cluster, by any key pair.
+/// Whether the signature is a valid certificate for this member and cluster, regardless of its issuer.
 pub(crate) fn is_pass(cluster: &ClusterKey, member: NodeId, pass: &Signature) -> bool {
     is_signed(&message(cluster, member), pass)
 }
@@ -42,7 +44,7 @@ fn message(cluster: &ClusterKey, member: NodeId) -> Vec<u8> {
     [b"gossip/1 pass", &cluster.body(b"sealed").to_be_bytes()[..], member.as_bytes()].concat()
 }
 
-/// Reads the digits of a certificate.
+/// Parses the hexadecimal digits of a certificate.
 pub(super) fn read(digits: &str) -> Option<Signature> {
     let (first, rest) = digits.split_at_checked(64)?;
     let (second, by) = rest.split_at_checked(64)?;

@@ -1,20 +1,21 @@
-//! The members file: which key pairs may take part.
+//! The members file, an access control list of the key pairs that may join the cluster.
 
 use alloc::collections::BTreeSet;
 use core::fmt;
 
 use crate::identity::NodeId;
 
-/// Which members a node with a key pair accepts. The default accepts every key pair, and only those.
+/// Defines which members a node with a key pair accepts. The default accepts all members that have a key pair, and no
+/// others.
 ///
 /// ```text
-/// allow 5f0c…      only members with such a line may take part
-/// admit 2b7e…      or with a pass by this key pair, see KeyPair::admit
-/// deny 91ab…       this member may not, and certificates by this key pair do not count
-/// unsigned         members without a key pair may, too: only while a running cluster changes over
+/// allow 5f0c…      accepts only the members that are listed like this
+/// admit 2b7e…      or that have a certificate from this key pair (see KeyPair::admit)
+/// deny 91ab…       rejects this member, and the certificates that it has issued
+/// unsigned         also accepts members without a key pair, while migrating a running cluster
 /// ```
 ///
-/// Spaces, empty lines, and text after `#` do not count.
+/// Extra whitespace, empty lines and text after `#` are ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Roster {
     allowed: BTreeSet<NodeId>,
@@ -24,10 +25,10 @@ pub struct Roster {
 }
 
 impl Roster {
-    /// Reads a members file. An empty one is the default.
+    /// Parses a members file. An empty file yields the default.
     ///
     /// # Errors
-    /// The error names the line.
+    /// Returns an error with the number of the invalid line.
     pub fn parse(text: &str) -> Result<Self, RosterError> {
         let mut roster = Self::default();
         for (number, line) in (1..).zip(text.lines()) {
@@ -45,32 +46,32 @@ impl Roster {
         Ok(roster)
     }
 
-    /// Whether members without a key pair are accepted, too.
+    /// Returns whether members without a key pair are also accepted.
     pub fn takes_unsigned(&self) -> bool {
         self.unsigned
     }
 
-    /// Whether the member with this id may take part, if it has a key pair. It needs no pass.
+    /// Returns whether a member with a key pair is accepted without a certificate.
     pub fn admits(&self, id: NodeId) -> bool {
         let open = self.allowed.is_empty() && self.admitting.is_empty();
         (open || self.allowed.contains(&id)) && !self.denied.contains(&id)
     }
 
-    /// Whether the member with this id may take part with some pass.
+    /// Whether any certificate could admit this member.
     pub(crate) fn takes_passes(&self, id: NodeId) -> bool {
         !self.admitting.is_empty() && !self.denied.contains(&id)
     }
 
-    /// Whether the member with this id may take part with a certificate by that key pair.
+    /// Returns whether the member `id` is accepted with a certificate issued by the key pair `by`.
     pub fn takes_pass(&self, id: NodeId, by: NodeId) -> bool {
         self.admitting.contains(&by) && !self.denied.contains(&by) && !self.denied.contains(&id)
     }
 }
 
-/// A line of a members file that cannot be read.
+/// An invalid line in a members file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RosterError {
-    /// The number of the line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
 }
 

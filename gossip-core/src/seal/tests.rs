@@ -1,4 +1,4 @@
-//! Tests of what a node remembers of those that it seals packets for.
+//! Tests the state that a node keeps about the receivers of its encrypted packets.
 
 use alloc::vec::Vec;
 
