@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::fmt;
 
-use super::card::{Entry, Terms};
+use super::card::{Entry, InviteClaims};
 use super::crypto::{Purpose, Realm, Secret};
-use super::list::{Body, Grant, List, MAX_REMEMBERED};
+use super::list::{Body, Grant, List, MAX_HISTORY};
 use super::{AccessError, Invite, InviteId, Ticket, View, unix_seconds};
 use crate::identity::{Identity, NodeId};
 use crate::seal::{KeyPair, Keyring};
@@ -73,13 +73,13 @@ impl Admin {
 
     /// Returns whether this admin issued the invite.
     pub fn has_signed(&self, ticket: &Ticket) -> bool {
-        self.realm.is_signed(self.realm.admin, Purpose::Invite, &ticket.terms.encode(), &ticket.by_admin)
+        self.realm.is_signed(self.realm.admin, Purpose::Invite, &ticket.claims.encode(), &ticket.by_admin)
     }
 
     fn ticket(&self, number: u32, expires: u32, secret: &[u8; 32]) -> Ticket {
-        let terms = Terms { id: KeyPair::new(secret).id(), number, expires };
-        let by_admin = self.realm.sign(&self.key_pair, Purpose::Invite, &terms.encode());
-        Ticket { secret: Secret::new(*secret), terms, by_admin, first: None }
+        let claims = InviteClaims { id: KeyPair::new(secret).id(), number, expires };
+        let by_admin = self.realm.sign(&self.key_pair, Purpose::Invite, &claims.encode());
+        Ticket { secret: Secret::new(*secret), claims, by_admin, first: None }
     }
 
     fn invite_with(&self, ticket: Ticket) -> Invite {
@@ -135,7 +135,7 @@ impl Admin {
 /// Returns a body with all the keys that the view's lists retire or use, and all the invites that they revoke.
 fn inherited(view: &View) -> Body {
     let mut body = Body::default();
-    let earlier = (0..MAX_REMEMBERED).flat_map(|age| view.lists().filter_map(move |list| list.body.retired.get(age)));
+    let earlier = (0..MAX_HISTORY).flat_map(|age| view.lists().filter_map(move |list| list.body.retired.get(age)));
     for key in view.lists().map(|list| &list.head.key).chain(earlier) {
         if !body.retired.contains(key) {
             body.retired.push(*key);
@@ -177,12 +177,12 @@ fn apply(body: &mut Body, change: Change, number: u32) -> BTreeSet<NodeId> {
 /// Enforces the size limits of a list.
 fn trim(body: &mut Body, view: &View) {
     let max_members = view.max_members as usize;
-    body.retired.truncate(MAX_REMEMBERED);
+    body.retired.truncate(MAX_HISTORY);
     body.expelled.drain(..body.expelled.len().saturating_sub(max_members));
 
     body.closed.sort_unstable();
     body.closed.dedup();
-    for (number, _) in body.closed.drain(..body.closed.len().saturating_sub(MAX_REMEMBERED)) {
+    for (number, _) in body.closed.drain(..body.closed.len().saturating_sub(MAX_HISTORY)) {
         body.closed_below = body.closed_below.max(number);
     }
 

@@ -11,7 +11,7 @@ use crate::identity::NodeId;
 
 /// The public attributes of an invite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Terms {
+pub(super) struct InviteClaims {
     pub(super) id: InviteId,
     /// The number of the access list that was current when the invite was issued.
     pub(super) number: u32,
@@ -19,7 +19,7 @@ pub(super) struct Terms {
     pub(super) expires: u32,
 }
 
-impl Terms {
+impl InviteClaims {
     pub(super) fn encode(&self) -> Vec<u8> {
         [&self.id.as_bytes()[..], &self.number.to_be_bytes(), &self.expires.to_be_bytes()].concat()
     }
@@ -39,7 +39,7 @@ pub(super) struct Entry {
     /// The id of the member's access key.
     pub(super) key: NodeId,
     pub(super) member: NodeId,
-    pub(super) invite: Terms,
+    pub(super) invite: InviteClaims,
     /// Whether the member's access key survives a restart.
     pub(super) has_disk: bool,
 }
@@ -53,7 +53,7 @@ impl Entry {
         Some(Self {
             key: read_id(rest)?,
             member: read_id(rest)?,
-            invite: Terms::read(rest)?,
+            invite: InviteClaims::read(rest)?,
             has_disk: rest.array()? != [0],
         })
     }
@@ -83,7 +83,7 @@ impl Card {
     }
 
     /// Whether the card claims to come from this admin. No signature is verified.
-    pub(super) fn names_admin(&self, realm: &Realm) -> bool {
+    pub(super) fn claims_admin(&self, realm: &Realm) -> bool {
         signer(&self.by_admin) == realm.admin
     }
 

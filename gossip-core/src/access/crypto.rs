@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 
 use crate::identity::NodeId;
 use crate::lane::Lane;
-use crate::seal::cipher::{Bound, HEADER, Key, TAG};
+use crate::seal::cipher::{Binding, HEADER, Key, TAG};
 use crate::seal::{KeyPair, id_of};
 
 /// The first byte of every access packet. Nodes without this protocol treat it as an unknown version.
@@ -68,7 +68,7 @@ impl Realm {
     }
 
     /// Returns the key that encrypts key requests and responses. Any invite yields it, so it only keeps outsiders away.
-    pub(super) fn door_key(&self) -> Key {
+    pub(super) fn handshake_key(&self) -> Key {
         self.derive(self.admin.as_bytes(), b"gossip/1 access door")
     }
 
@@ -84,7 +84,7 @@ impl Realm {
         Key::new(&bytes)
     }
 
-    /// Encrypts the cluster key for a [`OneTimeKey`]. Returns `None` if the public key is invalid.
+    /// Encrypts the cluster key for a [`EphemeralKey`]. Returns `None` if the public key is invalid.
     pub(super) fn wrap(&self, key: &Secret, public: &[u8; 32], rng: &mut ChaCha20Rng) -> Option<WrappedKey> {
         let public = <Kem as hpke::Kem>::PublicKey::from_bytes(public).ok()?;
         let sealed = hpke::single_shot_seal_with_rng::<Aead, Kdf, Kem>(
@@ -103,14 +103,14 @@ impl Realm {
 /// An ephemeral X25519 key pair, which is discarded once it has been used to receive a key. Stealing a disk later
 /// therefore does not help to decrypt a recorded exchange. Stealing the process's memory may, because the random number
 /// generator keeps its seed.
-pub(super) struct OneTimeKey {
+pub(super) struct EphemeralKey {
     secret: <Kem as hpke::Kem>::PrivateKey,
     pub(super) public: [u8; 32],
 }
 
-impl OneTimeKey {
+impl EphemeralKey {
     pub(super) fn new(rng: &mut ChaCha20Rng) -> Self {
-        let (secret, public) = Kem::derive_keypair(&*draw_secret(rng));
+        let (secret, public) = Kem::derive_keypair(&*random_secret(rng));
         Self { secret, public: public.to_bytes().into() }
     }
 
@@ -129,7 +129,7 @@ impl OneTimeKey {
     }
 }
 
-pub(super) fn draw_secret(rng: &mut ChaCha20Rng) -> Secret {
+pub(super) fn random_secret(rng: &mut ChaCha20Rng) -> Secret {
     let mut secret = Secret::default();
     rng.fill_bytes(&mut *secret);
     secret
@@ -154,16 +154,16 @@ pub(super) fn seal_packet(key: &Key, message: &[u8], nonce: u64) -> Vec<u8> {
     header[0] = FIRST_BYTE;
     header[2..].copy_from_slice(&nonce.to_be_bytes());
     let mut packet = [&header, message, &[0; TAG]].concat();
-    key.seal(&bound(header), &mut packet);
+    key.seal(&binding(header), &mut packet);
     packet
 }
 
 /// Decrypts a packet in place and returns its message. If decryption fails, the packet is unchanged.
 pub(super) fn open_packet<'a>(key: &Key, packet: &'a mut [u8]) -> Option<&'a [u8]> {
     let header = *packet.first_chunk().filter(|header| header[1] == 0)?;
-    key.open(&bound(header), packet).then(|| &packet[HEADER..packet.len() - TAG])
+    key.open(&binding(header), packet).then(|| &packet[HEADER..packet.len() - TAG])
 }
 
-fn bound(header: [u8; HEADER]) -> Bound {
-    Bound::new([0; 8], header, 0, Lane::Datagram, None)
+fn binding(header: [u8; HEADER]) -> Binding {
+    Binding::new([0; 8], header, 0, Lane::Datagram, None)
 }

@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use rand_core::Rng as _;
 
-use super::crypto::{KeyHash, OneTimeKey, Purpose, key_hash, open_packet, seal_packet};
+use super::crypto::{EphemeralKey, KeyHash, Purpose, key_hash, open_packet, seal_packet};
 use super::fetch::{Fetch, WINDOW};
 use super::message::{Answer, Ask, Message, PIECE_LEN};
 use super::state::{Access, Phase};
@@ -20,14 +20,14 @@ use crate::seal::KeyPair;
 use crate::time::{Instant, earliest};
 
 /// Minimum interval between key requests to the same address.
-const ASK_PAUSE: Duration = Duration::from_millis(400);
+const MIN_ASK_INTERVAL: Duration = Duration::from_millis(400);
 /// Maximum number of key requests within that interval, and of packets queued for the transport.
 pub(super) const MAX_PENDING: usize = 128;
 /// Maximum number of messages per second whose signatures are verified.
-pub(super) const MAX_CHECKS: u32 = 200;
+pub(super) const MAX_VERIFICATIONS: u32 = 200;
 
 /// When and from where a packet was received.
-pub(crate) struct Arrival<'a, P> {
+pub(crate) struct PacketContext<'a, P> {
     pub(crate) now: Instant,
     /// The wall-clock time, or 0 if it is unknown.
     pub(crate) unix_ms: u64,
@@ -44,7 +44,7 @@ pub(crate) enum Effect {
     NewKey,
 }
 
-struct Question<P> {
+struct SentRequest<P> {
     to: P,
     lane: Lane,
     at: Instant,
@@ -52,32 +52,32 @@ struct Question<P> {
 }
 
 pub(super) struct Exchange<P> {
-    one_time: OneTimeKey,
+    ephemeral: EphemeralKey,
     /// The signed `ASK` message, cached on first use.
     ask: Option<Vec<u8>>,
     /// The most recent requests, oldest first.
-    questions: VecDeque<Question<P>>,
+    requests: VecDeque<SentRequest<P>>,
     pub(super) fetch: Option<Fetch<P>>,
     outbox: VecDeque<(P, Lane, Vec<u8>)>,
-    checks_left: u32,
-    checks_renew_at: Instant,
+    verifications_left: u32,
+    budget_resets_at: Instant,
 }
 
 impl<P: Peer> Exchange<P> {
-    pub(super) fn new(one_time: OneTimeKey) -> Self {
+    pub(super) fn new(ephemeral: EphemeralKey) -> Self {
         Self {
-            one_time,
+            ephemeral,
             ask: None,
-            questions: VecDeque::new(),
+            requests: VecDeque::new(),
             fetch: None,
             outbox: VecDeque::new(),
-            checks_left: 0,
-            checks_renew_at: Instant::ZERO,
+            verifications_left: 0,
+            budget_resets_at: Instant::ZERO,
         }
     }
 
-    pub(super) fn renew_question(&mut self, one_time: OneTimeKey) {
-        self.one_time = one_time;
+    pub(super) fn replace_ephemeral_key(&mut self, ephemeral: EphemeralKey) {
+        self.ephemeral = ephemeral;
         self.ask = None;
     }
 
@@ -88,13 +88,13 @@ impl<P: Peer> Exchange<P> {
         }
     }
 
-    fn may_check(&mut self, now: Instant) -> bool {
-        if self.checks_renew_at <= now {
-            self.checks_renew_at = now + Duration::from_secs(1);
-            self.checks_left = MAX_CHECKS;
+    fn may_verify(&mut self, now: Instant) -> bool {
+        if self.budget_resets_at <= now {
+            self.budget_resets_at = now + Duration::from_secs(1);
+            self.verifications_left = MAX_VERIFICATIONS;
         }
-        let Some(left) = self.checks_left.checked_sub(1) else { return false };
-        self.checks_left = left;
+        let Some(left) = self.verifications_left.checked_sub(1) else { return false };
+        self.verifications_left = left;
         true
     }
 }
@@ -103,35 +103,35 @@ impl<P: Peer> Access<P> {
     /// Asks a peer whether it has a different key, unless it was asked recently or a download already has enough
     /// sources.
     pub(crate) fn ask(&mut self, now: Instant, to: &P, lane: Lane) {
-        if self.is_running() && self.exchange.fetch.as_ref().is_some_and(Fetch::is_supplied) {
+        if self.is_running() && self.exchange.fetch.as_ref().is_some_and(Fetch::has_enough_sources) {
             return;
         }
-        let questions = &mut self.exchange.questions;
-        let same = questions.iter().position(|question| question.to == *to && question.lane == lane);
-        if let Some(replaced) = same.or((questions.len() == MAX_PENDING).then_some(0)) {
-            if now < questions[replaced].at + ASK_PAUSE {
+        let requests = &mut self.exchange.requests;
+        let same = requests.iter().position(|request| request.to == *to && request.lane == lane);
+        if let Some(replaced) = same.or((requests.len() == MAX_PENDING).then_some(0)) {
+            if now < requests[replaced].at + MIN_ASK_INTERVAL {
                 return;
             }
-            questions.remove(replaced);
+            requests.remove(replaced);
         }
-        questions.push_back(Question { to: to.clone(), lane, at: now, is_answered: false });
+        requests.push_back(SentRequest { to: to.clone(), lane, at: now, is_answered: false });
 
-        let message = self.exchange.ask.take().unwrap_or_else(|| Message::Ask(self.question()).encode());
-        self.exchange.send(to, lane, seal_packet(&self.door_key, &message, self.rng.next_u64()));
+        let message = self.exchange.ask.take().unwrap_or_else(|| Message::Ask(self.build_ask()).encode());
+        self.exchange.send(to, lane, seal_packet(&self.handshake_key, &message, self.rng.next_u64()));
         self.exchange.ask = Some(message);
     }
 
-    pub(super) fn question(&self) -> Ask {
+    pub(super) fn build_ask(&self) -> Ask {
         let held = self.key_hash();
         let mut ask =
-            Ask { held, one_time: self.exchange.one_time.public, card: self.card.clone(), signature: [0; 96] };
+            Ask { held, ephemeral: self.exchange.ephemeral.public, card: self.card.clone(), signature: [0; 96] };
         ask.signature = self.realm.sign(&KeyPair::new(&self.secret), Purpose::Ask, &ask.signed_part());
         ask
     }
 
     /// Returns the addresses of the most recent requests.
     pub(crate) fn asked(&self) -> impl Iterator<Item = &P> {
-        self.exchange.questions.iter().map(|question| &question.to)
+        self.exchange.requests.iter().map(|request| &request.to)
     }
 
     pub(crate) fn poll_transmit(&mut self, lane: Lane) -> Option<(P, Vec<u8>)> {
@@ -141,12 +141,12 @@ impl<P: Peer> Access<P> {
 
     /// Returns `None` if the packet cannot be decrypted or is invalid. A packet from an outsider costs at most three
     /// decryption attempts.
-    pub(crate) fn handle_packet(&mut self, arrival: &Arrival<'_, P>, packet: &mut [u8]) -> Option<Effect> {
-        if let Some(message) = open_packet(&self.door_key, packet) {
+    pub(crate) fn handle_packet(&mut self, context: &PacketContext<'_, P>, packet: &mut [u8]) -> Option<Effect> {
+        if let Some(message) = open_packet(&self.handshake_key, packet) {
             return match Message::decode(message)? {
-                Message::Ask(ask) => self.handle_ask(arrival, &ask),
-                Message::Answer(to, answer) if to == self.exchange.one_time.public => {
-                    self.handle_answer(arrival, answer)
+                Message::Ask(ask) => self.handle_ask(context, &ask),
+                Message::Answer(to, answer) if to == self.exchange.ephemeral.public => {
+                    self.handle_answer(context, answer)
                 }
                 Message::Answer(..) => Some(Effect::None),
                 Message::Fetch(_) | Message::Piece(..) => None,
@@ -154,7 +154,7 @@ impl<P: Peer> Access<P> {
         }
         if let Some(message) = self.exchange.fetch.as_ref().and_then(|fetch| open_packet(&fetch.list_key, packet)) {
             let Message::Piece(index, piece) = Message::decode(message)? else { return None };
-            return self.handle_piece(arrival, index, piece);
+            return self.handle_piece(context, index, piece);
         }
 
         let (grant, list_key) = self.held.as_ref().filter(|_| self.rejection.is_none())?;
@@ -162,15 +162,15 @@ impl<P: Peer> Access<P> {
         // requires a peer that already has the new key.
         if let Message::Fetch(index) = Message::decode(open_packet(list_key, packet)?)? {
             let piece = Message::Piece(index, grant.list.bytes.chunks(PIECE_LEN).nth(index as usize)?);
-            self.exchange.send(arrival.from, arrival.lane, seal_packet(list_key, &piece.encode(), self.rng.next_u64()));
+            self.exchange.send(context.from, context.lane, seal_packet(list_key, &piece.encode(), self.rng.next_u64()));
         }
         Some(Effect::None)
     }
 
-    fn handle_ask(&mut self, arrival: &Arrival<'_, P>, ask: &Ask) -> Option<Effect> {
+    fn handle_ask(&mut self, context: &PacketContext<'_, P>, ask: &Ask) -> Option<Effect> {
         let mut lists = self.list().into_iter().chain(&self.rivals);
         if ask.held != KeyHash::default() && !lists.any(|list| list.knows(&ask.held)) {
-            self.ask(arrival.now, arrival.from, arrival.lane);
+            self.ask(context.now, context.from, context.lane);
         }
         let is_ahead = self.exchange.fetch.as_ref().is_some_and(|fetch| fetch.head.key == ask.held);
         let is_outdated = is_ahead || self.rejection.is_some();
@@ -179,63 +179,63 @@ impl<P: Peer> Access<P> {
         let head = grant.list.head.clone();
         let answer = if ask.held == head.key {
             Answer::Same
-        } else if let Err(refusal) = grant.list.check_member(&ask.card.entry, unix_seconds(arrival.unix_ms)) {
+        } else if let Err(refusal) = grant.list.check_member(&ask.card.entry, unix_seconds(context.unix_ms)) {
             // A refusal stops the requester from using its key, which only a successor of its list may demand.
             let is_successor = ask.held == KeyHash::default() || grant.list.may_retire(&ask.held);
             if is_successor { Answer::Refuse(head, refusal) } else { Answer::Same }
         } else {
-            let is_proved = self.exchange.may_check(arrival.now)
+            let is_authentic = self.exchange.may_verify(context.now)
                 && ask.card.is_valid(&self.realm)
                 && self.realm.is_signed(ask.card.entry.key, Purpose::Ask, &ask.signed_part(), &ask.signature);
-            Answer::Give(head, is_proved.then(|| self.realm.wrap(&grant.key, &ask.one_time, &mut self.rng))??)
+            Answer::Give(head, is_authentic.then(|| self.realm.wrap(&grant.key, &ask.ephemeral, &mut self.rng))??)
         };
-        let message = Message::Answer(ask.one_time, answer).encode();
-        self.exchange.send(arrival.from, arrival.lane, seal_packet(&self.door_key, &message, self.rng.next_u64()));
+        let message = Message::Answer(ask.ephemeral, answer).encode();
+        self.exchange.send(context.from, context.lane, seal_packet(&self.handshake_key, &message, self.rng.next_u64()));
         Some(Effect::None)
     }
 
-    fn handle_answer(&mut self, arrival: &Arrival<'_, P>, answer: Answer) -> Option<Effect> {
-        for question in self.exchange.questions.iter_mut().filter(|question| question.to == *arrival.from) {
-            question.is_answered = true;
+    fn handle_answer(&mut self, context: &PacketContext<'_, P>, answer: Answer) -> Option<Effect> {
+        for request in self.exchange.requests.iter_mut().filter(|request| request.to == *context.from) {
+            request.is_answered = true;
         }
         let (Answer::Refuse(head, _) | Answer::Give(head, _)) = &answer else {
-            self.handle_same(arrival.from);
+            self.handle_same(context.from);
             return Some(Effect::None);
         };
         if self.list().into_iter().chain(&self.rivals).any(|list| list.covers(head)) {
             return Some(Effect::None);
         }
-        if !self.exchange.may_check(arrival.now) || !head.is_valid(&self.realm) {
+        if !self.exchange.may_verify(context.now) || !head.is_valid(&self.realm) {
             return None;
         }
         if let Answer::Refuse(head, refusal) = answer {
-            self.handle_refusal(arrival, head, refusal);
+            self.handle_refusal(context, head, refusal);
             return Some(Effect::None);
         }
         let Answer::Give(head, wrapped) = answer else { return Some(Effect::None) };
 
-        let key = self.exchange.one_time.unwrap_key(&self.realm, &wrapped).filter(|key| key_hash(key) == head.key)?;
+        let key = self.exchange.ephemeral.unwrap_key(&self.realm, &wrapped).filter(|key| key_hash(key) == head.key)?;
         self.exchange.fetch.take_if(|fetch| fetch.head.number < head.number);
-        let fetch = self.exchange.fetch.get_or_insert_with(|| Fetch::new(&self.realm, arrival.now, head.clone(), key));
+        let fetch = self.exchange.fetch.get_or_insert_with(|| Fetch::new(&self.realm, context.now, head.clone(), key));
         if fetch.head == head {
-            fetch.add_source((arrival.from.clone(), arrival.lane));
+            fetch.add_source((context.from.clone(), context.lane));
             // Use an additional source immediately, so that one with a slow link does not delay the download.
-            if arrival.now < fetch.retry_at {
-                self.request_piece(arrival.from, arrival.lane);
+            if context.now < fetch.retry_at {
+                self.request_piece(context.from, context.lane);
             }
         }
         Some(Effect::Progress)
     }
 
-    fn handle_piece(&mut self, arrival: &Arrival<'_, P>, index: u32, piece: &[u8]) -> Option<Effect> {
-        if !self.exchange.fetch.as_mut()?.insert(arrival.now, index as usize, piece) {
+    fn handle_piece(&mut self, context: &PacketContext<'_, P>, index: u32, piece: &[u8]) -> Option<Effect> {
+        if !self.exchange.fetch.as_mut()?.insert(context.now, index as usize, piece) {
             return Some(Effect::None);
         }
         let Some(fetch) = self.exchange.fetch.take_if(|fetch| fetch.is_complete()) else {
-            self.request_piece(arrival.from, arrival.lane);
+            self.request_piece(context.from, context.lane);
             return Some(Effect::Progress);
         };
-        Some(if self.take(fetch.finish()?) { Effect::NewKey } else { Effect::None })
+        Some(if self.accept(fetch.finish()?) { Effect::NewKey } else { Effect::None })
     }
 
     fn request_piece(&mut self, from: &P, lane: Lane) {
@@ -250,13 +250,13 @@ impl<P: Peer> Access<P> {
     pub(crate) fn advance(&mut self, now: Instant) {
         if let Some(fetch) = self.exchange.fetch.as_mut().filter(|fetch| fetch.retry_at <= now) {
             match fetch.begin_round(now) {
-                Some((giver, lane)) => (0..WINDOW).for_each(|_| self.request_piece(&giver, lane)),
+                Some((responder, lane)) => (0..WINDOW).for_each(|_| self.request_piece(&responder, lane)),
                 None => self.exchange.fetch = None,
             }
         }
         if let Phase::Starting(until) = self.phase {
-            let questions = &self.exchange.questions;
-            let is_answered = !questions.is_empty() && questions.iter().all(|question| question.is_answered);
+            let requests = &self.exchange.requests;
+            let is_answered = !requests.is_empty() && requests.iter().all(|request| request.is_answered);
             // A contact that has not been asked yet may have a newer list, or may grant what another has refused.
             if until <= now || is_answered && !self.is_resolving && self.refusal.is_none() {
                 self.phase = Phase::Waiting;
@@ -275,7 +275,7 @@ impl<P: Peer> Access<P> {
 
     /// Encrypts an arbitrary message as a member would, for tests and fuzzing.
     pub(crate) fn forge(&self, is_for_list: bool, message: &[u8]) -> Vec<u8> {
-        let key = self.held.as_ref().filter(|_| is_for_list).map_or(&self.door_key, |(_, key)| key);
+        let key = self.held.as_ref().filter(|_| is_for_list).map_or(&self.handshake_key, |(_, key)| key);
         seal_packet(key, message, 0)
     }
 }

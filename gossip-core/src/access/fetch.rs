@@ -14,7 +14,7 @@ use crate::time::Instant;
 /// Number of pieces requested concurrently. They take a third of a second at 256 kbit/s.
 pub(super) const WINDOW: usize = 20;
 /// The missing pieces are requested again if none arrives for this long.
-const RETRY_TIME: Duration = Duration::from_millis(400);
+const RETRY_TIMEOUT: Duration = Duration::from_millis(400);
 /// Number of consecutive retries after which the download is abandoned.
 const MAX_RETRIES: u8 = 10;
 /// Maximum number of sources, which are used round-robin.
@@ -60,7 +60,7 @@ impl<P: Clone + PartialEq> Fetch<P> {
     }
 
     /// Whether there are enough sources and pieces are arriving.
-    pub(super) fn is_supplied(&self) -> bool {
+    pub(super) fn has_enough_sources(&self) -> bool {
         self.sources.len() == MAX_SOURCES && usize::from(self.retries) < MAX_SOURCES
     }
 
@@ -69,7 +69,7 @@ impl<P: Clone + PartialEq> Fetch<P> {
         let source = self.sources.first().filter(|_| self.retries < MAX_RETRIES)?.clone();
         self.sources.rotate_left(1);
         self.retries += 1;
-        self.retry_at = now + RETRY_TIME;
+        self.retry_at = now + RETRY_TIMEOUT;
         self.next = 0;
         Some(source)
     }
@@ -90,7 +90,7 @@ impl<P: Clone + PartialEq> Fetch<P> {
         self.is_missing[index] = false;
         self.missing -= 1;
         self.retries = 0;
-        self.retry_at = now + RETRY_TIME;
+        self.retry_at = now + RETRY_TIMEOUT;
         true
     }
 

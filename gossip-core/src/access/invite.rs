@@ -10,7 +10,7 @@ use core::fmt::{self, Write as _};
 use gossip_collections::Cursor;
 use zeroize::Zeroizing;
 
-use super::card::{Card, Entry, Terms};
+use super::card::{Card, Entry, InviteClaims};
 use super::crypto::{Purpose, Realm, Secret, Signature, key_hash, signer};
 use super::list::{Body, Grant, Head, List};
 use super::{AccessError, InviteId};
@@ -28,7 +28,7 @@ const FIRST_HEAD: u8 = 5;
 #[derive(Clone)]
 pub struct Ticket {
     pub(super) secret: Secret,
-    pub(super) terms: Terms,
+    pub(super) claims: InviteClaims,
     pub(super) by_admin: Signature,
     /// The header of the initial access list. Only a founding invite has it.
     pub(super) first: Option<Head>,
@@ -37,16 +37,16 @@ pub struct Ticket {
 impl Ticket {
     /// Returns the id of the invite.
     pub fn id(&self) -> InviteId {
-        self.terms.id
+        self.claims.id
     }
 
     /// Returns when the invite expires, as a Unix time in milliseconds.
     pub fn expires_ms(&self) -> Option<u64> {
-        self.terms.expires_ms()
+        self.claims.expires_ms()
     }
 
     pub(super) fn card(&self, realm: &Realm, key: NodeId, member: NodeId, has_disk: bool) -> Card {
-        let entry = Entry { key, member, invite: self.terms, has_disk };
+        let entry = Entry { key, member, invite: self.claims, has_disk };
         let by_invite = realm.sign(&KeyPair::new(&self.secret), Purpose::Card, &entry.encode());
         Card { entry, by_admin: self.by_admin, by_invite }
     }
@@ -54,7 +54,7 @@ impl Ticket {
     fn read(rest: &mut Cursor<'_>) -> Option<Self> {
         Some(Self {
             secret: Secret::new(rest.array()?),
-            terms: Terms::read(rest)?,
+            claims: InviteClaims::read(rest)?,
             by_admin: rest.array()?,
             first: None,
         })
@@ -63,7 +63,7 @@ impl Ticket {
 
 impl fmt::Debug for Ticket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.terms, f)
+        fmt::Debug::fmt(&self.claims, f)
     }
 }
 
@@ -94,14 +94,14 @@ impl Invite {
         let digits = text.strip_prefix(Self::PREFIX).ok_or(AccessError::NoInvite)?;
         let bytes = decode(digits).ok_or(AccessError::DamagedInvite)?;
         let fields = bytes.split_last_chunk().filter(|(fields, sum)| checksum(fields) == **sum);
-        let invite = fields.and_then(|(fields, _)| Self::of_fields(fields)).ok_or(AccessError::DamagedInvite)?;
+        let invite = fields.and_then(|(fields, _)| Self::from_fields(fields)).ok_or(AccessError::DamagedInvite)?;
         if invite.ticket.is_some() {
             invite.verify()?;
         }
         Ok(invite)
     }
 
-    fn of_fields(mut rest: &[u8]) -> Option<Self> {
+    fn from_fields(mut rest: &[u8]) -> Option<Self> {
         let mut invite = Self::default();
         let mut keys = Vec::new();
         while !rest.is_empty() {
@@ -128,7 +128,7 @@ impl Invite {
     pub(super) fn verify(&self) -> Result<(Realm, &Ticket, Option<Grant>), AccessError> {
         let ticket = self.ticket.as_ref().ok_or(AccessError::NoAdmin)?;
         let realm = Realm { admin: signer(&ticket.by_admin), cluster: self.cluster.clone() };
-        let is_signed = realm.is_signed(realm.admin, Purpose::Invite, &ticket.terms.encode(), &ticket.by_admin);
+        let is_signed = realm.is_signed(realm.admin, Purpose::Invite, &ticket.claims.encode(), &ticket.by_admin);
         if !is_signed || KeyPair::new(&ticket.secret).id() != ticket.id() {
             return Err(AccessError::DamagedInvite);
         }
@@ -146,7 +146,7 @@ impl Invite {
     /// # Errors
     /// Returns an error if a contact or the cluster label is longer than 255 bytes.
     pub fn expose(&self) -> Result<Zeroizing<String>, AccessError> {
-        let encode = |it: &Ticket| Zeroizing::new([&it.secret[..], &it.terms.encode(), &it.by_admin].concat());
+        let encode = |it: &Ticket| Zeroizing::new([&it.secret[..], &it.claims.encode(), &it.by_admin].concat());
         let ticket = self.ticket.as_ref().map(encode);
         let first = self.ticket.as_ref().and_then(|ticket| ticket.first.as_ref()).map(Head::encode);
 

@@ -7,14 +7,14 @@ use core::fmt;
 use gossip_collections::Cursor;
 use zeroize::Zeroizing;
 
-use super::card::{Entry, Terms, read_all, read_id, read_u32, write_all};
+use super::card::{Entry, InviteClaims, read_all, read_id, read_u32, write_all};
 use super::crypto::{KeyHash, Purpose, Realm, Secret, Signature, hash, key_hash};
 use super::{AccessError, InviteId, Refusal};
 use crate::identity::{Identity, NodeId};
 use crate::seal::KeyPair;
 
 /// Maximum number of retired keys in a list, and also of revoked invites.
-pub(super) const MAX_REMEMBERED: usize = 256;
+pub(super) const MAX_HISTORY: usize = 256;
 /// A clock is considered wrong if it is more than this many seconds behind the list's signing time.
 const CLOCK_TOLERANCE: u32 = 3600;
 
@@ -94,7 +94,7 @@ impl Body {
         self.kept.binary_search_by_key(&(entry.key, entry.member), |(kept, _)| (kept.key, kept.member)).is_ok()
     }
 
-    pub(super) fn has_closed(&self, invite: &Terms) -> bool {
+    pub(super) fn has_closed(&self, invite: &InviteClaims) -> bool {
         invite.number < self.closed_below || self.closed.iter().any(|(_, id)| *id == invite.id)
     }
 }
@@ -142,7 +142,7 @@ impl List {
 
     /// Whether this is the list with the given header, or one of its successors.
     pub(super) fn covers(&self, head: &Head) -> bool {
-        self.knows(&head.key) || self.head.number.saturating_sub(head.number) as usize > MAX_REMEMBERED
+        self.knows(&head.key) || self.head.number.saturating_sub(head.number) as usize > MAX_HISTORY
     }
 
     pub(super) fn knows(&self, key: &KeyHash) -> bool {
@@ -151,23 +151,23 @@ impl List {
 
     /// Whether this list may have retired a key. After many changes it has forgotten the oldest keys.
     pub(super) fn may_retire(&self, key: &KeyHash) -> bool {
-        self.body.retired.contains(key) || self.body.retired.len() >= MAX_REMEMBERED
+        self.body.retired.contains(key) || self.body.retired.len() >= MAX_HISTORY
     }
 
-    /// Decides whether a new member may join with an invite. `today` is the Unix time in seconds, or 0 if it is
+    /// Decides whether a new member may join with an invite. `unix_secs` is the Unix time in seconds, or 0 if it is
     /// unknown.
-    pub(super) fn check_invite(&self, invite: &Terms, today: u32) -> Result<(), Refusal> {
+    pub(super) fn check_invite(&self, invite: &InviteClaims, unix_secs: u32) -> Result<(), Refusal> {
         match invite.expires {
             _ if self.body.has_closed(invite) => Err(Refusal::Closed),
             0 => Ok(()),
-            expires if expires <= today.max(self.head.date) => Err(Refusal::Expired),
-            _ if today == 0 || today.saturating_add(CLOCK_TOLERANCE) < self.head.date => Err(Refusal::NoDate),
+            expires if expires <= unix_secs.max(self.head.date) => Err(Refusal::Expired),
+            _ if unix_secs == 0 || unix_secs.saturating_add(CLOCK_TOLERANCE) < self.head.date => Err(Refusal::NoDate),
             _ => Ok(()),
         }
     }
 
-    pub(super) fn check_member(&self, entry: &Entry, today: u32) -> Result<(), Refusal> {
-        if self.body.keeps(entry) { Ok(()) } else { self.check_invite(&entry.invite, today) }
+    pub(super) fn check_member(&self, entry: &Entry, unix_secs: u32) -> Result<(), Refusal> {
+        if self.body.keeps(entry) { Ok(()) } else { self.check_invite(&entry.invite, unix_secs) }
     }
 
     /// Whether a member may have been given this list's key.

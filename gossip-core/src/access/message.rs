@@ -31,7 +31,7 @@ const PIECE: u8 = 6;
 pub(super) struct Ask {
     /// The hash of the requester's cluster key, or zeros if it has none.
     pub(super) held: KeyHash,
-    pub(super) one_time: [u8; 32],
+    pub(super) ephemeral: [u8; 32],
     pub(super) card: Card,
     /// Made with the access key that the card certifies.
     pub(super) signature: Signature,
@@ -39,7 +39,7 @@ pub(super) struct Ask {
 
 impl Ask {
     pub(super) fn signed_part(&self) -> Vec<u8> {
-        [&self.held[..], &self.one_time, &self.card.encode()].concat()
+        [&self.held[..], &self.ephemeral, &self.card.encode()].concat()
     }
 }
 
@@ -77,7 +77,7 @@ impl<'a> Message<'a> {
         let message = match *kind {
             ASK => Self::Ask(Ask {
                 held: rest.array()?,
-                one_time: rest.array()?,
+                ephemeral: rest.array()?,
                 card: Card::read(rest)?,
                 signature: rest.array()?,
             }),

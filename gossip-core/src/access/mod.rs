@@ -50,7 +50,7 @@ pub use self::admin::{Admin, Change};
 pub(crate) use self::card::Card;
 pub(crate) use self::crypto::FIRST_BYTE;
 pub use self::error::{AccessError, Refusal};
-pub(crate) use self::exchange::{Arrival, Effect};
+pub(crate) use self::exchange::{Effect, PacketContext};
 pub use self::invite::{Invite, Ticket};
 pub use self::list::Grant;
 pub(crate) use self::state::Access;

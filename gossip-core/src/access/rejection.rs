@@ -12,7 +12,7 @@
 //!   the responder, which sends `Same` instead of refusing a key that it has not retired.
 
 use super::crypto::KeyHash;
-use super::exchange::Arrival;
+use super::exchange::PacketContext;
 use super::list::{Head, List};
 use super::state::Access;
 use super::{Refusal, unix_seconds};
@@ -29,11 +29,11 @@ pub(super) struct Rejection<P> {
 
 impl<P: Peer> Access<P> {
     /// Handles a refusal. The caller has verified the signature of `head`.
-    pub(super) fn handle_refusal(&mut self, arrival: &Arrival<'_, P>, head: Head, refusal: Refusal) {
+    pub(super) fn handle_refusal(&mut self, context: &PacketContext<'_, P>, head: Head, refusal: Refusal) {
         if self.list().is_some_and(|own| own.head.number >= head.number) {
             return;
         }
-        if !self.is_conclusive(&head, refusal, unix_seconds(arrival.unix_ms)) {
+        if !self.is_conclusive(&head, refusal, unix_seconds(context.unix_ms)) {
             // Report it, unless that would hide the reason for a rejection.
             if self.rejection.is_none() || self.refusal.is_none() {
                 self.refusal = Some(refusal);
@@ -45,15 +45,15 @@ impl<P: Peer> Access<P> {
         let refused_key = self.key_hash();
         match &mut self.rejection {
             Some(newer) if newer.head.number > head.number => newer.refused_key = refused_key,
-            slot => *slot = Some(Rejection { head, sender: (arrival.from.clone(), arrival.lane), refused_key }),
+            slot => *slot = Some(Rejection { head, sender: (context.from.clone(), context.lane), refused_key }),
         }
     }
 
-    /// Whether a refusal holds even if its sender's clock is wrong. `today` is this node's Unix time in seconds.
-    fn is_conclusive(&self, head: &Head, refusal: Refusal, today: u32) -> bool {
+    /// Whether a refusal holds even if its sender's clock is wrong. `unix_secs` is this node's Unix time in seconds.
+    fn is_conclusive(&self, head: &Head, refusal: Refusal, unix_secs: u32) -> bool {
         match refusal {
             Refusal::Closed => true,
-            Refusal::Expired => (1..=head.date.max(today)).contains(&self.card.entry.invite.expires),
+            Refusal::Expired => (1..=head.date.max(unix_secs)).contains(&self.card.entry.invite.expires),
             Refusal::NoDate => false,
         }
     }

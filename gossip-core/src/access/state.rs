@@ -10,7 +10,7 @@ use rand_core::SeedableRng as _;
 use zeroize::Zeroizing;
 
 use super::card::Card;
-use super::crypto::{KeyHash, OneTimeKey, Realm, Secret, draw_secret};
+use super::crypto::{EphemeralKey, KeyHash, Realm, Secret, random_secret};
 use super::exchange::Exchange;
 use super::list::{Grant, List};
 use super::rejection::Rejection;
@@ -26,7 +26,7 @@ use crate::time::Instant;
 /// Maximum number of rival lists that are kept for a merge.
 const MAX_RIVALS: usize = 4;
 /// How long a starting node waits to learn whether its key is outdated before it uses that key.
-const START_TIME: Duration = Duration::from_secs(2);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node's access control status, returned by [`Node::access_status`](crate::Node::access_status).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,14 +65,14 @@ pub(super) enum Phase {
 
 pub(crate) struct Access<P> {
     pub(super) realm: Realm,
-    pub(super) door_key: Key,
+    pub(super) handshake_key: Key,
     /// The secret half of this node's access key pair.
     pub(super) secret: Secret,
     pub(super) card: Card,
     /// The current list with its cluster key, and the derived key that encrypts the list in transit.
     pub(super) held: Option<(Grant, Key)>,
     /// The saved state for a previous admin. It is kept until the key changes, in case the new invite was a mistake.
-    former: Option<Record>,
+    previous_admin: Option<Record>,
     pub(super) rivals: Vec<List>,
     pub(super) refusal: Option<Refusal>,
     pub(super) rejection: Option<Rejection<P>>,
@@ -97,25 +97,25 @@ impl<P: Peer> Access<P> {
         let mut rng = ChaCha20Rng::from_seed(seed);
         let records = saved::decode(saved.unwrap_or_default())?;
         let own = records.iter().find(|record| record.realm == realm.digest());
-        let former = records.iter().find(|record| record.realm != realm.digest()).cloned();
-        let secret = own.map_or_else(|| draw_secret(&mut rng), |record| record.secret.clone());
+        let previous_admin = records.iter().find(|record| record.realm != realm.digest()).cloned();
+        let secret = own.map_or_else(|| random_secret(&mut rng), |record| record.secret.clone());
         let grant = own.map(|record| record.grant.clone());
         let mut access = Self {
-            door_key: realm.door_key(),
+            handshake_key: realm.handshake_key(),
             card: ticket.card(&realm, KeyPair::new(&secret).id(), me, saved.is_some()),
-            exchange: Exchange::new(OneTimeKey::new(&mut rng)),
-            phase: if is_running { Phase::Running } else { Phase::Starting(now + START_TIME) },
+            exchange: Exchange::new(EphemeralKey::new(&mut rng)),
+            phase: if is_running { Phase::Running } else { Phase::Starting(now + STARTUP_TIMEOUT) },
             held: None,
             rivals: Vec::new(),
             refusal: None,
             rejection: None,
             is_resolving: false,
-            former,
+            previous_admin,
             realm,
             secret,
             rng,
         };
-        grant.or(first).into_iter().for_each(|grant| _ = access.take(grant));
+        grant.or(first).into_iter().for_each(|grant| _ = access.accept(grant));
         Ok(access)
     }
 
@@ -123,10 +123,10 @@ impl<P: Peer> Access<P> {
     pub(crate) fn renew_invite(&mut self, invite: &Invite) -> Result<bool, AccessError> {
         let (realm, ticket, _) = invite.verify()?;
         let entry = self.card.entry;
-        if realm == self.realm && ticket.terms != entry.invite {
+        if realm == self.realm && ticket.claims != entry.invite {
             self.card = ticket.card(&realm, entry.key, entry.member, entry.has_disk);
             self.refusal = None;
-            self.exchange.renew_question(OneTimeKey::new(&mut self.rng));
+            self.exchange.replace_ephemeral_key(EphemeralKey::new(&mut self.rng));
         }
         Ok(realm == self.realm)
     }
@@ -142,12 +142,12 @@ impl<P: Peer> Access<P> {
 
     /// Accepts a verified list if it retires this node's key. If neither list retires the other's key, records it as a
     /// rival. Returns whether the key has changed.
-    pub(super) fn take(&mut self, grant: Grant) -> bool {
+    pub(super) fn accept(&mut self, grant: Grant) -> bool {
         if self.list().is_some_and(|own| own.covers(&grant.list.head)) {
             return false;
         }
         self.rivals.retain(|rival| !grant.list.covers(&rival.head));
-        self.exchange.renew_question(OneTimeKey::new(&mut self.rng));
+        self.exchange.replace_ephemeral_key(EphemeralKey::new(&mut self.rng));
         let is_rival = self.list().is_some_and(|own| !grant.list.covers(&own.head));
         self.review_refusal(&grant.list, is_rival);
         if is_rival {
@@ -157,7 +157,7 @@ impl<P: Peer> Access<P> {
         }
         let list_key = self.realm.list_key(&grant.key);
         if self.is_running() && self.has_key() {
-            self.former = None;
+            self.previous_admin = None;
         }
         self.held = Some((grant, list_key));
         true
@@ -173,7 +173,7 @@ impl<P: Peer> Access<P> {
             return Err(AccessError::OwnMember);
         }
         let is_next = grant.list.covers(&own.head);
-        (is_next && self.take(grant)).then_some(()).ok_or(AccessError::Outdated)
+        (is_next && self.accept(grant)).then_some(()).ok_or(AccessError::Outdated)
     }
 
     /// Whether the node may send and accept the packets of the other protocols.
@@ -195,7 +195,7 @@ impl<P: Peer> Access<P> {
 
     /// Returns a keyring with the cluster key. Without a list, it contains a random key that no other node has.
     pub(crate) fn keyring(&mut self) -> Keyring {
-        let key = self.held.as_ref().map_or_else(|| draw_secret(&mut self.rng), |(grant, _)| grant.key.clone());
+        let key = self.held.as_ref().map_or_else(|| random_secret(&mut self.rng), |(grant, _)| grant.key.clone());
         // One key is always a valid keyring.
         Keyring::from_keys([Some(&*key)]).unwrap_or_default()
     }
@@ -235,7 +235,7 @@ impl<P: Peer> Access<P> {
         members: Vec<Identity>,
         max_members: usize,
     ) -> Result<View, AccessError> {
-        cards.retain(|card| card.names_admin(&self.realm) && *card != self.card);
+        cards.retain(|card| card.claims_admin(&self.realm) && *card != self.card);
         Ok(View {
             cluster: self.realm.cluster.clone(),
             list: self.list().ok_or(AccessError::NoKey)?.clone(),
@@ -251,7 +251,7 @@ impl<P: Peer> Access<P> {
     pub(crate) fn save(&self) -> Option<Zeroizing<Vec<u8>>> {
         let (grant, _) = self.held.as_ref()?;
         let own = Record { realm: self.realm.digest(), secret: self.secret.clone(), grant: grant.clone() };
-        Some(saved::encode(core::iter::once(&own).chain(&self.former)))
+        Some(saved::encode(core::iter::once(&own).chain(&self.previous_admin)))
     }
 }
 

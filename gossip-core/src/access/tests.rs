@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::crypto::{Purpose, Secret, open_packet};
-use super::exchange::MAX_CHECKS;
-use super::list::MAX_REMEMBERED;
+use super::exchange::MAX_VERIFICATIONS;
+use super::list::MAX_HISTORY;
 use super::message::{Answer, Ask, Message};
 use super::*;
 use crate::{Instant, KeyPair, Lane, NodeId};
@@ -45,7 +45,7 @@ fn invite(at: &Member, number: usize, expires_ms: Option<u64>) -> Invite {
 }
 
 fn change(at: &mut Member, others: &[&Member], change: Change) -> Grant {
-    let grant = admin().change(&view(at, others), change, &crypto::draw_secret(&mut at.rng), TODAY).unwrap();
+    let grant = admin().change(&view(at, others), change, &crypto::random_secret(&mut at.rng), TODAY).unwrap();
     at.install(grant.clone()).unwrap();
     grant
 }
@@ -55,7 +55,7 @@ fn expel(name: &str, all: bool) -> Change {
 }
 
 fn receive(at: &mut Member, unix_ms: u64, mut packet: Vec<u8>) -> Option<Effect> {
-    let effect = at.handle_packet(&Arrival { now: NOW, unix_ms, from: &0, lane: Lane::Datagram }, &mut packet);
+    let effect = at.handle_packet(&PacketContext { now: NOW, unix_ms, from: &0, lane: Lane::Datagram }, &mut packet);
     at.advance(NOW);
     effect
 }
@@ -65,15 +65,17 @@ fn sent(by: &mut Member) -> Vec<Vec<u8>> {
 }
 
 /// Returns a member's response to a key request.
-fn answer(giver: &mut Member, ask: Ask, unix_ms: u64) -> Option<Answer> {
-    receive(giver, unix_ms, giver.forge(false, &Message::Ask(ask).encode()));
-    let mut packet = sent(giver).pop()?;
-    let Message::Answer(_, answer) = Message::decode(open_packet(&giver.door_key, &mut packet)?)? else { return None };
+fn answer(responder: &mut Member, ask: Ask, unix_ms: u64) -> Option<Answer> {
+    receive(responder, unix_ms, responder.forge(false, &Message::Ask(ask).encode()));
+    let mut packet = sent(responder).pop()?;
+    let Message::Answer(_, answer) = Message::decode(open_packet(&responder.handshake_key, &mut packet)?)? else {
+        return None;
+    };
     Some(answer)
 }
 
-fn refusal(giver: &mut Member, asker: &Member, unix_ms: u64) -> Option<Refusal> {
-    if let Answer::Refuse(_, refusal) = answer(giver, asker.question(), unix_ms).unwrap() {
+fn refusal(responder: &mut Member, requester: &Member, unix_ms: u64) -> Option<Refusal> {
+    if let Answer::Refuse(_, refusal) = answer(responder, requester.build_ask(), unix_ms).unwrap() {
         Some(refusal)
     } else {
         None
@@ -81,18 +83,18 @@ fn refusal(giver: &mut Member, asker: &Member, unix_ms: u64) -> Option<Refusal> 
 }
 
 /// Runs a complete exchange between two members, and returns all its packets.
-fn talk(asker: &mut Member, giver: &mut Member) -> Vec<Vec<u8>> {
-    let mut requests = Vec::from([asker.forge(false, &Message::Ask(asker.question()).encode())]);
+fn talk(requester: &mut Member, responder: &mut Member) -> Vec<Vec<u8>> {
+    let mut requests = Vec::from([requester.forge(false, &Message::Ask(requester.build_ask()).encode())]);
     let mut all = Vec::new();
     while let Some(request) = requests.pop() {
         all.push(request.clone());
-        receive(giver, TODAY, request.clone());
-        for response in sent(giver) {
+        receive(responder, TODAY, request.clone());
+        for response in sent(responder) {
             assert!(response.len() <= 508);
             all.push(response.clone());
-            receive(asker, TODAY, response);
+            receive(requester, TODAY, response);
         }
-        requests.extend(sent(asker));
+        requests.extend(sent(requester));
     }
     all
 }
@@ -119,32 +121,32 @@ fn invites_packets_and_saved_state_keep_their_bytes() {
 }
 
 #[test]
-fn no_changed_question_gets_the_key() {
+fn tampered_request_gets_no_key() {
     let mut a = member("a", &founding());
     let b = member("b", &invite(&a, 1, Some(TODAY + DAY)));
-    let signed_anew =
+    let re_signed =
         |ask: Ask| Ask { signature: b.realm.sign(&KeyPair::new(&b.secret), Purpose::Ask, &ask.signed_part()), ..ask };
 
-    let other_receiver = Ask { one_time: a.question().one_time, ..b.question() };
-    let mut other_member = b.question();
+    let other_receiver = Ask { ephemeral: a.build_ask().ephemeral, ..b.build_ask() };
+    let mut other_member = b.build_ask();
     other_member.card.entry.member = NodeId::from_name("c");
-    let mut without_date = b.question();
+    let mut without_date = b.build_ask();
     without_date.card.entry.invite.expires = 0;
     without_date.card.by_invite =
         b.realm.sign(&KeyPair::new(&random(1)), Purpose::Card, &without_date.card.entry.encode());
-    let mut other_purpose = b.question();
+    let mut other_purpose = b.build_ask();
     other_purpose.signature = b.realm.sign(&KeyPair::new(&b.secret), Purpose::Card, &other_purpose.signed_part());
     let other_cluster =
-        member("b", &Admin::new(KeyPair::new(&[1; 32]), "other").found(&[4; 32], &[5; 32], TODAY)).question();
+        member("b", &Admin::new(KeyPair::new(&[1; 32]), "other").found(&[4; 32], &[5; 32], TODAY)).build_ask();
 
-    for ask in [other_receiver, signed_anew(other_member), signed_anew(without_date), other_purpose, other_cluster] {
+    for ask in [other_receiver, re_signed(other_member), re_signed(without_date), other_purpose, other_cluster] {
         assert!(answer(&mut a, ask, TODAY).is_none());
     }
-    assert!(matches!(answer(&mut a, b.question(), TODAY), Some(Answer::Give(..))));
+    assert!(matches!(answer(&mut a, b.build_ask(), TODAY), Some(Answer::Give(..))));
 }
 
 #[test]
-fn strangers_get_no_answer_and_others_cause_bounded_work() {
+fn outsiders_get_no_response_and_others_cause_bounded_work() {
     let mut a = member("a", &founding());
     let mut stranger = member("s", &Admin::new(KeyPair::new(&[9; 32]), "test").found(&[4; 32], &[5; 32], TODAY));
     assert_eq!(talk(&mut stranger, &mut a).len(), 1);
@@ -153,13 +155,13 @@ fn strangers_get_no_answer_and_others_cause_bounded_work() {
         assert!(receive(&mut a, TODAY, packet).is_none() && sent(&mut a).is_empty());
     }
 
-    let ask = member("b", &invite(&a, 1, None)).question();
-    let answered = (0..MAX_CHECKS + 9).filter_map(|_| answer(&mut a, ask.clone(), TODAY));
-    assert_eq!(answered.count(), MAX_CHECKS as usize);
+    let ask = member("b", &invite(&a, 1, None)).build_ask();
+    let answered = (0..MAX_VERIFICATIONS + 9).filter_map(|_| answer(&mut a, ask.clone(), TODAY));
+    assert_eq!(answered.count(), MAX_VERIFICATIONS as usize);
 }
 
 #[test]
-fn the_givers_date_ends_an_invite_but_no_member() {
+fn responders_clock_expires_invites_but_not_members() {
     let mut a = member("a", &founding());
     let dated = invite(&a, 1, Some(TODAY + DAY));
     let [b, late] = ["b", "late"].map(|name| member(name, &dated));
@@ -179,10 +181,10 @@ fn an_expelled_member_returns_under_no_name_and_by_no_card() {
         let known: &[&Member] = if expelled == "x" { &[&b, &x] } else { &[&b] };
         change(&mut a, known, expel(expelled, all));
         let real_card = new.card.clone();
-        new.card.entry.invite = invite(&a, 2, None).ticket.unwrap().terms;
+        new.card.entry.invite = invite(&a, 2, None).ticket.unwrap().claims;
         change(&mut a, &[&x, &new], Change::Rotate);
         new.card = real_card;
-        assert_eq!([&b, &x, &new].map(|asker| refusal(&mut a, asker, TODAY).is_some()), [is_b_out, true, true]);
+        assert_eq!([&b, &x, &new].map(|requester| refusal(&mut a, requester, TODAY).is_some()), [is_b_out, true, true]);
     }
 }
 
@@ -199,7 +201,7 @@ fn a_kept_member_gains_no_place_under_a_closed_invite() {
 }
 
 #[test]
-fn no_changed_gift_is_taken() {
+fn tampered_response_is_rejected() {
     let mut a = member("a", &founding());
     let mut b = member("b", &founding());
     let grant = change(&mut a, &[&b], Change::Rotate);
@@ -208,7 +210,7 @@ fn no_changed_gift_is_taken() {
     let mut own_head = head.clone();
     own_head.key = crypto::key_hash(&own_key);
 
-    let public = b.question().one_time;
+    let public = b.build_ask().ephemeral;
     let mut give = |head, key| Answer::Give(head, a.realm.wrap(key, &public, &mut a.rng).unwrap());
     let recorded = ([0; 32], Answer::Refuse(head.clone(), Refusal::Closed));
     for (to, answer) in [(public, give(own_head, &own_key)), (public, give(head.clone(), &own_key)), recorded] {
@@ -240,7 +242,7 @@ fn concurrent_changes_split_and_a_merge_keeps_both_expulsions() {
     change(&mut a, &[&x, &y], Change::Rotate);
     talk(&mut b, &mut a);
     assert!(share_key(&a, &b) && !b.take(first) && !b.status(TODAY).has_rival);
-    assert_eq!([&x, &y].map(|asker| refusal(&mut b, asker, TODAY)), [Some(Refusal::Closed); 2]);
+    assert_eq!([&x, &y].map(|requester| refusal(&mut b, requester, TODAY)), [Some(Refusal::Closed); 2]);
 }
 
 #[test]
@@ -269,7 +271,7 @@ fn only_the_admin_changes_and_not_at_the_expelled_member() {
 fn changed_invites_and_saved_bytes_are_refused() {
     let a = member("a", &founding());
     let mut prolonged = invite(&a, 1, Some(TODAY));
-    prolonged.ticket.as_mut().unwrap().terms.expires = 0;
+    prolonged.ticket.as_mut().unwrap().claims.expires = 0;
     assert_eq!(Invite::parse(&prolonged.expose().unwrap()).err(), Some(AccessError::DamagedInvite));
 
     let restore = |saved: &[u8]| Member::new(NOW, a.card.member(), &founding(), Some(saved), [0; 32], false);
@@ -302,14 +304,14 @@ fn endless_churn_leaves_the_list_bounded_and_reopens_nothing() {
     let [mut a, mut away] = ["a", "away"].map(|name| member(name, &founding()));
     let first = invite(&a, 0, None);
     let mut lengths = Vec::new();
-    for round in 0..MAX_REMEMBERED + 9 {
+    for round in 0..MAX_HISTORY + 9 {
         let passing = member(&format!("m{round}"), &invite(&a, round, None));
         let revoke = Change::Revoke { invite: passing.card.entry.invite.id, all: false };
         let grant = admin().change(&view(&a, &[&away, &passing]), revoke, &random(round), TODAY + round as u64 * DAY);
         a.install(grant.unwrap()).unwrap();
         lengths.push(a.list().unwrap().bytes.len());
     }
-    assert_eq!(lengths.last(), Some(&lengths[MAX_REMEMBERED]));
+    assert_eq!(lengths.last(), Some(&lengths[MAX_HISTORY]));
     assert_eq!(refusal(&mut a, &member("late", &first), TODAY), Some(Refusal::Closed));
     talk(&mut away, &mut a);
     assert!(share_key(&a, &away));

@@ -8,7 +8,7 @@ use gossip_collections::Cursor;
 use zeroize::Zeroizing;
 
 use super::{Node, Transmit};
-use crate::access::{Access, AccessError, AccessStatus, Arrival, Card, Effect, FIRST_BYTE, Grant, Invite, View};
+use crate::access::{Access, AccessError, AccessStatus, Card, Effect, FIRST_BYTE, Grant, Invite, PacketContext, View};
 use crate::error::PacketError;
 use crate::event::Event;
 use crate::identity::{Identity, NodeId};
@@ -174,8 +174,8 @@ impl<P: Peer> Node<P> {
         }
         self.shared.advance(now);
         let now = self.shared.now;
-        let arrival = Arrival { now, unix_ms: self.date().unwrap_or(0), from, lane };
-        let effect = self.access.as_mut()?.state.handle_packet(&arrival, packet);
+        let context = PacketContext { now, unix_ms: self.date().unwrap_or(0), from, lane };
+        let effect = self.access.as_mut()?.state.handle_packet(&context, packet);
         match effect {
             Some(Effect::NewKey) => self.use_new_key(),
             Some(Effect::Progress) if is_running => self.membership.note_key_change(now),

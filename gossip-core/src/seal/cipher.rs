@@ -58,20 +58,20 @@ impl Key {
     }
 
     /// Encrypts everything after the header. The last 16 bytes of `packet` are reserved for the tag.
-    pub(crate) fn seal(&self, bound: &Bound, packet: &mut [u8]) {
+    pub(crate) fn seal(&self, binding: &Binding, packet: &mut [u8]) {
         let len = packet.len() - HEADER - TAG;
         let (sealed, to) = packet[HEADER..].split_at_mut(len);
         // This fails only for plaintexts of more than 64 GiB.
-        let tag = self.cipher.encrypt_inout_detached(&bound.nonce.into(), &bound.data, sealed.into());
+        let tag = self.cipher.encrypt_inout_detached(&binding.nonce.into(), &binding.data, sealed.into());
         to.copy_from_slice(&tag.unwrap_or_default());
     }
 
     /// Decrypts a packet produced by [`Self::seal`]. On failure, returns `false` and leaves the packet unchanged.
-    pub(crate) fn open(&self, bound: &Bound, packet: &mut [u8]) -> bool {
+    pub(crate) fn open(&self, binding: &Binding, packet: &mut [u8]) -> bool {
         let Some(len) = packet.len().checked_sub(HEADER + TAG) else { return false };
         let (sealed, tag) = packet[HEADER..].split_at_mut(len);
         let tag = Tag::try_from(&*tag).unwrap_or_default();
-        self.cipher.decrypt_inout_detached(&bound.nonce.into(), &bound.data, sealed.into(), &tag).is_ok()
+        self.cipher.decrypt_inout_detached(&binding.nonce.into(), &binding.data, sealed.into(), &tag).is_ok()
     }
 }
 
@@ -90,12 +90,12 @@ pub(crate) struct Name {
 
 /// The nonce and associated data that bind a packet to its header, cluster, lane and receiver.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Bound {
+pub(crate) struct Binding {
     nonce: [u8; 12],
     data: [u8; 38],
 }
 
-impl Bound {
+impl Binding {
     /// `high` is the upper half of the sequence number. If `to` is `None`, any member can decrypt the packet.
     pub(crate) fn new(label: [u8; 8], header: [u8; HEADER], high: u32, lane: Lane, to: Option<&Name>) -> Self {
         let [first, _, counter @ .., s0, s1, s2, s3] = header;
@@ -201,7 +201,7 @@ mod tests {
         let id = NodeId::from_bytes(core::array::from_fn(|at| at as u8));
         let to = Name { identity: Identity::new(id, 3), short: 3 };
         let mut packet = [&header[..], &hex("010a00010203040506070809"), &[0; TAG]].concat();
-        key.seal(&Bound::new([5; 8], header, 0, Lane::Datagram, Some(&to)), &mut packet);
+        key.seal(&Binding::new([5; 8], header, 0, Lane::Datagram, Some(&to)), &mut packet);
         assert_eq!(packet[HEADER..], hex("91ff8a45bce050f64fcc5e2682352470a653d160a0deb6d44a3a8815"));
     }
 
@@ -213,30 +213,30 @@ mod tests {
     fn a_packet_opens_only_as_it_was_sealed_and_else_stays_as_it_is() {
         let (key, b) = (Key::new(&[1; 32]), name("b", 1));
         let header = [0x1a, 2, 0, 0, 0, 9, 7, 7, 7, 7];
-        let bound = Bound::new([5; 8], header, 0, Lane::Datagram, Some(&b));
+        let binding = Binding::new([5; 8], header, 0, Lane::Datagram, Some(&b));
         let mut packet = vec![3; 50];
         packet[..HEADER].copy_from_slice(&header);
         let text = packet.clone();
-        key.seal(&bound, &mut packet);
+        key.seal(&binding, &mut packet);
         let sealed = packet.clone();
         let others = [
-            Bound::new([6; 8], header, 0, Lane::Datagram, Some(&b)),
-            Bound::new([5; 8], header, 1, Lane::Datagram, Some(&b)),
-            Bound::new([5; 8], header, 0, Lane::Stream, Some(&b)),
-            Bound::new([5; 8], header, 0, Lane::Datagram, None),
-            Bound::new([5; 8], header, 0, Lane::Datagram, Some(&name("c", 1))),
-            Bound::new([5; 8], header, 0, Lane::Datagram, Some(&Name { short: 1, ..name("b", 2) })),
+            Binding::new([6; 8], header, 0, Lane::Datagram, Some(&b)),
+            Binding::new([5; 8], header, 1, Lane::Datagram, Some(&b)),
+            Binding::new([5; 8], header, 0, Lane::Stream, Some(&b)),
+            Binding::new([5; 8], header, 0, Lane::Datagram, None),
+            Binding::new([5; 8], header, 0, Lane::Datagram, Some(&name("c", 1))),
+            Binding::new([5; 8], header, 0, Lane::Datagram, Some(&Name { short: 1, ..name("b", 2) })),
         ];
         assert!(others.iter().all(|other| !key.open(other, &mut packet)));
-        assert!(!Key::new(&[2; 32]).open(&bound, &mut packet));
+        assert!(!Key::new(&[2; 32]).open(&binding, &mut packet));
         assert_eq!(packet, sealed);
         for bit in 8 * HEADER..8 * packet.len() {
             packet[bit / 8] ^= 1 << (bit % 8);
-            assert!(!key.open(&bound, &mut packet), "bit {bit}");
+            assert!(!key.open(&binding, &mut packet), "bit {bit}");
             packet[bit / 8] ^= 1 << (bit % 8);
         }
-        assert!((0..packet.len()).all(|len| !key.open(&bound, &mut packet[..len])));
-        assert!(key.open(&bound, &mut packet));
+        assert!((0..packet.len()).all(|len| !key.open(&binding, &mut packet[..len])));
+        assert!(key.open(&binding, &mut packet));
         assert_eq!(packet[..34], text[..34]);
     }
 }

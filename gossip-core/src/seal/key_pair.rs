@@ -71,7 +71,7 @@ impl KeyPair {
     /// Signs a message of an application protocol. The signature starts with the public key. It is valid only for this
     /// protocol, so it cannot be reused elsewhere.
     pub fn sign_for(&self, protocol: &str, message: &[u8]) -> [u8; 96] {
-        let signature = self.sign(&of_protocol(protocol, message));
+        let signature = self.sign(&protocol_message(protocol, message));
         let mut bytes = [0; 96];
         bytes[..32].copy_from_slice(&signature.by);
         bytes[32..].copy_from_slice(&signature.bytes);
@@ -83,7 +83,7 @@ impl KeyPair {
         let (mut by, mut bytes) = ([0; 32], [0; 64]);
         by.copy_from_slice(&signature[..32]);
         bytes.copy_from_slice(&signature[32..]);
-        id_of(&by) == id && is_signed(&of_protocol(protocol, message), &Signature { by, bytes })
+        id_of(&by) == id && is_signed(&protocol_message(protocol, message), &Signature { by, bytes })
     }
 
     pub(crate) fn pass(&self) -> Option<Signature> {
@@ -108,7 +108,7 @@ impl fmt::Debug for KeyPair {
 }
 
 /// Returns the bytes to sign for a protocol. The prefix separates them from the node's own statements.
-fn of_protocol(protocol: &str, message: &[u8]) -> Vec<u8> {
+fn protocol_message(protocol: &str, message: &[u8]) -> Vec<u8> {
     [b"gossip/1 protocol ", protocol.as_bytes(), &[0], message].concat()
 }
 

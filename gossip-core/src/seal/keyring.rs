@@ -169,7 +169,7 @@ impl Keyring {
     }
 
     /// Returns the preferred line.
-    pub(super) fn top(&self) -> &Line {
+    pub(super) fn preferred(&self) -> &Line {
         self.lines.first().unwrap_or(&Line::Unsealed)
     }
 

@@ -10,17 +10,17 @@
 //! keyring   the key file
 //! cipher    encryption of a packet's bytes
 //! pair      sequence numbers and replay protection between two members
-//! open      incoming packets: finds the key, sender and sequence number
-//! cover     outgoing packets: chooses the key, receiver and sequence number
+//! incoming  finds the key, sender and sequence number of a received packet
+//! outgoing  chooses the key, receiver and sequence number of a packet to send
 //! pair_key  pairwise keys, which only two members share
 //! ```
 
 pub(crate) mod cipher;
-mod cover;
+mod incoming;
 #[cfg(feature = "identities")]
 mod key_pair;
 mod keyring;
-mod open;
+mod outgoing;
 mod pair;
 #[cfg(feature = "identities")]
 mod pair_key;
@@ -36,16 +36,16 @@ use core::time::Duration;
 
 use self::cipher::Name;
 pub(crate) use self::cipher::TAG;
-pub(crate) use self::cover::{SealClass, SealPlan};
+use self::incoming::PendingSender;
+pub(crate) use self::incoming::{Dropped, Proof, SealContext};
 #[cfg(feature = "identities")]
 pub use self::key_pair::{KeyPair, KeyPairError};
 #[cfg(feature = "identities")]
 pub(crate) use self::key_pair::{id_of, is_signed};
 use self::keyring::Line;
 pub use self::keyring::{KeyId, Keyring, KeyringError};
-use self::open::Arrival;
-pub(crate) use self::open::{Dropped, Proof, SealContext};
-use self::pair::{Lives, Pair};
+pub(crate) use self::outgoing::{SealClass, SealPlan};
+use self::pair::{Epochs, Pair};
 #[cfg(feature = "identities")]
 pub(crate) use self::pass::is_pass;
 #[cfg(feature = "identities")]
@@ -64,11 +64,11 @@ const OVERHEAD: usize = 5 + 5 + TAG + 3;
 /// How long packets addressed to this node's previous generation are still accepted.
 const OLD_GENERATION_GRACE: Duration = Duration::from_secs(60);
 /// Minimum interval between responses to undecryptable packets, and between inspections of a member's stale packets.
-const PAUSE: Duration = Duration::from_secs(1);
+const RESPONSE_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between reports of an unknown key.
-const REPORT: Duration = Duration::from_secs(60);
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of unknown senders to track. Beyond that, the oldest is evicted.
-const MAX_STRANGERS: usize = 256;
+const MAX_UNKNOWN_PEERS: usize = 256;
 
 /// The encryption state of a node that has a keyring.
 #[derive(Debug)]
@@ -77,13 +77,13 @@ pub(crate) struct Seal<P> {
     /// The application's original configuration. The protocols see a copy with lower packet size limits.
     config: Config,
     label: [u8; 8],
-    own: Own,
+    own: LocalGenerations,
     pairs: Pairs,
     #[cfg(feature = "identities")]
     pair_keys: pair_key::PairKeys,
-    strangers: Strangers<P>,
+    unknown_peers: UnknownPeers<P>,
     /// The packet currently being handled, if its sender is not in the member table yet.
-    arrival: Option<Arrival>,
+    pending_sender: Option<PendingSender>,
     /// Number of requests to nodes whose keyring line is unknown. Such requests cycle through the lines.
     turns: usize,
     /// When this node last responded to an undecryptable packet.
@@ -104,12 +104,12 @@ impl<P: Peer> Seal<P> {
             keyring,
             config: original,
             label: key.body(b"sealed").to_be_bytes(),
-            own: Own { present: Name { identity: me, short: key.short(me) }, number: 1, former: None },
+            own: LocalGenerations { current: Name { identity: me, short: key.short(me) }, number: 1, previous: None },
             pairs: Pairs::default(),
             #[cfg(feature = "identities")]
             pair_keys: pair_key::PairKeys::default(),
-            strangers: Strangers { list: Vec::new(), oldest: 0, max: budget.cap(MAX_STRANGERS) },
-            arrival: None,
+            unknown_peers: UnknownPeers { list: Vec::new(), oldest: 0, max: budget.cap(MAX_UNKNOWN_PEERS) },
+            pending_sender: None,
             turns: 0,
             answered: None,
             answers: false,
@@ -162,11 +162,11 @@ impl<P: Peer> Seal<P> {
     }
 
     /// Updates the state if this node's generation has changed.
-    fn follow(&mut self, now: Instant, key: &ClusterKey, me: Identity) {
+    fn update_generation(&mut self, now: Instant, key: &ClusterKey, me: Identity) {
         let own = &mut self.own;
-        if own.present.identity != me {
-            own.former = Some((own.present, now + OLD_GENERATION_GRACE));
-            own.present = Name { identity: me, short: key.short(me) };
+        if own.current.identity != me {
+            own.previous = Some((own.current, now + OLD_GENERATION_GRACE));
+            own.current = Name { identity: me, short: key.short(me) };
             own.number += 1;
             // Other members must learn this node's new identity before pairwise keys work again.
             #[cfg(feature = "identities")]
@@ -177,21 +177,21 @@ impl<P: Peer> Seal<P> {
 
 /// This node's current generation and, for a grace period, the previous one.
 #[derive(Debug)]
-struct Own {
-    present: Name,
+struct LocalGenerations {
+    current: Name,
     /// The *epoch* of the current generation: its index within this process, starting at 1.
     number: u32,
-    former: Option<(Name, Instant)>,
+    previous: Option<(Name, Instant)>,
 }
 
-impl Own {
-    fn lives(&self, now: Instant) -> Lives {
-        let former = self.former.filter(|(_, until)| now < *until).map(|_| self.number - 1);
-        Lives { present: self.number, former }
+impl LocalGenerations {
+    fn epochs(&self, now: Instant) -> Epochs {
+        let previous = self.previous.filter(|(_, until)| now < *until).map(|_| self.number - 1);
+        Epochs { current: self.number, previous }
     }
 
-    fn name(&self, life: u32) -> Option<&Name> {
-        if life == self.number { Some(&self.present) } else { self.former.as_ref().map(|(name, _)| name) }
+    fn name(&self, epoch: u32) -> Option<&Name> {
+        if epoch == self.number { Some(&self.current) } else { self.previous.as_ref().map(|(name, _)| name) }
     }
 }
 
@@ -241,7 +241,7 @@ fn row_of<P: Peer>(table: &Table<P>, name: &Name) -> Option<MemberIndex> {
 /// A sender that is not a live member at its address: a joining node, a contact, or a member that was declared down.
 /// Responses are addressed to its current generation.
 #[derive(Debug)]
-struct Stranger<P> {
+struct UnknownPeer<P> {
     addr: P,
     /// Its current generation, or `None` if its packet did not include that.
     name: Option<Name>,
@@ -254,32 +254,32 @@ struct Stranger<P> {
 }
 
 #[derive(Debug)]
-struct Strangers<P> {
-    list: Vec<Stranger<P>>,
+struct UnknownPeers<P> {
+    list: Vec<UnknownPeer<P>>,
     /// The index to overwrite next once the list is full.
     oldest: usize,
     max: usize,
 }
 
-impl<P: Peer> Strangers<P> {
-    fn find(&mut self, addr: &P) -> Option<&mut Stranger<P>> {
-        self.list.iter_mut().find(|stranger| stranger.addr == *addr)
+impl<P: Peer> UnknownPeers<P> {
+    fn find(&mut self, addr: &P) -> Option<&mut UnknownPeer<P>> {
+        self.list.iter_mut().find(|peer| peer.addr == *addr)
     }
 
     /// Records an unknown sender. `is_settled` returns whether the previous sender at this address has since become a
     /// member there, or has left.
-    fn note(&mut self, stranger: Stranger<P>, is_settled: impl Fn(&Name) -> bool) {
-        if let Some(known) = self.find(&stranger.addr) {
+    fn record(&mut self, peer: UnknownPeer<P>, is_settled: impl Fn(&Name) -> bool) {
+        if let Some(known) = self.find(&peer.addr) {
             // A replayed request must not displace the node that is really at this address, but a node that has gone
             // silent may have been replaced.
-            let is_there = known.fresh && stranger.heard.since(known.heard) < PAUSE;
-            if stranger.fresh || !is_there || known.name.as_ref().is_some_and(is_settled) {
-                *known = stranger;
+            let is_there = known.fresh && peer.heard.since(known.heard) < RESPONSE_INTERVAL;
+            if peer.fresh || !is_there || known.name.as_ref().is_some_and(is_settled) {
+                *known = peer;
             }
         } else if self.list.len() < self.max {
-            self.list.push(stranger);
+            self.list.push(peer);
         } else {
-            self.list[self.oldest] = stranger;
+            self.list[self.oldest] = peer;
             self.oldest = (self.oldest + 1) % self.max;
         }
     }

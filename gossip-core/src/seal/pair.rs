@@ -14,7 +14,7 @@ const WINDOW: u64 = 128;
 const MAX_JUMP: u64 = 1 << 32;
 /// Number of unanswered pings with the pairwise key after which pings fall back to the cluster key.
 #[cfg(feature = "identities")]
-const MAX_UNHEARD: u8 = 2;
+const MAX_UNANSWERED_PINGS: u8 = 2;
 
 /// The sequence numbers received from one generation of a member.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,14 +28,14 @@ struct ReplayWindow {
 
 impl ReplayWindow {
     /// Expands a truncated sequence number to the value closest to the next expected one (RFC 9000, appendix A.3).
-    fn whole(&self, low: u32) -> u64 {
+    fn expand(&self, low: u32) -> u64 {
         let next = self.datagram.max(self.frame).saturating_add(1);
         let distance = low.wrapping_sub(next as u32) as i32;
         next.checked_add_signed(distance.into()).filter(|number| *number > 0).unwrap_or(low.into())
     }
 
     /// Whether the number has been received before, or is too old to tell.
-    fn had(&self, lane: Lane, number: u64) -> bool {
+    fn is_replay(&self, lane: Lane, number: u64) -> bool {
         if lane == Lane::Stream {
             return number <= self.frame;
         }
@@ -43,7 +43,7 @@ impl ReplayWindow {
         number == 0 || age >= WINDOW || number <= self.datagram && self.bits() >> age & 1 != 0
     }
 
-    fn take(&mut self, lane: Lane, number: u64) {
+    fn accept(&mut self, lane: Lane, number: u64) {
         if lane == Lane::Stream {
             self.frame = number;
             return;
@@ -66,18 +66,18 @@ impl ReplayWindow {
 /// The generations of this node that packets may be addressed to: the current one and, for a grace period, the previous
 /// one. Each is given by its *epoch*, which counts the generations of this process from 1.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lives {
-    pub(super) present: u32,
-    pub(super) former: Option<u32>,
+pub(super) struct Epochs {
+    pub(super) current: u32,
+    pub(super) previous: Option<u32>,
 }
 
 /// Why a packet was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Refused {
+pub(super) enum Rejected {
     /// It cannot be decrypted for any generation of this node.
-    Sealed,
+    Undecryptable,
     /// Its sequence number has been received before, or is too old to tell.
-    Old,
+    Stale,
 }
 
 /// The sequence numbers exchanged with one member, and the keyring line that it has. This takes at most 72 bytes.
@@ -86,7 +86,7 @@ pub(super) struct Pair {
     /// The short name of the member's generation that this state belongs to.
     pub(super) peer: u32,
     /// The generation of this node that `received` belongs to.
-    life: u32,
+    epoch: u32,
     /// The last sequence number sent.
     sent: u64,
     received: ReplayWindow,
@@ -102,7 +102,7 @@ pub(super) struct Pair {
     pub(super) proved: bool,
     /// Number of pings sent with the pairwise key since the last such packet.
     #[cfg(feature = "identities")]
-    pub(super) unheard: u8,
+    pub(super) unanswered_pings: u8,
 }
 
 const _: () = assert!(size_of::<Pair>() <= 72);
@@ -110,22 +110,26 @@ const _: () = assert!(size_of::<Pair>() <= 72);
 impl Pair {
     /// Decides whether the next packet uses the pairwise key. Unanswered pings are retried with the cluster key.
     #[cfg(feature = "identities")]
-    pub(super) fn is_for_pair(&mut self, class: SealClass) -> bool {
+    pub(super) fn uses_pairwise_key(&mut self, class: SealClass) -> bool {
         let ping = class == SealClass::LivenessQuery;
-        self.unheard = self.unheard.saturating_add(u8::from(ping));
-        class == SealClass::NeedsTrustedSender || self.agreed && (!ping || self.unheard <= MAX_UNHEARD)
+        self.unanswered_pings = self.unanswered_pings.saturating_add(u8::from(ping));
+        class == SealClass::NeedsTrustedSender
+            || self.agreed && (!ping || self.unanswered_pings <= MAX_UNANSWERED_PINGS)
     }
 
     /// Records that a packet encrypted with the pairwise key has arrived.
     #[cfg(feature = "identities")]
-    pub(super) fn hear(&mut self) {
-        (self.agreed, self.proved, self.unheard) = (true, true, 0);
+    pub(super) fn confirm_pairwise_key(&mut self) {
+        (self.agreed, self.proved, self.unanswered_pings) = (true, true, 0);
     }
 
     /// Tries to decrypt a packet without recording its sequence number, because any member could have produced it.
     #[cfg(feature = "identities")]
-    pub(super) fn try_uncounted(&self, low: u32, lives: Lives, mut opens: impl FnMut(u32, u64) -> bool) -> bool {
-        [Some(lives.present), lives.former].into_iter().flatten().any(|life| opens(life, self.of(life).whole(low)))
+    pub(super) fn try_uncounted(&self, low: u32, epochs: Epochs, mut opens: impl FnMut(u32, u64) -> bool) -> bool {
+        [Some(epochs.current), epochs.previous]
+            .into_iter()
+            .flatten()
+            .any(|epoch| opens(epoch, self.of(epoch).expand(low)))
     }
 
     /// Creates the state for a new generation of a member. Sequence numbers continue after `sent`, so that none is
@@ -166,57 +170,57 @@ impl Pair {
 
     /// Accepts a packet, given the lower half of its sequence number. `opens` tries to decrypt it for a generation of
     /// this node and a full sequence number, and is not called for stale packets.
-    pub(super) fn take(
+    pub(super) fn accept(
         &mut self,
         lane: Lane,
         low: u32,
-        lives: Lives,
+        epochs: Epochs,
         mut opens: impl FnMut(u32, u64) -> bool,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), Rejected> {
         // Once a packet for the current generation has arrived, those for the previous one are rejected.
-        let former = lives.former.filter(|former| *former == self.life);
-        for life in [Some(lives.present), former].into_iter().flatten() {
-            let received = self.of(life);
-            let number = received.whole(low);
-            if received.had(lane, number) {
-                return Err(Refused::Old);
+        let previous = epochs.previous.filter(|previous| *previous == self.epoch);
+        for epoch in [Some(epochs.current), previous].into_iter().flatten() {
+            let received = self.of(epoch);
+            let number = received.expand(low);
+            if received.is_replay(lane, number) {
+                return Err(Rejected::Stale);
             }
-            if opens(life, number) {
-                self.enter(lane, life, number);
+            if opens(epoch, number) {
+                self.enter(lane, epoch, number);
                 return Ok(());
             }
         }
-        Err(Refused::Sealed)
+        Err(Rejected::Undecryptable)
     }
 
     /// Accepts a packet that is already decrypted, and whose full sequence number is known.
-    pub(super) fn take_opened(&mut self, lane: Lane, life: u32, number: u64) -> Result<(), Refused> {
-        if life < self.life || self.of(life).had(lane, number) {
-            return Err(Refused::Old);
+    pub(super) fn accept_opened(&mut self, lane: Lane, epoch: u32, number: u64) -> Result<(), Rejected> {
+        if epoch < self.epoch || self.of(epoch).is_replay(lane, number) {
+            return Err(Rejected::Stale);
         }
-        self.enter(lane, life, number);
+        self.enter(lane, epoch, number);
         Ok(())
     }
 
     /// Initialises the window from a packet that was handled before its sender had any state. Earlier packets may have
     /// been handled too, so they count as received.
-    pub(super) fn begin(&mut self, life: u32, number: u64) {
-        (self.life, self.received) = (life, ReplayWindow { datagram: number, window: [u64::MAX; 2], frame: number });
+    pub(super) fn begin(&mut self, epoch: u32, number: u64) {
+        (self.epoch, self.received) = (epoch, ReplayWindow { datagram: number, window: [u64::MAX; 2], frame: number });
     }
 
     /// Returns the generation and full sequence number that a possibly stale packet has in the current window.
-    pub(super) fn whole(&self, low: u32) -> (u32, u64) {
-        (self.life, self.received.whole(low))
+    pub(super) fn expand(&self, low: u32) -> (u32, u64) {
+        (self.epoch, self.received.expand(low))
     }
 
-    fn of(&self, life: u32) -> ReplayWindow {
-        if life == self.life { self.received } else { ReplayWindow::default() }
+    fn of(&self, epoch: u32) -> ReplayWindow {
+        if epoch == self.epoch { self.received } else { ReplayWindow::default() }
     }
 
-    fn enter(&mut self, lane: Lane, life: u32, number: u64) {
-        let mut received = self.of(life);
-        received.take(lane, number);
-        (self.life, self.received) = (life, received);
+    fn enter(&mut self, lane: Lane, epoch: u32, number: u64) {
+        let mut received = self.of(epoch);
+        received.accept(lane, number);
+        (self.epoch, self.received) = (epoch, received);
     }
 }
 
@@ -227,10 +231,10 @@ mod tests {
     use super::*;
     use crate::random::Rng;
 
-    const LIVES: Lives = Lives { present: 1, former: None };
+    const EPOCHS: Epochs = Epochs { current: 1, previous: None };
 
     fn takes(pair: &mut Pair, lane: Lane, number: u64) -> bool {
-        pair.take(lane, number as u32, LIVES, |_, tried| tried == number).is_ok()
+        pair.accept(lane, number as u32, EPOCHS, |_, tried| tried == number).is_ok()
     }
 
     #[test]
@@ -257,15 +261,15 @@ mod tests {
         let mut pair = Pair::new(1, 0);
         let far = (1 << 33) - 5;
         assert!(takes(&mut pair, Lane::Datagram, 9) && !takes(&mut pair, Lane::Datagram, far), "too far");
-        assert_eq!(pair.take_opened(Lane::Datagram, 1, far), Ok(()));
+        assert_eq!(pair.accept_opened(Lane::Datagram, 1, far), Ok(()));
         assert!((far + 1..far + 300).all(|number| takes(&mut pair, Lane::Datagram, number)));
         assert!(!takes(&mut pair, Lane::Datagram, far + 200));
-        assert_eq!(pair.take_opened(Lane::Datagram, 1, u64::MAX), Ok(()));
+        assert_eq!(pair.accept_opened(Lane::Datagram, 1, u64::MAX), Ok(()));
         assert!(takes(&mut pair, Lane::Datagram, u64::MAX - 1) && !takes(&mut pair, Lane::Datagram, u64::MAX));
     }
 
     #[test]
-    fn a_node_that_was_put_back_goes_on_above_the_numbers_that_were_received() {
+    fn rolled_back_node_continues_above_the_received_numbers() {
         let mut pair = Pair::new(1, 10);
         pair.skip_to(5);
         assert_eq!(pair.next(), 11);
@@ -280,7 +284,7 @@ mod tests {
         number: u32,
         generation: u32,
         /// The previous generation, and when its grace period ends.
-        former: Option<(u32, u64)>,
+        previous: Option<(u32, u64)>,
         /// The last known generation of each other node, and the state shared with it.
         peers: Vec<(u32, Pair)>,
     }
@@ -296,15 +300,15 @@ mod tests {
     }
 
     impl Process {
-        fn receive(&mut self, now: u64, to: usize, packet: &Sent) -> Result<(), Refused> {
+        fn receive(&mut self, now: u64, to: usize, packet: &Sent) -> Result<(), Rejected> {
             let (known, pair) = &mut self.peers[packet.from.0];
             if *known != packet.from.1 {
-                return Err(Refused::Sealed);
+                return Err(Rejected::Undecryptable);
             }
-            let former = self.former.filter(|(_, until)| now < *until).map(|(generation, _)| generation);
-            let lives = Lives { present: self.generation, former };
-            pair.take(Lane::Datagram, packet.counter as u32, lives, |life, counter| {
-                (to, life) == packet.to && counter == packet.counter
+            let previous = self.previous.filter(|(_, until)| now < *until).map(|(generation, _)| generation);
+            let epochs = Epochs { current: self.generation, previous };
+            pair.accept(Lane::Datagram, packet.counter as u32, epochs, |epoch, counter| {
+                (to, epoch) == packet.to && counter == packet.counter
             })
         }
     }
@@ -316,8 +320,9 @@ mod tests {
     fn run(seed: u8) -> (usize, usize) {
         let mut rng = Rng::new([seed; 32]);
         let start = |generation| (0..NODES).map(|_| (generation, Pair::new(0, 0))).collect();
-        let mut nodes: Vec<Process> =
-            (0..NODES as u32).map(|number| Process { number, generation: 1, former: None, peers: start(1) }).collect();
+        let mut nodes: Vec<Process> = (0..NODES as u32)
+            .map(|number| Process { number, generation: 1, previous: None, peers: start(1) })
+            .collect();
         let mut processes = NODES as u32;
         let (mut tape, mut taken): (Vec<Sent>, Vec<bool>) = (Vec::new(), Vec::new());
         let mut flying: Vec<(u64, Sent)> = Vec::new();
@@ -337,10 +342,10 @@ mod tests {
                 let generation = nodes[at].generation + 1;
                 if rng.below(3) == 0 {
                     let peers = nodes.iter().map(|node| (node.generation, Pair::new(0, 0))).collect();
-                    nodes[at] = Process { number: processes, generation, former: None, peers };
+                    nodes[at] = Process { number: processes, generation, previous: None, peers };
                     processes += 1;
                 } else {
-                    nodes[at].former = Some((nodes[at].generation, now + 60));
+                    nodes[at].previous = Some((nodes[at].generation, now + 60));
                     nodes[at].generation = generation;
                 }
                 news.extend(
@@ -370,8 +375,11 @@ mod tests {
                 due.push((rng.below(NODES), tape[tape.len() - 1 - rng.below(recent)], false));
             }
             for (to, packet, real) in due {
-                let result =
-                    if to == packet.from.0 { Err(Refused::Sealed) } else { nodes[to].receive(now, to, &packet) };
+                let result = if to == packet.from.0 {
+                    Err(Rejected::Undecryptable)
+                } else {
+                    nodes[to].receive(now, to, &packet)
+                };
                 if result.is_ok() {
                     assert_eq!(nodes[to].number, packet.process, "taken by another process");
                     assert!(!core::mem::replace(&mut taken[packet.serial], true), "taken twice");
@@ -387,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn no_packet_is_taken_twice_or_by_another_life_and_no_pair_stays_stuck() {
+    fn replays_are_rejected_and_no_pair_stays_stuck() {
         for seed in 0..12 {
             let (sent, taken) = run(seed);
             assert!(sent > 3000 && sent == taken, "seed {seed}: {taken} of {sent}");

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::pair::Refused;
+use super::pair::Rejected;
 use super::*;
 use crate::identity::NodeId;
 use crate::lane::Lane;
@@ -16,39 +16,42 @@ fn at(seconds: u64) -> Instant {
 }
 
 #[test]
-fn the_former_life_of_a_node_counts_for_a_minute() {
-    let own = Own { present: name(2), number: 2, former: Some((name(1), at(60))) };
-    assert_eq!([at(0), at(59), at(60)].map(|now| own.lives(now).former), [Some(1), Some(1), None]);
+fn previous_generation_is_accepted_for_a_minute() {
+    let own = LocalGenerations { current: name(2), number: 2, previous: Some((name(1), at(60))) };
+    assert_eq!([at(0), at(59), at(60)].map(|now| own.epochs(now).previous), [Some(1), Some(1), None]);
 }
 
 #[test]
-fn the_oldest_stranger_makes_room() {
-    let (mut strangers, count) =
-        (Strangers { list: Vec::new(), oldest: 0, max: MAX_STRANGERS }, 2 * MAX_STRANGERS as u64 + 1);
+fn oldest_unknown_peer_is_evicted() {
+    let (mut unknown_peers, count) =
+        (UnknownPeers { list: Vec::new(), oldest: 0, max: MAX_UNKNOWN_PEERS }, 2 * MAX_UNKNOWN_PEERS as u64 + 1);
     for addr in 0..count {
-        strangers.note(Stranger { addr, name: None, line: 0, fresh: true, heard: at(0) }, |_| false);
+        unknown_peers.record(UnknownPeer { addr, name: None, line: 0, fresh: true, heard: at(0) }, |_| false);
     }
-    let first = count - MAX_STRANGERS as u64;
-    assert_eq!(strangers.list.len(), MAX_STRANGERS);
-    assert!((first..count).all(|addr| strangers.find(&addr).is_some()) && strangers.find(&(first - 1)).is_none());
+    let first = count - MAX_UNKNOWN_PEERS as u64;
+    assert_eq!(unknown_peers.list.len(), MAX_UNKNOWN_PEERS);
+    assert!(
+        (first..count).all(|addr| unknown_peers.find(&addr).is_some()) && unknown_peers.find(&(first - 1)).is_none()
+    );
 }
 
 #[test]
-fn a_recorded_question_does_not_replace_a_stranger_that_knows_this_node() {
+fn replayed_request_does_not_displace_an_authenticated_peer() {
     for (known, later, is_member, replaces) in
         [(true, false, false, false), (true, true, false, true), (false, false, false, true), (true, false, true, true)]
     {
-        let mut strangers = Strangers { list: Vec::new(), oldest: 0, max: MAX_STRANGERS };
-        strangers.note(Stranger { addr: 1_u64, name: Some(name(1)), line: 1, fresh: known, heard: at(0) }, |_| false);
-        strangers.note(Stranger { addr: 1, name: None, line: 2, fresh: later, heard: at(0) }, |_| is_member);
-        assert_eq!(strangers.find(&1).map(|stranger| stranger.line == 2), Some(replaces), "{known} {later}");
-        strangers.note(Stranger { addr: 1, name: None, line: 3, fresh: false, heard: at(1) }, |_| false);
-        assert_eq!(strangers.find(&1).map(|stranger| stranger.line), Some(3), "the stranger has fallen silent");
+        let mut unknown_peers = UnknownPeers { list: Vec::new(), oldest: 0, max: MAX_UNKNOWN_PEERS };
+        unknown_peers
+            .record(UnknownPeer { addr: 1_u64, name: Some(name(1)), line: 1, fresh: known, heard: at(0) }, |_| false);
+        unknown_peers.record(UnknownPeer { addr: 1, name: None, line: 2, fresh: later, heard: at(0) }, |_| is_member);
+        assert_eq!(unknown_peers.find(&1).map(|peer| peer.line == 2), Some(replaces), "{known} {later}");
+        unknown_peers.record(UnknownPeer { addr: 1, name: None, line: 3, fresh: false, heard: at(1) }, |_| false);
+        assert_eq!(unknown_peers.find(&1).map(|peer| peer.line), Some(3), "the stranger has fallen silent");
     }
 }
 
 #[test]
-fn nodes_are_asked_by_each_line_in_turn() {
+fn requests_cycle_through_the_keyring() {
     let lines = [1, 2].map(|secret| Keyring::line(&[secret; 32]));
     let keyring = Keyring::parse(&lines.join("\n")).unwrap();
     let marks = [0, 1, 2, 3].map(|turn| keyring.turn(turn).mark());
@@ -56,7 +59,7 @@ fn nodes_are_asked_by_each_line_in_turn() {
 }
 
 #[test]
-fn an_old_packet_is_opened_once_in_a_pause() {
+fn stale_packet_is_decrypted_once_per_interval() {
     let mut pair = Pair::new(1, 7);
     assert_eq!([0, 9, 10, 11].map(|now| pair.is_due(at(now), Duration::from_secs(10))), [true, false, true, false]);
     assert_eq!((pair.sent(), pair.next(), pair.sent()), (7, 8, 8));
@@ -67,9 +70,9 @@ fn a_state_that_begins_with_a_packet_takes_no_older_ones() {
     let (mut pair, far) = (Pair::new(1, 0), 1 << 32);
     pair.begin(2, far);
     let takes = [(2, far), (2, far - 1), (1, far + 9), (2, far + 1)];
-    let taken = takes.map(|(life, number)| pair.take_opened(Lane::Datagram, life, number));
-    assert_eq!(taken, [Err(Refused::Old), Err(Refused::Old), Err(Refused::Old), Ok(())]);
-    assert_eq!((pair.received(), pair.whole(5)), (far + 1, (2, far + 5)));
+    let taken = takes.map(|(epoch, number)| pair.accept_opened(Lane::Datagram, epoch, number));
+    assert_eq!(taken, [Err(Rejected::Stale), Err(Rejected::Stale), Err(Rejected::Stale), Ok(())]);
+    assert_eq!((pair.received(), pair.expand(5)), (far + 1, (2, far + 5)));
 }
 
 #[cfg(feature = "identities")]
@@ -78,11 +81,11 @@ fn pings_go_by_the_key_of_two_members_until_two_were_not_answered() {
     let mut pair = Pair::new(1, 0);
     assert_eq!(
         [SealClass::NeedsTrustedSender, SealClass::ResponseOrVerifiable, SealClass::LivenessQuery]
-            .map(|asks| pair.is_for_pair(asks)),
+            .map(|asks| pair.uses_pairwise_key(asks)),
         [true, false, false]
     );
     for _ in 0..2 {
-        pair.hear();
+        pair.confirm_pairwise_key();
         let asks = [
             SealClass::ResponseOrVerifiable,
             SealClass::LivenessQuery,
@@ -91,7 +94,7 @@ fn pings_go_by_the_key_of_two_members_until_two_were_not_answered() {
             SealClass::ResponseOrVerifiable,
             SealClass::NeedsTrustedSender,
         ];
-        assert_eq!(asks.map(|asks| pair.is_for_pair(asks)), [true, true, true, false, true, true]);
+        assert_eq!(asks.map(|asks| pair.uses_pairwise_key(asks)), [true, true, true, false, true, true]);
     }
 }
 
@@ -100,13 +103,13 @@ fn pings_go_by_the_key_of_two_members_until_two_were_not_answered() {
 fn a_packet_that_any_member_may_have_made_is_tried_for_both_lives() {
     let (mut pair, far, mut tried) = (Pair::new(1, 0), 1 << 32, Vec::new());
     pair.begin(1, far);
-    let lives = Lives { present: 2, former: Some(1) };
-    assert!(!pair.try_uncounted(5, lives, |life, number| {
-        tried.push((life, number));
+    let epochs = Epochs { current: 2, previous: Some(1) };
+    assert!(!pair.try_uncounted(5, epochs, |epoch, number| {
+        tried.push((epoch, number));
         false
     }));
     assert_eq!(tried, [(2, 5), (1, far + 5)]);
-    assert!(pair.try_uncounted(5, lives, |life, _| life == 1));
+    assert!(pair.try_uncounted(5, epochs, |epoch, _| epoch == 1));
 }
 
 #[test]
@@ -115,5 +118,5 @@ fn a_new_pair_begins_at_a_number_that_its_receiver_can_tell_by_the_low_half() {
     pairs.begin_after(1000);
     assert_eq!(pairs.sent, 1000);
     pairs.begin_after(5 << 32);
-    assert_eq!(Pair::default().whole(pairs.sent as u32).1, pairs.sent);
+    assert_eq!(Pair::default().expand(pairs.sent as u32).1, pairs.sent);
 }

@@ -15,8 +15,8 @@ fn head(of: &Member) -> Head {
 }
 
 fn respond(to: &mut Member, from: u64, answer: Answer) -> Option<Effect> {
-    let mut packet = to.forge(false, &Message::Answer(to.question().one_time, answer).encode());
-    to.handle_packet(&Arrival { now: NOW, unix_ms: TODAY, from: &from, lane: Lane::Datagram }, &mut packet)
+    let mut packet = to.forge(false, &Message::Answer(to.build_ask().ephemeral, answer).encode());
+    to.handle_packet(&PacketContext { now: NOW, unix_ms: TODAY, from: &from, lane: Lane::Datagram }, &mut packet)
 }
 
 /// Returns an up-to-date member, and a running member that it has expelled and refused.
@@ -33,7 +33,7 @@ fn cluster_and_suspended() -> (Member, Member) {
 fn suspended_node_shares_neither_key_nor_list() {
     let (a, mut x) = cluster_and_suspended();
     let newcomer = member("p", &invite(&a, 1, None));
-    assert!(answer(&mut x, newcomer.question(), TODAY).is_none());
+    assert!(answer(&mut x, newcomer.build_ask(), TODAY).is_none());
 
     let fetch = x.forge(true, &Message::Fetch(0).encode());
     receive(&mut x, TODAY, fetch);

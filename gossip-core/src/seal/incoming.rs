@@ -1,9 +1,9 @@
 //! Decrypts incoming packets, rejects replays, and determines how far each packet is authenticated.
 
-use super::cipher::{Bound, HEADER, Key, Name, TAG};
+use super::cipher::{Binding, HEADER, Key, Name, TAG};
 use super::keyring::{KeyId, Line};
-use super::pair::Refused;
-use super::{PAUSE, REPORT, Seal, Stranger, row_of};
+use super::pair::Rejected;
+use super::{REPORT_INTERVAL, RESPONSE_INTERVAL, Seal, UnknownPeer, row_of};
 use crate::error::PacketError;
 use crate::identity::Identity;
 use crate::lane::Lane;
@@ -71,9 +71,9 @@ impl From<DecodeError> for Dropped {
 
 /// The sequence number of a packet whose sender is not in the member table yet.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Arrival {
+pub(super) struct PendingSender {
     sender: Name,
-    life: u32,
+    epoch: u32,
     number: u64,
 }
 
@@ -87,7 +87,7 @@ struct Incoming<'a> {
 
 impl Incoming<'_> {
     fn opens(&self, to: Option<&Name>, number: u64, bytes: &mut [u8]) -> bool {
-        self.key.open(&Bound::new(self.label, self.header, (number >> 32) as u32, self.lane, to), bytes)
+        self.key.open(&Binding::new(self.label, self.header, (number >> 32) as u32, self.lane, to), bytes)
     }
 
     fn has(&self, flag: u8) -> bool {
@@ -126,14 +126,14 @@ impl<P: Peer> Seal<P> {
         lane: Lane,
         bytes: &'b mut [u8],
     ) -> Result<(Packet<'b>, Proof), Dropped> {
-        self.follow(seal_cx.now, seal_cx.key, seal_cx.me);
-        self.arrival = None;
+        self.update_generation(seal_cx.now, seal_cx.key, seal_cx.me);
+        self.pending_sender = None;
         let first = *bytes.first().ok_or(DecodeError::Truncated)?;
         if first >> 4 != VERSION {
             return Err(PacketError::Version(first >> 4).into());
         }
         if first & FLAG_SEALED == 0 {
-            return self.take_unsealed(seal_cx, bytes);
+            return self.accept_unsealed(seal_cx, bytes);
         }
         let header = *bytes.first_chunk::<HEADER>().ok_or(DecodeError::Truncated)?;
         // Take the keyring temporarily, because its cipher is borrowed while the rest of `self` is modified.
@@ -160,7 +160,7 @@ impl<P: Peer> Seal<P> {
         }
     }
 
-    fn take_unsealed<'b>(
+    fn accept_unsealed<'b>(
         &mut self,
         seal_cx: &SealContext<'_, P>,
         bytes: &'b [u8],
@@ -173,7 +173,7 @@ impl<P: Peer> Seal<P> {
             Sender::Full(sender) => seal_cx.table.find(sender.id),
             Sender::Short(short) => seal_cx.table.find_short(short, seal_cx.peer),
         };
-        self.note(seal_cx, row.filter(|row| *row != ME), None, KeyId::UNSEALED, false);
+        self.record(seal_cx, row.filter(|row| *row != ME), None, KeyId::UNSEALED, false);
         Ok((packet, Proof::Unsealed))
     }
 
@@ -188,18 +188,18 @@ impl<P: Peer> Seal<P> {
         let start = HEADER - 4;
         let row = seal_cx.table.find_short(packet.short(), seal_cx.peer).filter(|row| *row != ME);
         let name = row.map(|row| Name { identity: seal_cx.table.row(row).member, short: packet.short() });
-        let lives = self.own.lives(seal_cx.now);
+        let epochs = self.own.epochs(seal_cx.now);
         if !packet.has(FLAG_ADDRESSED) {
             let opened = packet.opens(None, 0, bytes).then_some((Proof::MaybeReplayed, start));
             return opened.ok_or(PacketError::Unopened.into());
         }
         let Some(row) = row else {
             // Only a packet that decrypts comes from a member, so only then is the sender asked for its full identity.
-            let mut lives = [Some(lives.present), lives.former].into_iter().flatten();
-            if !lives.any(|life| packet.opens(self.own.name(life), 0, bytes)) {
+            let mut epochs = [Some(epochs.current), epochs.previous].into_iter().flatten();
+            if !epochs.any(|epoch| packet.opens(self.own.name(epoch), 0, bytes)) {
                 return Err(PacketError::Unopened.into());
             }
-            self.note(seal_cx, None, None, packet.header[1], false);
+            self.record(seal_cx, None, None, packet.header[1], false);
             return Ok((Proof::MaybeReplayed, start));
         };
         #[cfg(feature = "identities")]
@@ -207,28 +207,28 @@ impl<P: Peer> Seal<P> {
         #[cfg(feature = "identities")]
         if let Some(key) = self.pair_keys.of(row, packet.key).filter(|_| agreed) {
             if let Some(proof) = self.open_pair(seal_cx, packet, &key, row, bytes)? {
-                self.note(seal_cx, Some(row), name, packet.header[1], proof == Proof::Own);
+                self.record(seal_cx, Some(row), name, packet.header[1], proof == Proof::Own);
                 return Ok((proof, start));
             }
         }
         let (own, pair) = (&self.own, self.pairs.of(seal_cx.table, row));
-        let taken =
-            pair.take(packet.lane, packet.low(), lives, |life, number| packet.opens(own.name(life), number, bytes));
+        let taken = pair
+            .accept(packet.lane, packet.low(), epochs, |epoch, number| packet.opens(own.name(epoch), number, bytes));
         match taken {
             Ok(()) => {
-                self.note(seal_cx, Some(row), name, packet.header[1], true);
+                self.record(seal_cx, Some(row), name, packet.header[1], true);
                 Ok((Proof::Fresh, start))
             }
-            Err(Refused::Sealed) => Err(PacketError::Unopened.into()),
-            Err(Refused::Old) if pair.is_due(seal_cx.now, PAUSE) => {
-                let (life, number) = pair.whole(packet.low());
-                let real = packet.opens(own.name(life), number, bytes);
+            Err(Rejected::Undecryptable) => Err(PacketError::Unopened.into()),
+            Err(Rejected::Stale) if pair.is_due(seal_cx.now, RESPONSE_INTERVAL) => {
+                let (epoch, number) = pair.expand(packet.low());
+                let real = packet.opens(own.name(epoch), number, bytes);
                 if real {
-                    self.note(seal_cx, Some(row), name, packet.header[1], true);
+                    self.record(seal_cx, Some(row), name, packet.header[1], true);
                 }
                 Err(Dropped { asks: real, ..PacketError::Replayed.into() })
             }
-            Err(Refused::Old) => Err(PacketError::Replayed.into()),
+            Err(Rejected::Stale) => Err(PacketError::Replayed.into()),
         }
     }
 
@@ -243,25 +243,25 @@ impl<P: Peer> Seal<P> {
         row: MemberIndex,
         bytes: &mut [u8],
     ) -> Result<Option<Proof>, Dropped> {
-        let lives = self.own.lives(seal_cx.now);
+        let epochs = self.own.epochs(seal_cx.now);
         let (own, pair) = (&self.own, self.pairs.of(seal_cx.table, row));
         let by_pair = Incoming { key, ..*packet };
-        let taken =
-            pair.take(packet.lane, packet.low(), lives, |life, number| by_pair.opens(own.name(life), number, bytes));
+        let taken = pair
+            .accept(packet.lane, packet.low(), epochs, |epoch, number| by_pair.opens(own.name(epoch), number, bytes));
         match taken {
             Ok(()) => {
-                pair.hear();
+                pair.confirm_pairwise_key();
                 Ok(Some(Proof::Own))
             }
-            Err(Refused::Old) => {
-                let (life, number) = pair.whole(packet.low());
-                let real = pair.is_due(seal_cx.now, PAUSE) && by_pair.opens(own.name(life), number, bytes);
+            Err(Rejected::Stale) => {
+                let (epoch, number) = pair.expand(packet.low());
+                let real = pair.is_due(seal_cx.now, RESPONSE_INTERVAL) && by_pair.opens(own.name(epoch), number, bytes);
                 Err(Dropped { asks: real, ..PacketError::Replayed.into() })
             }
-            Err(Refused::Sealed) if seal_cx.membership.takes_unsigned() == Some(true) => Ok(None),
-            Err(Refused::Sealed) => {
-                let opens = |life, number| packet.opens(own.name(life), number, bytes);
-                let opened = pair.try_uncounted(packet.low(), lives, opens);
+            Err(Rejected::Undecryptable) if seal_cx.membership.takes_unsigned() == Some(true) => Ok(None),
+            Err(Rejected::Undecryptable) => {
+                let opens = |epoch, number| packet.opens(own.name(epoch), number, bytes);
+                let opened = pair.try_uncounted(packet.low(), epochs, opens);
                 opened.then_some(Some(Proof::Shared)).ok_or(PacketError::Unopened.into())
             }
         }
@@ -275,14 +275,14 @@ impl<P: Peer> Seal<P> {
         packet: &Incoming<'_>,
         bytes: &mut [u8],
     ) -> Result<(Proof, usize), Dropped> {
-        let lives = self.own.lives(seal_cx.now);
-        let life = if packet.has(FLAG_ADDRESSED) {
-            let mut lives = [Some(lives.present), lives.former].into_iter().flatten();
-            lives.find(|life| packet.opens(self.own.name(*life), 0, bytes))
+        let epochs = self.own.epochs(seal_cx.now);
+        let epoch = if packet.has(FLAG_ADDRESSED) {
+            let mut epochs = [Some(epochs.current), epochs.previous].into_iter().flatten();
+            epochs.find(|epoch| packet.opens(self.own.name(*epoch), 0, bytes))
         } else {
             packet.opens(None, 0, bytes).then_some(0)
         };
-        let life = life.ok_or(PacketError::Unopened)?;
+        let epoch = epoch.ok_or(PacketError::Unopened)?;
         let sealed = &bytes[HEADER..bytes.len() - TAG];
         let mut reader = Reader::plain(sealed);
         let high = u32::try_from(reader.varint()?).map_err(|_| DecodeError::OutOfRange)?;
@@ -296,8 +296,8 @@ impl<P: Peer> Seal<P> {
         }
         let row = seal_cx.table.find(identity.id);
         let known = row.map_or(0, |row| seal_cx.table.row(row).member.generation);
-        if life == 0 || identity.generation < known {
-            self.note(seal_cx, None, Some(sender), packet.header[1], false);
+        if epoch == 0 || identity.generation < known {
+            self.record(seal_cx, None, Some(sender), packet.header[1], false);
             return Ok((Proof::MaybeReplayed, start));
         }
         let number = u64::from(high) << 32 | u64::from(packet.low());
@@ -308,18 +308,21 @@ impl<P: Peer> Seal<P> {
                 // The sender has the pairwise key for this generation only if a `PAIR` section follows.
                 pair.agreed = false;
                 if !pair.proved {
-                    pair.begin(life, number);
+                    pair.begin(epoch, number);
                 }
-                self.note(seal_cx, Some(row), Some(sender), packet.header[1], false);
+                self.record(seal_cx, Some(row), Some(sender), packet.header[1], false);
                 return Ok((Proof::Shared, start));
             }
-            if pair.take_opened(packet.lane, life, number).is_err() {
-                return Err(Dropped { asks: pair.is_due(seal_cx.now, PAUSE), ..PacketError::Replayed.into() });
+            if pair.accept_opened(packet.lane, epoch, number).is_err() {
+                return Err(Dropped {
+                    asks: pair.is_due(seal_cx.now, RESPONSE_INTERVAL),
+                    ..PacketError::Replayed.into()
+                });
             }
-            self.note(seal_cx, Some(row), Some(sender), packet.header[1], true);
+            self.record(seal_cx, Some(row), Some(sender), packet.header[1], true);
         } else {
-            self.arrival = Some(Arrival { sender, life, number });
-            self.note(seal_cx, None, Some(sender), packet.header[1], true);
+            self.pending_sender = Some(PendingSender { sender, epoch, number });
+            self.record(seal_cx, None, Some(sender), packet.header[1], true);
         }
         Ok((Proof::Fresh, start))
     }
@@ -327,13 +330,13 @@ impl<P: Peer> Seal<P> {
     /// Handles a packet that no key decrypts. Unknown senders get no response. A known member gets one, because it may
     /// have a different keyring, or may not know that this node has restarted.
     fn unopened(&mut self, seal_cx: &SealContext<'_, P>, mark: u8) -> Dropped {
-        let due = self.answered.is_none_or(|at| seal_cx.now.since(at) >= PAUSE);
+        let due = self.answered.is_none_or(|at| seal_cx.now.since(at) >= RESPONSE_INTERVAL);
         let asks = due && seal_cx.table.find_addr(seal_cx.peer).is_some_and(|row| row != ME);
         if asks {
             (self.answered, self.answers) = (Some(seal_cx.now), true);
         }
         let unknown = mark != KeyId::UNSEALED && self.keyring.find(mark).is_none();
-        let reports = unknown && self.reported.is_none_or(|at| seal_cx.now.since(at) >= REPORT);
+        let reports = unknown && self.reported.is_none_or(|at| seal_cx.now.since(at) >= REPORT_INTERVAL);
         if reports {
             self.reported = Some(seal_cx.now);
         }
@@ -347,7 +350,7 @@ impl<P: Peer> Seal<P> {
     }
 
     /// Records the keyring line that a sender used, and also its identity unless it is a live member at this address.
-    fn note(
+    fn record(
         &mut self,
         seal_cx: &SealContext<'_, P>,
         row: Option<MemberIndex>,
@@ -366,7 +369,8 @@ impl<P: Peer> Seal<P> {
             row_of(table, name)
                 .is_some_and(|row| table.is_live_at(row, seal_cx.peer) || table.row(row).status == Status::Left)
         };
-        self.strangers.note(Stranger { addr: seal_cx.peer.clone(), name, line, fresh, heard: seal_cx.now }, is_settled);
+        self.unknown_peers
+            .record(UnknownPeer { addr: seal_cx.peer.clone(), name, line, fresh, heard: seal_cx.now }, is_settled);
     }
 
     /// Handles the `KEY`, `SEEN` and `PAIR` sections, which tell this node what packets a member accepts. Malformed
@@ -384,8 +388,8 @@ impl<P: Peer> Seal<P> {
                 if let Some(row) = row {
                     self.pairs.of(table, row).line = Some(*mark);
                 }
-                if let Some(stranger) = self.strangers.find(from.addr) {
-                    stranger.line = *mark;
+                if let Some(peer) = self.unknown_peers.find(from.addr) {
+                    peer.line = *mark;
                 }
             }
             (tag::SEEN, _) if proof.is_fresh() => {
@@ -401,11 +405,11 @@ impl<P: Peer> Seal<P> {
 
     /// Starts replay protection for a sender that the last packet added to the member table.
     pub(crate) fn track_new_member(&mut self, table: &Table<P>, from: &P) {
-        let Some(arrival) = self.arrival.take() else { return };
-        if let Some(row) = row_of(table, &arrival.sender) {
+        let Some(pending_sender) = self.pending_sender.take() else { return };
+        if let Some(row) = row_of(table, &pending_sender.sender) {
             let pair = self.pairs.of(table, row);
-            pair.begin(arrival.life, arrival.number);
-            pair.line = self.strangers.find(from).map(|stranger| stranger.line);
+            pair.begin(pending_sender.epoch, pending_sender.number);
+            pair.line = self.unknown_peers.find(from).map(|peer| peer.line);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::cipher::{Bound, HEADER, Name, TAG};
+use super::cipher::{Binding, HEADER, Name, TAG};
 use super::keyring::{KeyId, Line};
 use super::{Seal, SealContext, row_of};
 use crate::identity::NodeId;
@@ -109,22 +109,22 @@ impl<P: Peer> Seal<P> {
         row: Option<MemberIndex>,
         class: SealClass,
     ) -> SealPlan {
-        self.follow(seal_cx.now, seal_cx.key, seal_cx.me);
-        let top = self.keyring.top().mark();
-        let from = self.own.present;
+        self.update_generation(seal_cx.now, seal_cx.key, seal_cx.me);
+        let preferred = self.keyring.preferred().mark();
+        let from = self.own.current;
         let asks_who = class == SealClass::IdentityRequest;
-        let row = row.filter(|row| class != SealClass::JoinResponse || !self.is_other_life(seal_cx, *row));
+        let row = row.filter(|row| class != SealClass::JoinResponse || !self.is_other_generation(seal_cx, *row));
         if let Some(row) = row {
             let pair = self.pairs.of(seal_cx.table, row);
-            let by_top = asks_who && core::mem::take(&mut self.answers);
-            let line = if by_top { top } else { self.keyring.line_for(pair.line).mark() };
+            let uses_preferred = asks_who && core::mem::take(&mut self.answers);
+            let line = if uses_preferred { preferred } else { self.keyring.line_for(pair.line).mark() };
             #[cfg(feature = "identities")]
             let has_key = match self.keyring.find(line) {
                 Some(Line::Key(key)) => self.pair_keys.agree(seal_cx, row, key),
                 _ => false,
             };
             #[cfg(feature = "identities")]
-            let alone = has_key && !by_top && pair.is_for_pair(class);
+            let is_pairwise = has_key && !uses_preferred && pair.uses_pairwise_key(class);
             let to = Name { identity: seal_cx.table.row(row).member, short: seal_cx.table.row(row).short() };
             let seen = asks_who.then(|| pair.received());
             return SealPlan {
@@ -132,31 +132,31 @@ impl<P: Peer> Seal<P> {
                 from,
                 to: Some(to),
                 number: pair.next(),
-                key: (line != top).then_some(top),
+                key: (line != preferred).then_some(preferred),
                 seen,
                 asks_who,
                 is_member: true,
                 #[cfg(feature = "identities")]
-                pair: alone.then_some(row),
+                pair: is_pairwise.then_some(row),
                 #[cfg(feature = "identities")]
-                agrees: has_key && !alone,
+                agrees: has_key && !is_pairwise,
             };
         }
         // A probe must reach whichever node is at the address now. Every other probe is addressed to the node last seen
         // there, because only an addressed packet proves that it is not a replay.
-        let known = self.strangers.find(seal_cx.peer).and_then(|stranger| {
+        let known = self.unknown_peers.find(seal_cx.peer).and_then(|peer| {
             let is_meant = match class {
                 SealClass::ResponseOrVerifiable
                 | SealClass::NeedsTrustedSender
                 | SealClass::IdentityRequest
                 | SealClass::JoinResponse => true,
-                SealClass::LivenessQuery => core::mem::take(&mut stranger.fresh),
+                SealClass::LivenessQuery => core::mem::take(&mut peer.fresh),
                 SealClass::FirstJoinRequest => false,
             };
-            is_meant.then_some(&*stranger)
+            is_meant.then_some(&*peer)
         });
         let (line, to) = match known {
-            Some(stranger) => (self.keyring.line_for(Some(stranger.line)).mark(), stranger.name),
+            Some(peer) => (self.keyring.line_for(Some(peer.line)).mark(), peer.name),
             None => {
                 let line = self.keyring.turn(self.turns).mark();
                 self.turns = self.turns.wrapping_add(1);
@@ -171,7 +171,7 @@ impl<P: Peer> Seal<P> {
             from,
             to,
             number,
-            key: (line != top).then_some(top),
+            key: (line != preferred).then_some(preferred),
             seen: original.map(|row| self.pairs.of(seal_cx.table, row).received()),
             asks_who,
             is_member: false,
@@ -183,9 +183,9 @@ impl<P: Peer> Seal<P> {
     }
 
     /// Whether the last request from this address came from a different node or generation than the member there.
-    fn is_other_life(&mut self, seal_cx: &SealContext<'_, P>, row: MemberIndex) -> bool {
+    fn is_other_generation(&mut self, seal_cx: &SealContext<'_, P>, row: MemberIndex) -> bool {
         let known = seal_cx.table.row(row).member;
-        let name = self.strangers.find(seal_cx.peer).and_then(|stranger| stranger.name);
+        let name = self.unknown_peers.find(seal_cx.peer).and_then(|peer| peer.name);
         name.is_some_and(|name| name.identity != known)
     }
 
@@ -199,11 +199,11 @@ impl<P: Peer> Seal<P> {
         // packets.
         let follows = header[0] & FLAG_FULL == 0 && plan.to.is_some();
         let high = if follows { (plan.number >> 32) as u32 } else { 0 };
-        let bound = Bound::new(self.label, *header, high, lane, plan.to.as_ref());
+        let binding = Binding::new(self.label, *header, high, lane, plan.to.as_ref());
         #[cfg(feature = "identities")]
         if let Some(key) = plan.pair.and_then(|row| self.pair_keys.of(row, key)) {
-            return key.seal(&bound, packet);
+            return key.seal(&binding, packet);
         }
-        key.seal(&bound, packet);
+        key.seal(&binding, packet);
     }
 }
