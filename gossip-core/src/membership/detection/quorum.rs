@@ -152,7 +152,7 @@ impl<P: Peer> Membership<P> {
         let enough = !cx.config.keeps(Safeguard::Confirmations) || confirmed.len() >= case.needed(config, cx.table);
         let enough = enough && silent >= patience && *pings_sent >= timing::conclusive_pings(cx);
         let first_accuser = case.accusers.first().map(|accuser| accuser.by);
-        if !enough {
+        if !enough || self.repair.estimated_live(cx.table) > cx.table.live().len() {
             return false;
         }
         self.declare_down(cx, index, first_accuser, confirmed);
@@ -166,7 +166,7 @@ impl<P: Peer> Membership<P> {
             return false;
         }
         let Some(check) = self.checks.get(cx.table, index) else { return false };
-        let witnesses = cx.table.live().len().saturating_sub(2).min(MAX_WITNESSES) as u32;
+        let witnesses = self.repair.estimated_live(cx.table).saturating_sub(2).min(MAX_WITNESSES) as u32;
         let per_witness = timing::witness_timeout(cx);
         let time_for_helpers = timing::excess_ack_timeout(cx, index) * witnesses.min(2);
         // A second accuser makes a fault of this node less likely. The other observers may be deaf, or lack the row.

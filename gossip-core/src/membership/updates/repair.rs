@@ -10,7 +10,7 @@ use gossip_collections::{SmallVec, backoff};
 use crate::config::MembershipConfig;
 use crate::membership::table::buckets::LOG_BUCKETS;
 use crate::membership::table::row::MemberIndex;
-use crate::membership::{Applied, Intent, Membership};
+use crate::membership::{Applied, Intent, Membership, Table};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
@@ -126,6 +126,15 @@ impl<P: Peer> Repair<P> {
 
     fn is_catching_up(&self) -> bool {
         self.tries > 0
+    }
+
+    /// Returns the number of live members that failure detection assumes.
+    ///
+    /// A joiner that has only ever known its contact uses the count from WELCOME. Otherwise it would take itself for
+    /// one of two members, and declare the contact down without waiting for other observers.
+    pub(in crate::membership) fn estimated_live(&self, table: &Table<P>) -> usize {
+        let reported = if table.peak() <= 2 { self.expected } else { 0 };
+        table.live().len().max(reported)
     }
 
     /// Whether to send the latest changes to a peer whose fingerprint differs, because it most likely lacks them.
