@@ -6,17 +6,15 @@
 //!
 //! See [`crate::node`] and [`crate::membership`] for the terms, and [`crate::protocol::Cx`] for `cx`.
 
-use super::Node;
 use super::relayed::{Disposition, Origin, Received, RelayedBy};
+use super::{Node, Proof};
 use crate::error::PacketError;
 use crate::explain::explain;
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
-use crate::protocol::{Protocol, Source};
-#[cfg(feature = "sealed")]
-use crate::seal::Proof;
+use crate::protocol::Source;
 use crate::time::Instant;
 use crate::wire::relay::Carried;
 use crate::wire::{Packet, Section, Sender, membership, section_sizes, tag};
@@ -31,26 +29,7 @@ struct Arrival<'a, P> {
     sender: Option<Identity>,
     row: Option<MemberIndex>,
     is_from_advertised_addr: bool,
-    #[cfg(feature = "sealed")]
     proof: Proof,
-}
-
-/// How far a packet is trusted. This decides which of its sections are processed.
-#[derive(Clone, Copy)]
-struct Trust {
-    /// The proof that the packet's encryption gives of its sender and its freshness.
-    #[cfg(feature = "sealed")]
-    proof: Proof,
-    /// Whether the packet came from the address of a member. A sealed packet must also be no replay.
-    #[cfg(feature = "kv")]
-    is_from_member: bool,
-    /// Whether all protocols accept the packet's sections. If not, only membership reads it, for pings, joins and the
-    /// like.
-    is_accepted: bool,
-    /// Whether a key pair is required, and the sender has not shown one yet. Only membership handles the packet then,
-    /// because it verifies signatures.
-    #[cfg(feature = "identities")]
-    is_unsigned: bool,
 }
 
 impl<P: Peer> Node<P> {
@@ -136,10 +115,7 @@ impl<P: Peer> Node<P> {
             return Err(PacketError::NotRunning);
         }
         let len = bytes.len();
-        #[cfg(feature = "sealed")]
         let (packet, proof) = self.open(now, lane, from, bytes)?;
-        #[cfg(not(feature = "sealed"))]
-        let packet = Packet::decode::<P>(&self.shared.hashes, bytes)?;
 
         let cx = &mut self.shared.cx(now);
         let (sender, row) = match packet.sender() {
@@ -164,10 +140,7 @@ impl<P: Peer> Node<P> {
             if relayed.is_some_and(|relayed| row != Some(relayed.sender)) {
                 return Err(PacketError::UnknownSender);
             }
-            #[cfg(feature = "sealed")]
             let origin = Origin::from(proof);
-            #[cfg(not(feature = "sealed"))]
-            let origin = Origin::Claimed;
             let relay = relayed.map(|relayed| relayed.relay);
             match (hooks.receive)(self, now, &Received { packet: &packet, len, from, lane, relay, row, origin }) {
                 Disposition::Consumed => return Ok(()),
@@ -180,30 +153,23 @@ impl<P: Peer> Node<P> {
             }
         }
 
-        let arrival = Arrival {
-            from,
-            lane,
-            len,
-            sender,
-            row,
-            is_from_advertised_addr,
-            #[cfg(feature = "sealed")]
-            proof,
-        };
-        self.dispatch(now, &packet, &arrival)
+        let arrival = Arrival { from, lane, len, sender, row, is_from_advertised_addr, proof };
+        self.handle_sections(now, &packet, &arrival)
     }
 
     /// Decides how far to trust a packet, and passes its sections to the protocols.
     #[cfg_attr(feature = "fast", inline(always))]
-    fn dispatch(&mut self, now: Instant, packet: &Packet<'_>, arrival: &Arrival<'_, P>) -> Result<(), PacketError> {
-        let Arrival { from, lane, len, sender, row, .. } = *arrival;
-        #[cfg(feature = "sealed")]
-        let proof = arrival.proof;
+    fn handle_sections(
+        &mut self,
+        now: Instant,
+        packet: &Packet<'_>,
+        arrival: &Arrival<'_, P>,
+    ) -> Result<(), PacketError> {
+        let Arrival { from, lane, len, sender, row, proof, .. } = *arrival;
 
         let cx = &mut self.shared.cx(now);
-        let is_from_member = arrival.is_from_advertised_addr || cx.table.find_addr(from).is_some();
-        #[cfg(feature = "sealed")]
-        let is_from_member = is_from_member && (proof == Proof::Unsealed || proof.is_fresh() && row.is_some());
+        let is_member_addr = arrival.is_from_advertised_addr || cx.table.find_addr(from).is_some();
+        let is_from_member = is_member_addr && proof.permits_member(row.is_some());
         if let Some(row) = row.filter(|_| is_from_member) {
             self.membership.record_stream_support(cx, row, from, packet.takes_frames());
         }
@@ -215,21 +181,9 @@ impl<P: Peer> Node<P> {
             return self.handle_unresolved_or_own_sender(now, &source, sender, packet);
         }
 
-        let is_accepted = self.membership.accepts_sections_from(cx.table, &source);
-        #[cfg(feature = "sealed")]
-        let is_accepted = is_accepted && (is_from_member || self.membership.trusts_unknown_sender(&source, proof));
-        let trust = Trust {
-            #[cfg(feature = "sealed")]
-            proof,
-            #[cfg(feature = "kv")]
-            is_from_member,
-            is_accepted,
-            #[cfg(feature = "identities")]
-            is_unsigned: row.is_none() && self.membership.takes_unsigned() == Some(false),
-        };
-
-        for section in packet.sections::<P>(source.sender.id) {
-            self.handle_section(now, &source, trust, section);
+        let trust = self.assess_trust(&source, proof);
+        for section in packet.raw_sections(source.sender.id) {
+            self.dispatch(now, &source, proof, trust, section);
         }
         #[cfg(feature = "sealed")]
         if let Some(seal) = &mut self.seal {
@@ -266,110 +220,5 @@ impl<P: Peer> Node<P> {
             self.membership.ask_who(cx, source);
         }
         Err(PacketError::UnknownSender)
-    }
-
-    /// Passes a section to its protocol, if the packet is trusted enough for that kind of section.
-    fn handle_section(&mut self, now: Instant, source: &Source<'_, P>, trust: Trust, section: Section<'_, P>) {
-        #[cfg(any(feature = "broadcast", feature = "kv"))]
-        if let Some(hand_over) = self.hand_over.as_ref().filter(|_| trust.is_accepted) {
-            // This node is leaving, and waits for others to confirm that they have its writes and messages.
-            (hand_over.handle_response)(self, now, source, &section);
-        }
-        let cx = &mut self.shared.cx(now);
-        match section {
-            #[cfg(feature = "sealed")]
-            Section::Unknown(tag @ (tag::KEY | tag::SEEN | tag::PAIR), body) => {
-                if let Some(seal) = &mut self.seal {
-                    seal.handle(cx.table, source, trust.proof, tag, body);
-                }
-            }
-            #[cfg(feature = "identities")]
-            Section::Membership(section) if trust.proof == Proof::Shared => {
-                // The packet is sealed with the cluster's shared key, so any member could have made it. Little but its
-                // signed content is trusted.
-                self.membership.handle_unproved(cx, source, section);
-            }
-            #[cfg(feature = "sealed")]
-            Section::Membership(section) if trust.proof == Proof::MaybeReplayed => {
-                // The packet may be a replay.
-                self.membership.handle_possible_replay(cx, source, section);
-            }
-            Section::Membership(section) if trust.is_accepted || section.is_conversation() => {
-                #[cfg(feature = "direct")]
-                if let (membership::Section::Ack(ack), Lane::Stream) = (&section, source.lane) {
-                    self.direct.handle_ping_ack(cx, source, ack.number);
-                }
-                self.membership.handle(cx, source, section);
-            }
-            // The cluster's id and this node's observed address are also read from unknown senders, which may be
-            // joining.
-            Section::Unknown(tag @ (tag::CLUSTER | tag::SEEN_AT), body) => {
-                self.membership.handle_cluster(cx, source, tag, body);
-            }
-            _ if !trust.is_accepted => cx.stats.ignored_sections += 1,
-            #[cfg(feature = "identities")]
-            _ if trust.is_unsigned => cx.stats.ignored_sections += 1,
-            #[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
-            section => self.handle_trusted_section(now, source, trust, &section),
-            #[cfg(not(any(feature = "broadcast", feature = "direct", feature = "kv")))]
-            _ => (),
-        }
-    }
-
-    /// Passes a section to one of the protocols above membership.
-    #[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
-    #[cfg_attr(not(feature = "kv"), expect(unused_variables, reason = "only the key-value store reads `trust`"))]
-    fn handle_trusted_section(&mut self, now: Instant, source: &Source<'_, P>, trust: Trust, section: &Section<'_, P>) {
-        let cx = &mut self.shared.cx(now);
-        match *section {
-            #[cfg(feature = "direct")]
-            Section::Direct(section) => self.direct.handle(cx, source, section),
-            #[cfg(feature = "direct")]
-            Section::Unknown(tag::DIRECT_HELD, body) => self.direct.handle_held(cx, source, body),
-            #[cfg(feature = "broadcast")]
-            Section::Unknown(tag @ (tag::HEAD_DIGEST | tag::HEADS), body) => {
-                self.broadcast.handle_heads(cx, source, tag, body);
-            }
-            #[cfg(feature = "broadcast")]
-            Section::Unknown(tag @ (tag::MESSAGE_CURSOR | tag::MESSAGE_PAGE), body) => {
-                self.broadcast.handle_paging(cx, source, tag, body);
-            }
-            #[cfg(feature = "broadcast")]
-            Section::Broadcast(section) => self.broadcast.handle(cx, source, section),
-            #[cfg(feature = "broadcast")]
-            Section::Bulk(section) => self.broadcast.handle_bulk(cx, source, section),
-            #[cfg(feature = "broadcast")]
-            Section::Unknown(tag @ tag::BODY_STATUS..=tag::BODY_SPAN, body) => {
-                self.broadcast.handle_streamed(cx, source, tag, body);
-            }
-            #[cfg(feature = "broadcast")]
-            Section::Unknown(tag @ (tag::FLOW_QUESTION | tag::FLOW_REPORT), body) => {
-                self.broadcast.handle_flow(cx, source, tag, body);
-            }
-            #[cfg(feature = "kv")]
-            Section::Kv(section) => {
-                if let crate::wire::kv::Section::Summary(fingerprint) = section {
-                    self.monitor.hear_summary(cx, &self.kv, fingerprint);
-                }
-                self.kv.handle(cx, source, section);
-            }
-            #[cfg(feature = "kv")]
-            Section::Unknown(tag::KV_JOINING, _) if trust.is_from_member => self.kv.hear_joining(cx, source),
-            #[cfg(feature = "kv")]
-            Section::Unknown(tag::KV_DOUBTING, _) => self.kv.hear_doubting(),
-            #[cfg(feature = "kv")]
-            Section::Unknown(tag::KV_INQUIRY, body) => self.kv.handle_inquiry(cx, source, body),
-            #[cfg(feature = "kv")]
-            Section::Unknown(tag::PROGRESS, body) if trust.is_from_member => {
-                self.monitor.handle(cx, &self.kv, source, body);
-            }
-            #[cfg(feature = "kv")]
-            Section::Unknown(tag @ (tag::AVERAGE_ASK | tag::AVERAGE_ANSWER), body) if trust.is_from_member => {
-                if let Some(hooks) = self.aggregate_hooks {
-                    (hooks.handle)(&mut self.averages, cx, &self.kv, source, tag, body);
-                }
-            }
-            _ => (),
-        }
     }
 }

@@ -130,3 +130,11 @@ impl<P: Peer> Node<P> {
         Err(error)
     }
 }
+
+impl Proof {
+    /// Whether a packet from a member's address may be attributed to a member. An encrypted packet must also be fresh,
+    /// and its sender must be in the member table.
+    pub(super) fn permits_member(self, is_in_table: bool) -> bool {
+        self == Self::Unsealed || self.is_fresh() && is_in_table
+    }
+}

@@ -43,6 +43,7 @@ mod writer;
 
 pub use cluster::ClusterKey;
 pub use codec::{DecodeError, Item, List, NoSpace, Reader};
+pub(crate) use packet::RawSection;
 pub use packet::{Packet, Section, Sender, section_sizes};
 #[cfg(feature = "identities")]
 pub use signature::{Signature, Signatures};

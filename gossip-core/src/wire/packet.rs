@@ -1,5 +1,8 @@
 //! Decoding of whole packets. It borrows from the bytes, and is complete before anything acts on the packet.
 
+mod raw;
+
+pub(crate) use self::raw::RawSection;
 use super::codec::{DecodeError, Ids, NoSpace, Reader};
 use super::{
     ClusterKey, FLAG_FRAMES, FLAG_FULL, FLAG_SEALED, VERSION, Writer, broadcast, bulk, direct, kv, membership, tag,
