@@ -214,8 +214,8 @@ impl<P: Peer> Node<P> {
                 Err(PacketError::OwnPacket)
             };
         }
-        // Never respond to WHO_ARE_YOU with another one. An encrypted one has only a short name, so two nodes that do
-        // not know each other would ask each other without end.
+        // Never respond to WHO_ARE_YOU with another one. It may carry only a short name, so two nodes that do not know
+        // each other would loop forever.
         if !sections.any(|section| matches!(section, Section::Membership(membership::Section::WhoAreYou))) {
             self.membership.ask_who(cx, source);
         }

@@ -22,7 +22,7 @@ use crate::aggregate::average;
 use crate::broadcast;
 #[cfg(feature = "direct")]
 use crate::direct;
-use crate::identity::NodeId;
+use crate::identity::{Identity, NodeId};
 #[cfg(feature = "kv")]
 use crate::kv;
 use crate::lane::Lane;
@@ -335,7 +335,7 @@ impl<P: Peer> Node<P> {
         }
         let row = self.receiver_row(to, &purpose);
 
-        let short_name = self.short_name_for(row, &purpose);
+        let short_name = self.short_name_for(row, &purpose, limit);
         #[cfg(feature = "sealed")]
         let seal_plan = self.plan_seal(to, row, &purpose);
         let cx = &mut self.shared.cx(now);
@@ -392,14 +392,19 @@ impl<P: Peer> Node<P> {
         Some(packet.finish(&self.shared.hashes))
     }
 
-    /// Returns this node's short name, if the receiver knows it. `WhoAreYou` always has the full identity, or two nodes
-    /// that do not know each other would ask each other without end.
+    /// Returns this node's short name if the packet should use it instead of the full identity. `limit` is the maximum
+    /// length of the packet.
     #[inline]
-    fn short_name_for(&self, receiver: Option<MemberIndex>, purpose: &Purpose) -> Option<u32> {
+    fn short_name_for(&self, receiver: Option<MemberIndex>, purpose: &Purpose, limit: usize) -> Option<u32> {
         let Shared { table, me, .. } = &self.shared;
-        let asks_who = matches!(purpose, Purpose::Membership(membership::Intent::WhoAreYou));
-        let receiver_knows_me = !asks_who && receiver.is_some_and(|row| table.row(row).knows_me());
-        table.local_short_name(*me).filter(|_| receiver_knows_me)
+        let is_short = if matches!(purpose, Purpose::Membership(membership::Intent::WhoAreYou)) {
+            // The receiver may not know this node either, so prefer the full identity. But a bare ping is too short to
+            // allow such a response, and its sender would mistake silence for a failure.
+            limit < full_who_are_you_len(*me)
+        } else {
+            receiver.is_some_and(|row| table.row(row).knows_me())
+        };
+        table.local_short_name(*me).filter(|_| is_short)
     }
 
     /// Decides how to encrypt a packet. `None` if this node has no keys.
@@ -525,4 +530,11 @@ impl<P: Peer> Node<P> {
             cx.stats.membership_bytes += newly_written_bytes(packet);
         }
     }
+}
+
+/// Returns the length in bytes of an unencrypted `WHO_ARE_YOU` packet with the sender's full identity.
+fn full_who_are_you_len(sender: Identity) -> usize {
+    /// The version, the checksum, the sender's id, and the section's tag and length.
+    const FIXED_LEN: usize = 1 + 4 + 16 + 2;
+    FIXED_LEN + gossip_collections::varint::encode(sender.generation).count()
 }
