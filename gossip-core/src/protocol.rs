@@ -2,14 +2,16 @@
 //! store.
 //!
 //! ```text
-//! a packet arrives    handle for each section, then settle
-//! a deadline passes   handle_timeout, then settle
-//! a packet is made    poll_intent, write; then piggyback_on_probe and piggyback use the room that is left
+//! a packet arrives     handle for each section, then settle
+//! a timer expires      handle_timeout, then settle
+//! the driver polls     poll_intent, write; then piggyback_on_probe and piggyback fill the remaining space
 //! ```
 //!
-//! Intents of membership go first, then those of direct messages, broadcast and the key-value store. Parts of large
-//! payloads go last. Protocols share [`Cx`] and do not call each other. One exception: the key-value store sends its
-//! writes by broadcast.
+//! Protocols queue *intents*, which describe a packet to send, and encode them only when the driver polls. Membership
+//! has the highest priority, followed by direct messages, broadcast, the key-value store, and parts of large payloads.
+//!
+//! Protocols share a [`Cx`] and do not call each other, except that the key-value store disseminates writes by
+//! broadcast.
 
 use core::time::Duration;
 
@@ -28,15 +30,14 @@ use crate::stats::{Fill, Stats};
 use crate::time::Instant;
 use crate::wire::{ClusterKey, Writer};
 
-/// The shared state that a protocol works with. Only membership can change the table.
+/// The context passed to every protocol call, with the state that all protocols share.
 ///
-/// It holds the time (`now`), this node's identity (`me`), the configuration, the member table, the cluster's hash key
-/// (`hashes`), the random generator, the event queue, the counters, and the estimates of the uplink. The *uplink* is
-/// this node's own network link.
+/// `me` is this node's identity, `hashes` is the cluster's hash key, and `table` is the member table, which only
+/// membership may modify. `uplink` estimates the capacity and queue of this node's own network link.
 #[derive(Debug)]
 pub(crate) struct Cx<'a, P> {
     pub(crate) now: Instant,
-    /// The last wall clock reading: a moment, and the Unix time in milliseconds at it.
+    /// The last wall-clock reading: when it was taken, and the Unix time in milliseconds.
     #[cfg_attr(not(feature = "kv"), allow(dead_code, reason = "orders writes, nothing else"))]
     pub(crate) wall: (Instant, u64),
     pub(crate) me: &'a mut Identity,
@@ -55,7 +56,7 @@ pub(crate) struct Cx<'a, P> {
 }
 
 impl<P: Peer> Cx<'_, P> {
-    /// Records the round trip of a datagram that a member answered at once.
+    /// Records the round-trip time of a datagram to which a member responded immediately.
     pub(crate) fn record_uplink_rtt(&mut self, row: MemberIndex, rtt: Duration) {
         self.uplink.backlog.note_jitter(self.now.saturating_sub(rtt), self.table.variation());
         self.uplink.answered(self.now, row.number(), rtt, self.table.live().len() <= 2);
@@ -64,24 +65,24 @@ impl<P: Peer> Cx<'_, P> {
 
 #[cfg(feature = "kv")]
 impl<P> Cx<'_, P> {
-    /// The current Unix time in milliseconds, extrapolated from the last reading.
+    /// Returns the current Unix time in milliseconds, extrapolated from the last reading.
     pub(crate) fn unix_ms(&self) -> u64 {
         let since = self.now.since(self.wall.0).as_millis();
         self.wall.1.saturating_add(u64::try_from(since).unwrap_or(u64::MAX))
     }
 }
 
-/// The origin of a received packet.
+/// The sender of a received packet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Source<'a, P> {
-    /// The observed address, to which answers are sent.
+    /// The observed source address, to which responses are sent.
     pub(crate) addr: &'a P,
     /// The identity that the sender claims.
     pub(crate) sender: Identity,
-    /// The sender's row, if it is in the table.
+    /// The sender's index in the member table, if it is listed.
     pub(crate) row: Option<MemberIndex>,
-    /// Maximum length of an answer. `None` means no limit, for the address of a known member. For any other address it
-    /// is the length of the question, so that nobody can use this node to flood a third party.
+    /// Maximum length of a response, or `None` for the address of a known member. For any other address it is the
+    /// length of the request, which prevents amplification attacks.
     pub(crate) max_answer: Option<u32>,
     /// The lane on which the packet arrived.
     pub(crate) lane: Lane,
@@ -99,25 +100,26 @@ impl<P> Source<'_, P> {
 pub(crate) struct Target<P> {
     pub(crate) addr: P,
     pub(crate) lane: Lane,
-    /// Maximum length of the packet, if it is an answer to an unknown address.
+    /// Maximum length of the packet, if it is a response to an unknown address.
     pub(crate) max_len: Option<u32>,
-    /// The row of the member there, if the sender had it. It may belong to another member by now.
+    /// The receiver's index in the member table, if known. The index may have been reused for another member since.
     pub(crate) row: Option<MemberIndex>,
 }
 
 impl<P: Peer> Target<P> {
-    /// A datagram of any length that the transport carries.
+    /// Targets an address with a datagram of up to the MTU.
     pub(crate) fn to(addr: P) -> Self {
         Self { addr, lane: Lane::Datagram, max_len: None, row: None }
     }
 
-    /// A datagram for a member. It is sealed for that member, even if another one states the same address.
+    /// Targets a member with a datagram. It is encrypted for that member, even if another one advertises the same
+    /// address.
     pub(crate) fn member(table: &Table<P>, row: MemberIndex) -> Self {
         Self { row: Some(row), ..Self::to(table.row(row).addr.clone()) }
     }
 
-    /// For a large packet that can wait: a frame if both ends have a stream lane, else a datagram. One in four goes as
-    /// a datagram anyway, because nobody notices a lane that loses everything silently.
+    /// Targets an address with a large, low-priority packet, using the stream lane if both ends have one. One packet in
+    /// four is sent as a datagram anyway, in case the stream lane silently drops everything.
     pub(crate) fn preferring_stream(cx: &mut Cx<'_, P>, addr: P) -> Self {
         let row = cx.table.find_addr(&addr).filter(|row| cx.table.takes_frames(*row, cx.now));
         let frames = cx.config.transport.stream.is_some() && row.is_some() && cx.rng.below(4) > 0;
@@ -125,43 +127,42 @@ impl<P: Peer> Target<P> {
         Self { addr, lane, max_len: None, row }
     }
 
-    /// The target for an answer to a received packet.
+    /// Targets the sender of a received packet with a response.
     pub(crate) fn answer(source: &Source<'_, P>) -> Self {
         Self { addr: source.addr.clone(), lane: Lane::Datagram, max_len: source.max_answer, row: source.row }
     }
 }
 
-/// A protocol: one folder with one state type. It queues the packets that it wants to send as intents, and writes the
-/// bytes when the packet is polled.
+/// The state machine of one protocol. It queues outgoing packets as intents, and encodes them when the driver polls.
 pub(crate) trait Protocol<P: Peer> {
     /// The sections that belong to this protocol.
     type Section<'a>;
-    /// The purposes for which it sends packets.
+    /// The kinds of packets that it sends.
     type Intent;
 
-    /// Handles one section of a packet. The whole packet was decoded before.
+    /// Handles one section of a packet that has already been validated as a whole.
     fn handle(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Self::Section<'_>);
-    /// Acts on every deadline that has passed.
+    /// Runs all expired timers.
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>);
-    /// Acts on what the packet or the timeouts as a whole have changed, in this protocol or in [`Cx`]. The node calls it
-    /// for each protocol after the last section of a packet, with its source, and after all timeouts.
+    /// Runs deferred work after the last section of a packet, or after all protocols have run their timers. The source
+    /// is `None` in the latter case.
     fn settle(&mut self, _cx: &mut Cx<'_, P>, _from: Option<&Source<'_, P>>) {}
-    /// The next deadline. It is computed from the state that it belongs to, so it cannot be left over or forgotten, as an
-    /// entry of a table of timers could.
+    /// Returns the next deadline. It is derived from the protocol's state instead of being stored in a timer table, so
+    /// it cannot be stale or missing.
     fn poll_timeout(&self) -> Option<Instant>;
-    /// Takes the most urgent intent for this lane.
+    /// Dequeues the most urgent intent for this lane.
     fn poll_intent(&mut self, lane: Lane) -> Option<(Target<P>, Self::Intent)>;
     /// Whether any intent is queued.
     fn has_intents(&self) -> bool;
-    /// Writes the content for which the packet is made. A packet that stays empty is not sent.
+    /// Encodes an intent. The packet is not sent if it remains empty.
     fn write(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, intent: Self::Intent, packet: &mut Writer<'_>);
-    /// Whether it has gossip to fill packets with.
+    /// Whether the protocol has gossip to piggyback.
     fn has_gossip(&self) -> bool {
         false
     }
-    /// Adds gossip to the room left in a packet to a live member.
+    /// Fills the remaining space in a packet to a live member with gossip.
     fn piggyback(&mut self, _cx: &mut Cx<'_, P>, _packet: &mut Writer<'_>) {}
-    /// Adds the data that goes with every probe and every answer to one.
+    /// Adds the data that is piggybacked on every ping and ack.
     #[cfg_attr(not(any(feature = "kv", feature = "broadcast")), allow(dead_code, reason = "membership is the probe"))]
     fn piggyback_on_probe(&mut self, _cx: &mut Cx<'_, P>, _packet: &mut Writer<'_>) {}
 }
@@ -169,9 +170,9 @@ pub(crate) trait Protocol<P: Peer> {
 /// Maximum number of intents queued for the stream lane.
 pub(crate) const MAX_FRAMES: usize = 256;
 
-/// The urgency of an intent, which decides what goes first under a rate limit.
+/// The priority of an intent, which determines the sending order under a rate limit.
 pub(crate) trait Urgency {
-    /// The rank, below [`RANKS`]. 0 is the most urgent.
+    /// Returns a rank below [`RANKS`], where 0 is the most urgent.
     fn rank(&self) -> usize {
         0
     }
@@ -179,11 +180,11 @@ pub(crate) trait Urgency {
 
 /// Number of urgency ranks.
 const RANKS: usize = 3;
-/// The capacity that a queue gets with its first intent. It is kept, so that single packets allocate nothing.
+/// The initial capacity of a queue. Queues never shrink below it, so that occasional packets do not allocate.
 const FIRST_CAPACITY: usize = 4;
 
-/// A bounded queue of intents for each lane. The most urgent intent goes first, and the oldest among equals. At the
-/// limit the newest of the least urgent is dropped and counted.
+/// A bounded priority queue of intents for each lane, FIFO within each rank. When it is full, the newest of the least
+/// urgent intents is dropped and counted.
 #[derive(Debug)]
 pub(crate) struct Intents<P, I> {
     /// Intents for datagrams, by rank.
@@ -191,10 +192,10 @@ pub(crate) struct Intents<P, I> {
     frames: VecDeque<(Target<P>, I)>,
     /// Maximum number of intents queued for datagrams.
     max: usize,
-    /// The number queued for datagrams now, and its peak.
+    /// Number of intents currently queued for datagrams.
     waiting: usize,
     peak: usize,
-    /// Whether a queue gives the memory of a burst back once it is empty.
+    /// Whether a queue releases its memory once it has drained after a burst.
     shrinks: bool,
 }
 
@@ -272,13 +273,13 @@ impl<P, I: Urgency> Intents<P, I> {
         }
     }
 
-    /// The newest intent of the least urgent rank in use, so that more can be added to it.
+    /// Returns the newest of the least urgent intents, so that the caller can batch more data into it.
     #[cfg(feature = "direct")]
     pub(crate) fn last_mut(&mut self) -> Option<&mut (Target<P>, I)> {
         self.datagrams.iter_mut().rev().find_map(VecDeque::back_mut)
     }
 
-    /// Drops the intents that `keep` refuses. It may change the others.
+    /// Retains only the intents for which `keep` returns true. `keep` may modify them.
     #[cfg(any(feature = "kv", feature = "broadcast"))]
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&Target<P>, &mut I) -> bool) {
         self.datagrams.iter_mut().for_each(|queue| queue.retain_mut(|(to, intent)| keep(to, intent)));
@@ -286,7 +287,7 @@ impl<P, I: Urgency> Intents<P, I> {
         self.waiting = self.datagrams.iter().map(|queue| queue.len()).sum();
     }
 
-    /// The queue that this intent would join.
+    /// Iterates over the queue to which this intent would be added.
     #[cfg(feature = "broadcast")]
     pub(crate) fn queue_of(&self, lane: Lane, intent: &I) -> impl Iterator<Item = &(Target<P>, I)> + use<'_, P, I> {
         match lane {
@@ -295,7 +296,7 @@ impl<P, I: Urgency> Intents<P, I> {
         }
     }
 
-    /// The peak and the limit of the intents queued for datagrams.
+    /// Returns the peak size and the limit of the datagram queue.
     pub(crate) fn fill(&self) -> Fill {
         Fill { peak: self.peak, limit: self.max }
     }

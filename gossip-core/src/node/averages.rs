@@ -1,5 +1,5 @@
-//! The calls by which a node averages and renews aggregates. A program whose nodes have none of them does not link that
-//! code, nor the reading and printing of floating-point numbers.
+//! Hooks for averaging and renewing aggregates. A program that never enables them links neither that code nor the
+//! parsing and formatting of floating-point numbers.
 
 use core::fmt;
 

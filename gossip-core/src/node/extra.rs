@@ -7,9 +7,10 @@ use crate::event_queue::{Limits, Loss};
 use crate::peer::Peer;
 
 impl<P: Peer> Node<P> {
-    /// Applies further settings. Call it once, right after [`Node::new`] or [`Node::minimal`].
+    /// Applies additional settings, such as a memory budget. Call it once, immediately after [`Node::new`] or
+    /// [`Node::minimal`].
     ///
-    /// [`Node::config`] then shows the limits that a memory budget has lowered. They may be below the ranges that
+    /// [`Node::config`] then reflects the limits that the budget has lowered, which may be below the ranges that
     /// [`Node::new`] accepts.
     ///
     /// ```
@@ -21,7 +22,7 @@ impl<P: Peer> Node<P> {
     /// ```
     ///
     /// # Errors
-    /// If the memory budget is too small, or if the node has members, keys, a keyring or a budget already.
+    /// Returns an error if the budget is too small, or if the node already has members, keys, a keyring or a budget.
     pub fn set_extra(&mut self, extra: &ExtraConfig) -> Result<(), ConfigError> {
         let Some(memory) = extra.memory else { return Ok(()) };
         if self.is_in_use() {
@@ -56,14 +57,14 @@ impl<P: Peer> Node<P> {
         self.shared.budget.is_set() || self.shared.table.len() > 1
     }
 
-    /// Whether the node has refused keys of other members for one of its limits, and still lacks them. A key that is
-    /// missing here may then exist.
+    /// Returns whether this replica is incomplete because it has rejected remote keys at one of its limits. If so, a
+    /// key that is missing here may still exist in the cluster.
     #[cfg(feature = "kv")]
     pub fn has_refused_keys(&self) -> bool {
         self.kv.has_refused_keys()
     }
 
-    /// Whether the node has refused keys, and still has no room for one of the longest values.
+    /// Returns whether the node has rejected keys and still has no capacity for a value of the maximum size.
     #[cfg(feature = "kv")]
     #[doc(hidden)]
     pub fn lacks_memory_for_keys(&self) -> bool {
@@ -71,20 +72,20 @@ impl<P: Peer> Node<P> {
         self.has_refused_keys() && !self.kv.has_room_for_remote(&self.shared.budget, longest)
     }
 
-    /// The bytes of the keys with content, and their share of the memory budget. `None` without a budget.
+    /// Returns the bytes used by live keys and their share of the memory budget, or `None` if there is no budget.
     #[cfg(feature = "kv")]
     #[doc(hidden)]
     pub fn memory_of_keys(&self) -> Option<(usize, usize)> {
         self.shared.budget.is_set().then(|| (self.kv.store.size().bytes, self.shared.budget.keys))
     }
 
-    /// The limits of the event queue, for the queues of a driver.
+    /// Returns the limits of the event queue, so that a driver can apply them to its own queues.
     #[doc(hidden)]
     pub fn event_limits(&self) -> Limits {
         self.shared.events.limits
     }
 
-    /// The loss behind the last `Event::Lagged` that was polled.
+    /// Returns the details of the most recently polled `Event::Lagged`.
     #[doc(hidden)]
     pub fn last_loss(&self) -> &Loss {
         self.shared.events.last_loss()

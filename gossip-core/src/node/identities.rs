@@ -1,4 +1,4 @@
-//! A node with a key pair.
+//! The methods of [`Node`] for per-member authentication with key pairs.
 
 use super::Node;
 use crate::error::CommandError;
@@ -10,14 +10,14 @@ use crate::seal::{KeyPair, Roster};
 use crate::time::Instant;
 
 impl<P: Peer> Node<P> {
-    /// Sets the key pair by which this node signs its statements. From now on it believes members only if they sign
-    /// theirs, too, and if `roster` accepts them.
+    /// Enables per-member authentication. The node signs its membership records with `key`, and accepts only members
+    /// that sign theirs and that `roster` allows.
     ///
-    /// Set it before [`Node::join`], on a node that was created with [`KeyPair::id`]. It may come before, between
-    /// or after calls of [`Node::restore`].
+    /// The node must have been created with [`KeyPair::id`] as its id. Call this before [`Node::join`], either before
+    /// or after [`Node::restore`].
     ///
     /// # Errors
-    /// If the node has another id.
+    /// Returns [`CommandError::OtherId`] if the node's id does not match the key pair.
     pub fn set_key_pair(&mut self, now: Instant, key: KeyPair, roster: Roster) -> Result<(), CommandError> {
         if key.id() != self.shared.me.id {
             return Err(CommandError::OtherId);
@@ -29,8 +29,8 @@ impl<P: Peer> Node<P> {
         Ok(())
     }
 
-    /// Replaces the allow list while the node runs. Members that it does not accept any more count as left here. Does
-    /// nothing without a key pair.
+    /// Replaces the allow list at run time. This node treats members that are no longer allowed as having left. Does
+    /// nothing if the node has no key pair.
     pub fn set_roster(&mut self, now: Instant, roster: Roster) {
         let cx = &mut self.shared.cx(now);
         #[cfg(feature = "kv")]
@@ -38,40 +38,40 @@ impl<P: Peer> Node<P> {
         self.membership.set_roster(cx, roster);
     }
 
-    /// Writes keys of this node anew that have lost their value or lack a signature.
+    /// Rewrites this node's own keys that have lost their value or are missing a signature.
     #[cfg(feature = "kv")]
     pub(super) fn repair_own_keys(&mut self, now: Instant) {
         let own = Scope::Own(self.shared.me.id);
         while let Some((key, value, options)) = self.kv.take_lost(now, self.shared.me.id) {
-            // If the node leaves, its keys need no defence any more.
+            // This fails if the node is leaving, in which case its keys no longer need repair.
             _ = self.kv_mut(now).set_with(own, &key, &value, &options);
         }
         self.delete_unsigned_keys(now);
     }
 
-    /// Deletes the unsigned own keys of members that are gone. New members refuse them, and would wait for them for ever.
+    /// Deletes the unsigned keys of departed members. New members reject such keys, and would wait for them forever.
     #[cfg(feature = "kv")]
     fn delete_unsigned_keys(&mut self, now: Instant) {
         for (owner, key) in self.kv.poll_unsigned_keys(now, self.shared.me.id) {
             let is_gone = match self.members().get(owner) {
                 Some(member) => member.status == crate::Status::Left,
-                // After a restart, an unknown owner may be a live member that this node has yet to meet.
+                // After a restart, an unknown owner may be a live member that this node has not discovered yet.
                 None => self.members().live() > 1 && self.absent_members() == 0,
             };
             if is_gone {
-                // This fails only while the node leaves.
+                // This fails only if the node is leaving.
                 _ = self.kv_mut(now).delete(Scope::Own(owner), &key);
             }
         }
     }
 
-    /// Whether members without a key pair are accepted, too; `None` if this node has no key pair itself.
+    /// Returns whether members without a key pair are accepted, or `None` if this node has no key pair itself.
     #[doc(hidden)]
     pub fn takes_unsigned(&self) -> Option<bool> {
         self.membership.takes_unsigned()
     }
 
-    /// Whether this member signs its statements. Always false if this node has no key pair.
+    /// Returns whether a member signs its records. Always `false` if this node has no key pair.
     pub fn is_signed(&self, id: NodeId) -> bool {
         self.shared.table.find(id).is_some_and(|index| self.membership.is_signed(index))
     }

@@ -1,13 +1,16 @@
-//! A node's state on disk as a snapshot and a journal of changes, and the recovery from both.
+//! Persists a node's state as a snapshot plus a journal of changes, and recovers it from both.
+//!
+//! A journal record has this format, with sizes in bytes:
 //!
 //! ```text
 //! "gossip-changes" 0 1 | position 16 | 0, or 1 and the members
 //!   | writers: count, (id 16, generation 8, runs: count, (first 8, last 8)...)... | keys | checksum 8
 //! ```
-//! Members, keys and checksum have the form that they have in a snapshot. If the members have hints, the version is 2.
 //!
-//! The record of [`Node::member_record`] has the position 0, no members and no writers, and then "members" and its list.
-//! The heads of broadcast may follow. Versions up to 0.1.3 skip it, as a record that they hold already.
+//! Members, keys and the checksum are encoded as in a snapshot. The version is 2 if any member has hints.
+//!
+//! A [`Node::member_record`] has position 0, no members and no writers, followed by "members", the member list, and
+//! optionally the broadcast heads. Versions up to 0.1.3 skip it as a record that they have already applied.
 
 use alloc::vec::Vec;
 
@@ -25,26 +28,29 @@ const MAGIC_WITH_HINTS: &[u8; 16] = b"gossip-changes\x00\x02";
 const MEMBER_RECORD_ZEROS: usize = 21;
 const MEMBER_RECORD_TAG: &[u8] = b"members";
 
-/// Restores a new node from its snapshot and its journal, in pieces. From [`Node::recover`].
+/// Restores a new node incrementally from its snapshot and journal. Created by [`Node::recover`].
 ///
-/// After an error the node holds a part of the state, and must be dropped.
+/// After an error, the node is only partially restored and must be dropped.
 #[derive(Debug)]
 #[must_use = "the node is ready only after `finish`"]
 pub struct Recovery<'a, P: Peer> {
     node: &'a mut Node<P>,
     now: Instant,
     replay: Replay,
-    /// The newest member list.
+    /// The most recent member list.
     members: Vec<SavedMember<P>>,
     /// The members of the last member record.
     known_members: Option<Vec<FormerMember<P>>>,
-    /// Whether there was a snapshot with a position in the journal.
+    /// Whether a snapshot was restored that records its position in the journal.
     has_position: bool,
 }
 
 impl<P: Peer> Node<P> {
-    /// Begins to restore this node, which must be new. Afterwards it tracks its changes for [`Self::take_changes`]. A node
-    /// that has nothing stored calls [`Recovery::finish`] at once.
+    /// Starts restoring a newly created node from a snapshot and a journal. Afterwards, the node tracks its changes for
+    /// [`Self::take_changes`].
+    ///
+    /// If nothing has been stored yet, call [`Recovery::finish`] immediately. If you do not keep a journal, prefer
+    /// [`Node::restore`].
     pub fn recover(&mut self, now: Instant) -> Recovery<'_, P> {
         Recovery {
             node: self,
@@ -56,13 +62,15 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Whether keys or the member list have changed since the last [`Self::take_changes`].
+    /// Returns whether any key or the member list has changed since the last call to [`Self::take_changes`].
     pub fn has_changes(&mut self) -> bool {
         self.kv.has_changes() || self.changed_members().is_some()
     }
 
-    /// Returns the next record for the journal: all changes since the last one, whoever made them. The journal needs
-    /// all records in their order, except for those that were taken before its snapshot began.
+    /// Returns the next journal record, which contains all local and remote changes since the previous one.
+    ///
+    /// The journal must keep all records in order. Records taken before the latest snapshot was started may be
+    /// discarded.
     pub fn take_changes(&mut self, now: Instant) -> Vec<u8> {
         let now = self.shared.cx(now).now;
         let members = self.changed_members();
@@ -79,12 +87,13 @@ impl<P: Peer> Node<P> {
         seal(out)
     }
 
-    /// Returns a record with the ids and metadata of up to 256 members. After a restart, the node shows those that do
-    /// not return as down. Without this record it knows only their addresses. The record also says which
-    /// broadcast messages the node has had, so that its next run can report those that it has missed.
+    /// Returns a journal record with the ids and metadata of up to 256 members, and the broadcast messages seen so far.
     ///
-    /// Append it behind a record of [`Self::take_changes`], whenever it has changed. No snapshot holds it, so append it
-    /// again before the journal drops it.
+    /// With this record, a restarted node lists members that do not return as down, and reports the messages that it
+    /// has missed. Without it, the node knows only the members' addresses.
+    ///
+    /// Whenever it changes, append it after a record from [`Self::take_changes`]. Snapshots do not include it, so
+    /// append it again before truncating the journal.
     #[doc(hidden)]
     pub fn member_record(&mut self, now: Instant) -> Vec<u8> {
         let mut out = [MAGIC, &[0; MEMBER_RECORD_ZEROS][..], MEMBER_RECORD_TAG].concat();
@@ -94,21 +103,21 @@ impl<P: Peer> Node<P> {
         seal(out)
     }
 
-    /// A number that grows when [`Self::member_record`] may say something new about broadcast messages.
+    /// Returns a counter that increases whenever the broadcast state in [`Self::member_record`] may have changed.
     #[cfg(feature = "broadcast")]
     #[doc(hidden)]
     pub fn message_revision(&self) -> u64 {
         self.broadcast.heads_revision()
     }
 
-    /// Bounds the memory for changes while a disk takes no records. Returns true if the changes were too many and are
-    /// forgotten. Only a new snapshot has them then.
+    /// Bounds the memory used for tracking changes while the disk is not accepting records. Returns `true` if changes
+    /// were discarded, in which case only a new snapshot can persist them.
     #[doc(hidden)]
     pub fn shed_changes(&mut self) -> bool {
         self.kv.shed_changes(self.shared.config.kv.max_entries)
     }
 
-    /// Returns the encoded member list, if the journal has another one.
+    /// Returns the encoded member list if it differs from the one in the journal.
     fn changed_members(&mut self) -> Option<Vec<u8>> {
         let revision = self.members().revision();
         let (_, sum) = self.kv.tracking.as_ref().map(|tracking| tracking.members).filter(|last| last.0 != revision)?;
@@ -128,10 +137,10 @@ impl<P: Peer> Node<P> {
 }
 
 impl<P: Peer> Recovery<'_, P> {
-    /// Restores the snapshot, from pieces of any size. Call it at most once, before the records.
+    /// Restores the snapshot from chunks of any size. Call it at most once, before [`Self::record`].
     ///
     /// # Errors
-    /// If the snapshot is damaged, cut short or of another version.
+    /// Returns an error if the snapshot is corrupt, truncated or has an unsupported version.
     pub fn snapshot(&mut self, pieces: &mut dyn Iterator<Item = Vec<u8>>) -> Result<(), SnapshotError> {
         let (mut unread, mut sum, mut keys) = (Vec::new(), SnapshotSum::default(), None);
         for piece in pieces {
@@ -153,13 +162,14 @@ impl<P: Peer> Recovery<'_, P> {
             return Err(SnapshotError::Damaged);
         }
         if !self.has_position {
-            // Older journals hold single writes, which are merged, and need the whole context for that.
+            // Older journals contain individual writes, and merging those requires the complete causal context.
             self.node.kv.note_ahead(&self.node.shared.cx(self.now), &mut self.replay);
         }
         Ok(())
     }
 
-    /// Reads all that comes before the keys of a snapshot, and returns their number. `None` asks for more bytes.
+    /// Reads the part of a snapshot that precedes the keys. Returns the number of keys, or `None` if more input is
+    /// needed.
     fn read_head(&mut self, reader: &mut Reader<'_>) -> Result<Option<u32>, SnapshotError> {
         let Some(magic) = reader.array() else { return Ok(None) };
         let Layout { has_position, has_hints } = Layout::read(&magic)?;
@@ -171,14 +181,14 @@ impl<P: Peer> Recovery<'_, P> {
         }))
     }
 
-    /// Restores the next record of the journal, from [`Node::take_changes`], [`Node::member_record`] or
-    /// [`crate::kv::Writes::take`]. Returns false if the snapshot holds it already.
+    /// Replays the next journal record, which came from [`Node::take_changes`], [`Node::member_record`] or
+    /// [`crate::kv::Writes::take`]. Returns `false` if the snapshot already includes it.
     ///
     /// # Errors
-    /// If the record is damaged, cut short or of another version.
+    /// Returns an error if the record is corrupt, truncated or has an unsupported version.
     pub fn record(&mut self, record: &[u8]) -> Result<bool, SnapshotError> {
         if record.starts_with(snapshot::MAGIC) {
-            // A node restores all such records before it writes its first snapshot with a position.
+            // A snapshot with a position already includes all records in this older format.
             return if self.has_position { Ok(false) } else { self.node.restore(self.now, record).map(|()| true) };
         }
         let (content, sum) = record.split_last_chunk::<8>().ok_or(SnapshotError::Format)?;
@@ -212,8 +222,10 @@ impl<P: Peer> Recovery<'_, P> {
         self.node.kv.replay_changes(&mut self.node.shared.cx(self.now), &mut self.replay, reader).map(|()| true)
     }
 
-    /// Ends the recovery. The members become contacts, as with [`Node::restore`]. Returns whether the node needs a new
-    /// snapshot: it had none, or one of an older version, or records were missing after it.
+    /// Completes the recovery. The stored members become contacts, as with [`Node::restore`].
+    ///
+    /// Returns whether you should write a new snapshot, because there was none, it had an older version, or the journal
+    /// has a gap after it.
     pub fn finish(self) -> bool {
         let Self { node, now, replay, members, known_members, has_position } = self;
         let needs_snapshot = !has_position || replay.has_gap;

@@ -1,10 +1,10 @@
-//! Handles incoming packets: decodes each, identifies its sender, decides how far to trust it, and passes each of its
-//! *sections* to the protocol that the section belongs to.
+//! Handles incoming packets: decrypts and validates each one, identifies its sender, and passes its *sections* to
+//! [`super::dispatch`].
 //!
-//! A header names the sender by its full identity, or by a short name that the member table resolves. A sealed packet's
-//! `Proof` says what the seal shows about its sender and its freshness.
+//! The header identifies the sender either in full or by a *short name*, a 4-byte hash that the member table resolves.
+//! A [`Proof`] records what decryption has established about the sender and about replay.
 //!
-//! See [`crate::node`] and [`crate::membership`] for the terms, and [`crate::protocol::Cx`] for `cx`.
+//! See [`crate::node`] and [`crate::membership`] for other terms, and [`crate::protocol::Cx`] for `cx`.
 
 use super::relayed::{Disposition, Origin, Received, RelayedBy};
 use super::{Node, Proof};
@@ -19,7 +19,7 @@ use crate::time::Instant;
 use crate::wire::relay::Carried;
 use crate::wire::{Packet, Section, Sender, membership, section_sizes, tag};
 
-/// How a packet has arrived, and from whom.
+/// How a packet arrived, and from whom.
 struct Arrival<'a, P> {
     from: &'a P,
     lane: Lane,
@@ -33,11 +33,11 @@ struct Arrival<'a, P> {
 }
 
 impl<P: Peer> Node<P> {
-    /// Handles a packet from the network. `from` is the observed address of its sender. An encrypted packet is
+    /// Processes a packet received from the network. `from` is its observed source address. Encrypted packets are
     /// decrypted in place.
     ///
     /// # Errors
-    /// On an error the packet was dropped, and nothing but counters has changed. A driver need not react to it.
+    /// An error means that the packet was dropped and only counters have changed. It is safe to ignore.
     #[inline(never)]
     pub fn handle_packet(&mut self, now: Instant, lane: Lane, from: &P, packet: &mut [u8]) -> Result<(), PacketError> {
         let stats = &mut self.shared.stats;
@@ -80,14 +80,14 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Returns the sender that a packet claims, as [`Node::handle_packet`] would read it. A transport that
-    /// authenticates its peers can compare this sender with the authenticated peer before it hands in the packet.
+    /// Returns the sender that a packet claims to be from, as [`Node::handle_packet`] would determine it.
     ///
-    /// `None` means that the sender's short name is not known here, or that the bytes are no packet. Such packets are
-    /// dropped anyway.
+    /// A transport that authenticates its peers can compare this with the authenticated peer before passing the packet
+    /// on. `None` means that the sender's short name is unknown or the packet is malformed, so it would be dropped
+    /// anyway.
     ///
-    /// For a packet that carries a relayed one, this is the sender of the inner packet. So a transport that compares
-    /// senders accepts no relayed packets.
+    /// For a relayed packet this is the original sender instead of the relay, so a transport that compares senders
+    /// rejects relayed packets.
     pub fn sender_of(&self, from: &P, packet: &[u8]) -> Option<NodeId> {
         if section_sizes(packet).any(|(tag, _)| tag == tag::RELAYED) {
             let carried = Carried::read(Packet::decode::<P>(&self.shared.hashes, packet).ok()?.find(tag::RELAYED)?)?;
@@ -128,8 +128,8 @@ impl<P: Peer> Node<P> {
         #[cfg(feature = "identities")]
         let proof = self.membership.authenticate_sender(cx, &packet, sender, row, proof)?;
 
-        // The relay layer sees each packet that may not have come directly. It may consume the packet, or replace the
-        // source address with the one that the member advertises.
+        // The relay layer inspects every packet that may have taken an indirect route. It may consume the packet, or
+        // replace the source address with the member's advertised address.
         let mut is_from_advertised_addr = row.is_some_and(|row| cx.table.row(row).addr == *from);
         let mut from = from;
         let advertised_addr;
@@ -157,7 +157,7 @@ impl<P: Peer> Node<P> {
         self.handle_sections(now, &packet, &arrival)
     }
 
-    /// Decides how far to trust a packet, and passes its sections to the protocols.
+    /// Determines a packet's trust level, and dispatches its sections.
     #[cfg_attr(feature = "fast", inline(always))]
     fn handle_sections(
         &mut self,
@@ -193,10 +193,10 @@ impl<P: Peer> Node<P> {
         Ok(())
     }
 
-    /// Handles a packet that has no other member as its sender. There are two cases:
+    /// Handles a packet whose sender cannot be identified as another node:
     ///
-    /// - `sender` is `None`: the short name cannot be resolved. The sender is asked for its full identity.
-    /// - `sender` is this node's own identity: the packet has looped back, or another node uses the same id.
+    /// - If `sender` is `None`, the short name is unknown, so this node requests the full identity.
+    /// - If `sender` is this node's own identity, the packet has looped back or another node uses the same id.
     #[cold]
     fn handle_unresolved_or_own_sender(
         &mut self,

@@ -1,16 +1,16 @@
-//! Writes outgoing packets.
+//! Encodes outgoing packets.
 //!
-//! Protocols queue no bytes. They queue *intents*, which say what to send to whom. When the driver polls, the node
-//! takes the most urgent intent, writes its sections, and fills the rest of the packet with gossip.
+//! Protocols queue *intents*, which describe what to send to whom. When the driver polls, the node encodes the most
+//! urgent intent and fills the rest of the packet with gossip.
 //!
-//! A *detour* takes a packet through a relay, to another address, or over the other lane. A *probe* is a ping or an
+//! A *detour* routes a packet through a relay, to another address, or over the other lane. A *probe* is a ping or an
 //! ack. A *fingerprint* is a hash of a protocol's state.
 //!
-//! Two limits hold packets back. *Pacing* is a token bucket for the sending rate. The *uplink* estimator tracks how
-//! much is queued on this node's own network link. Urgent packets, such as probes, may use the last half of the bucket
-//! and ignore the uplink's queue.
+//! Two mechanisms limit the sending rate. *Pacing* is a token bucket, and the *uplink* estimator tracks the queue on
+//! this node's own network link. Urgent packets, such as probes, may use the reserved half of the bucket and ignore the
+//! uplink's queue.
 //!
-//! See [`crate::node`] and [`crate::membership`] for the other terms, and [`crate::protocol::Cx`] for `cx`.
+//! See [`crate::node`] and [`crate::membership`] for other terms, and [`crate::protocol::Cx`] for `cx`.
 
 use alloc::vec::Vec;
 
@@ -46,7 +46,7 @@ enum PacketKind {
     Other,
 }
 
-/// The intent that a packet is made for.
+/// The intent of any protocol.
 enum Purpose {
     Membership(membership::Intent),
     #[cfg(feature = "direct")]
@@ -111,15 +111,16 @@ impl Purpose {
 }
 
 impl<P: Peer> Node<P> {
-    /// Writes the next packet into `buf` and returns its receiver and length, or `None` if nothing may be sent now.
-    /// Poll only when the transport can take a packet, because a written packet counts as sent. After `None`, poll
-    /// again after any call that takes `&mut self`, and at the time that [`Node::poll_timeout`] returns.
+    /// Encodes the next outgoing packet for a lane into `buf`, and returns its destination and length. Returns `None`
+    /// if there is nothing to send right now.
     ///
-    /// `buf` should hold `transport.datagram_mtu` bytes, or `transport.stream` bytes for the stream lane. With a
-    /// shorter buffer, content that does not fit may be dropped.
+    /// Poll only when the transport can accept a packet, because a returned packet counts as sent. After `None`, poll
+    /// again after any call that takes `&mut self`, and at the deadline from [`Node::poll_timeout`].
     ///
-    /// Packets that are queued for one lane do not block the other lane. Both lanes share the limits on the sending
-    /// rate.
+    /// `buf` should hold `transport.datagram_mtu` bytes, or `transport.stream` bytes for the stream lane. Content that
+    /// does not fit into a smaller buffer may be dropped.
+    ///
+    /// Packets queued for one lane do not block the other, but both lanes share the same rate limits.
     #[inline(never)]
     pub fn poll_transmit(&mut self, now: Instant, lane: Lane, buf: &mut [u8]) -> Option<Transmit<P>> {
         #[cfg(feature = "access")]
@@ -140,7 +141,7 @@ impl<P: Peer> Node<P> {
             if let Some(transmit) = self.poll_access(lane, buf) {
                 return Some(transmit);
             }
-            // The turns of a slow loop look like a queue, and a limit would hold its acks back for whole turns.
+            // A slow event loop looks like queueing delay, and a rate limit would delay its acks by whole iterations.
             let is_prompt = self.shared.table.paths.own_delay.turns.pace().is_zero();
             self.shared.pacing.limit(self.shared.uplink.limit(self.shared.now).filter(|_| is_prompt));
             if !self.shared.pacing.allows(self.shared.now) {
@@ -150,7 +151,7 @@ impl<P: Peer> Node<P> {
                 self.membership.probe_idle_uplink(&mut self.shared.cx(now));
             }
 
-            // Packets that the relay layer has queued take turns with new ones. The last argument of `poll_queued` is
+            // Alternate between the relay layer's queued packets and new ones. The last argument of `poll_queued` is
             // true if this node has nothing else to send.
             let relay = self.active_relay();
             if let Some(transmit) = relay.and_then(|hooks| (hooks.poll_queued)(self, lane, buf, false)) {
@@ -178,7 +179,7 @@ impl<P: Peer> Node<P> {
 
             let mut detour_addr = None;
             if let (Some(detour), Some(hooks)) = (detour, relay) {
-                // `None` means that the packet does not leave now: the relay layer has taken it over.
+                // `None` means that the relay layer has queued the packet instead.
                 let Some(addr) = (hooks.divert)(self, detour, lane, &buf[..len]) else { continue };
                 detour_addr = Some(addr);
             }
@@ -188,9 +189,8 @@ impl<P: Peer> Node<P> {
                 self.ask_if_silent(&target, detour_addr.as_ref().unwrap_or(&target.addr), lane);
             }
 
-            // If many bytes seem to be queued on the uplink, send a ping to measure that queue. After a packet of
-            // failure detection, do so only if the uplink seems full: a wrong estimate would then block all other
-            // packets.
+            // If the uplink's queue appears long, measure it with a ping. After a failure detection packet, do so only
+            // if the uplink appears full, because an overestimate would then block all other packets.
             let needs_estimate = !is_failure_detection || self.is_uplink_full();
             if needs_estimate && lane == Lane::Datagram && self.shared.uplink.backlog.needs_measuring(self.shared.now) {
                 self.membership.probe_uplink(&mut self.shared.cx(now), &target);
@@ -238,7 +238,7 @@ impl<P: Peer> Node<P> {
         }
         earliest([
             pacing.poll_timeout(self.membership.has_urgent() || self.relay.has_urgent()),
-            // No timer is needed for an uplink that has room already.
+            // No timer is needed if the uplink already has capacity.
             Some(has_room_at).filter(|at| at > now),
             self.next_uplink_probe_at().filter(|at| at > now),
         ])
@@ -259,7 +259,7 @@ impl<P: Peer> Node<P> {
         .contains(&true)
     }
 
-    /// Takes the most urgent intent of all protocols.
+    /// Dequeues the most urgent intent across all protocols.
     fn poll_purpose(&mut self, lane: Lane) -> Option<(Target<P>, Purpose)> {
         if let Some((to, intent)) = self.membership.poll_urgent(&mut self.shared.table, lane) {
             return Some((to, Purpose::Membership(intent)));
@@ -315,8 +315,8 @@ impl<P: Peer> Node<P> {
         to.max_len.map_or(longest, |max| longest.min(max as usize))
     }
 
-    /// Writes a packet into `buf`: header, the sections of `purpose`, gossip, and a checksum or authentication tag.
-    /// Returns its length, or `None` if there was nothing to write after all. `ids` is scratch memory.
+    /// Encodes a packet into `buf`: the header, the sections for `purpose`, gossip, and a checksum or authentication
+    /// tag. Returns its length, or `None` if it turned out to be empty. `ids` is scratch space.
     fn write_packet(
         &mut self,
         now: Instant,
@@ -407,7 +407,7 @@ impl<P: Peer> Node<P> {
         table.local_short_name(*me).filter(|_| is_short)
     }
 
-    /// Decides how to encrypt a packet. `None` if this node has no keys.
+    /// Decides how to encrypt a packet. Returns `None` if this node has no keyring.
     #[cfg(feature = "sealed")]
     #[inline]
     fn plan_seal(&mut self, to: &Target<P>, receiver: Option<MemberIndex>, purpose: &Purpose) -> Option<SealPlan> {
@@ -441,8 +441,8 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Piggybacks gossip on a datagram, unless sending is throttled: longer packets would then delay the next pings.
-    /// Stream frames get no gossip: one long frame would spend on one member what should reach many.
+    /// Piggybacks gossip on a datagram, unless sending is throttled and longer packets would delay the next pings.
+    /// Frames carry no gossip, because a single large frame would use up transmissions that should reach many members.
     #[inline]
     fn add_gossip(&mut self, now: Instant, lane: Lane, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
         if lane == Lane::Datagram && self.may_send_non_urgent() {
@@ -455,7 +455,7 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Writes the sections for which the packet is made, and counts their bytes.
+    /// Encodes the sections for an intent, and adds their size to the protocol's byte counter.
     fn write_purpose(&mut self, now: Instant, to: &Target<P>, purpose: Purpose, packet: &mut Writer<'_>) {
         let cx = &mut self.shared.cx(now);
         let header_len = packet.len();

@@ -1,4 +1,4 @@
-//! The calls by which a node enters the relay layer. A program whose nodes have none of them does not link that layer.
+//! The node's entry points into the relay layer. A program that creates only minimal nodes does not link that layer.
 
 use core::fmt;
 
@@ -14,7 +14,7 @@ type Plan<P> = fn(&mut Node<P>, &mut Target<P>, bool, bool) -> Option<Detour<P>>
 type Divert<P> = fn(&mut Node<P>, Detour<P>, Lane, &[u8]) -> Option<P>;
 type PollQueued<P> = fn(&mut Node<P>, Lane, &mut [u8], bool) -> Option<Transmit<P>>;
 
-/// Each field is the method of [`Node`] with its name.
+/// Each field points to the [`Node`] method of the same name.
 pub(in crate::node) struct RelayHooks<P: Peer> {
     pub(in crate::node) receive: fn(&mut Node<P>, Instant, &Received<'_, P>) -> Disposition<P>,
     pub(in crate::node) deliver: fn(&mut Node<P>, Instant) -> Result<(), PacketError>,

@@ -1,5 +1,7 @@
-//! Packets that take another way than the address in their member's record. `relay/` chooses the way. This file
-//! unpacks those that arrive, and `send` packs and queues those that leave.
+//! Handles packets that do not travel directly to or from a member's advertised address, for example because of NAT.
+//!
+//! [`crate::relay`] selects the routes. This module unwraps incoming packets, and [`send`] wraps and queues outgoing
+//! ones.
 
 mod hooks;
 mod send;
@@ -17,20 +19,20 @@ use crate::time::Instant;
 use crate::wire::relay::{Carried, Path};
 use crate::wire::{Packet, tag};
 
-/// How far a packet is known to be from the member that it names.
+/// How well a packet's claimed sender is authenticated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(not(feature = "identities"), allow(dead_code, reason = "only sealed packets prove anything"))]
 pub(super) enum Origin {
-    /// It may be a recording.
+    /// The packet may be a replay.
     Old,
-    /// It is not sealed.
+    /// The packet is not encrypted.
     Claimed,
-    /// Another member may have made it.
+    /// Any member could have forged the packet.
     Shared,
     Proved,
 }
 
-/// The members that a relayed packet came from and through.
+/// The original sender of a relayed packet, and the relay that forwarded it.
 #[derive(Clone, Copy)]
 pub(super) struct RelayedBy {
     /// The original sender, according to the relay.
@@ -38,19 +40,19 @@ pub(super) struct RelayedBy {
     pub(super) relay: MemberIndex,
 }
 
-/// A packet that was decoded, and where it came from.
+/// A validated packet, and how it arrived.
 pub(super) struct Received<'a, P> {
     pub(super) packet: &'a Packet<'a>,
     pub(super) len: usize,
     pub(super) from: &'a P,
     pub(super) lane: Lane,
     pub(super) relay: Option<MemberIndex>,
-    /// The row of exactly this generation of its sender.
+    /// The sender's index in the member table, if the table has the same generation.
     pub(super) row: Option<MemberIndex>,
     pub(super) origin: Origin,
 }
 
-/// The work that is left for a packet after this layer has seen it.
+/// What to do with a packet after the relay layer has inspected it.
 pub(super) enum Disposition<P> {
     /// The relay layer has handled it, and the protocols do not see it.
     Consumed,
@@ -61,22 +63,24 @@ pub(super) enum Disposition<P> {
 }
 
 impl<P: Peer> Node<P> {
-    /// Sets how many bytes per second this node relays for other members, of which one member can use half. With 0 it
-    /// relays nothing, but still uses relays itself. A new node has 0, and the UDP adapters set
-    /// [`crate::DEFAULT_RELAY_LIMIT`].
+    /// Sets how many bytes per second this node relays for other members. A single member can use up to half of the
+    /// limit.
+    ///
+    /// With the default of 0, the node relays nothing but can still use other relays. The UDP adapters set
+    /// [`DEFAULT_RELAY_LIMIT`](crate::DEFAULT_RELAY_LIMIT).
     pub fn set_relay_limit(&mut self, bytes_per_second: u64) {
         self.relay.set_limit(bytes_per_second);
     }
 
-    /// How this node reaches a live member, or for its own id how it is reached. `None` means directly, at the address
-    /// in the member's record.
+    /// Returns the route to a live member or, for this node's own id, the route by which others reach it. `None` means
+    /// a direct route to the advertised address.
     #[inline(never)]
     pub fn route(&self, id: NodeId) -> Option<Route<P>> {
         self.relay.route(&self.shared.table, self.shared.now, self.shared.table.find(id)?)
     }
 
-    /// Tests the direct path to a live member now. If it works, it replaces a relay. The member notes the test even if
-    /// its answer is lost: see [`Node::tested_by`].
+    /// Tests the direct path to a live member immediately, and stops using a relay if it works. The member records the
+    /// test even if its response is lost; see [`Node::tested_by`].
     #[doc(hidden)]
     pub fn test_direct_path(&mut self, now: Instant, id: NodeId) {
         if self.relay_hooks.is_none() {
@@ -88,19 +92,21 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// When a test of a member last arrived without a relay. It is remembered for at least half a minute.
+    /// Returns when a path test from a member last arrived without a relay. This is retained for at least 30 seconds.
     #[doc(hidden)]
     pub fn tested_by(&self, id: NodeId) -> Option<Instant> {
         self.relay.tested(&self.shared.table, self.shared.table.find(id)?)
     }
 
-    /// Whether the last frame from an address that is not a member's asked to join, or came from a member behind NAT.
-    /// Only then should the transport keep the connection, and send frames for that address over it.
+    /// Returns whether a stream transport should keep an inbound connection from an address that is not a member's, and
+    /// use it for frames to that address.
+    ///
+    /// This is the case if the last frame from the address was a join request, or came from a member behind NAT.
     pub fn is_guest(&self, addr: &P) -> bool {
         self.relay.is_guest(addr)
     }
 
-    /// The calls of the relay layer, if it has any state.
+    /// Returns the relay layer's hooks, unless it is idle.
     #[inline]
     pub(super) fn active_relay(&self) -> Option<&'static RelayHooks<P>> {
         self.relay_hooks.filter(|_| self.relay.is_active())
@@ -126,12 +132,12 @@ impl<P: Peer> Node<P> {
         });
     }
 
-    /// Reads the sections of this layer, and learns the way back to the sender.
+    /// Handles the relay layer's sections, and learns the return route to the sender.
     fn receive(&mut self, now: Instant, received: &Received<'_, P>) -> Disposition<P> {
         let Received { packet, len, from, lane, relay, row, origin } = *received;
         let cx = &mut self.shared.cx(now);
         if packet.find(tag::JOIN).or_else(|| packet.find(tag::COOKIE)).is_some() {
-            // A question may have gone over both lanes. The join goes on over the lane of the first cookie.
+            // The request may have been sent on both lanes. The join continues on the lane of the first cookie.
             let is_repeated = packet.find(tag::COOKIE).is_some() && !self.membership.awaits_cookie(from);
             match lane {
                 _ if relay.is_some() || is_repeated => {}
@@ -172,12 +178,12 @@ impl<P: Peer> Node<P> {
             }
             Some((tag, body)) => {
                 let is_member = is_known || origin == Origin::Proved || self.relay.is_hidden(cx.table, row);
-                // A packet is relayed once.
+                // A packet may pass through only one relay.
                 let carried = Carried::read(body).filter(|_| is_member && relay.is_none());
                 let is_frame_in_pieces =
                     lane == Lane::Datagram && carried.as_ref().is_some_and(|it| it.lane == Lane::Stream);
                 if is_frame_in_pieces && cx.config.transport.stream.is_some() {
-                    // The sender may be unable to connect to this node, which can connect to it.
+                    // The sender may be unable to connect to this node, even though this node can connect to it.
                     self.relay.frame_detoured(cx, row);
                 }
                 self.receive_carried(now, row, tag, carried);
@@ -193,7 +199,7 @@ impl<P: Peer> Node<P> {
                     self.relay.heard_openly(row);
                 }
                 let is_answer = || packet.find_any(&[tag::ACK, tag::DIRECT_ACK]).is_some();
-                // The answer to a ping over the stream lane says nothing about datagrams.
+                // An ack over the stream lane does not prove that datagrams arrive.
                 let is_usual =
                     || lane == Lane::Datagram || self.relay.leg(cx.table, cx.now, row, Lane::Datagram).1 == lane;
                 if self.relay.awaits_answer(row) && is_answer() && is_usual() {
@@ -205,7 +211,7 @@ impl<P: Peer> Node<P> {
         Disposition::Consumed
     }
 
-    /// Passes on a packet for another member, or keeps one for [`Self::deliver`].
+    /// Forwards a packet for another member, or stores one for this node until [`Self::deliver`] runs.
     fn receive_carried(&mut self, now: Instant, hop: MemberIndex, tag: u8, carried: Option<Carried<'_>>) {
         let is_transport_full = self.is_transport_full();
         let cx = &mut self.shared.cx(now);
@@ -229,7 +235,7 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Handles the packet that was inside the last one.
+    /// Processes the inner packet of the relayed packet that was just received.
     fn deliver(&mut self, now: Instant) -> Result<(), PacketError> {
         let Some((row, relay, lane)) = self.relay.delivery.take() else { return Ok(()) };
         let (from, mut inner) = (self.shared.table.row(row).addr.clone(), core::mem::take(&mut self.relay.inner));

@@ -1,4 +1,4 @@
-//! Outgoing packets that go through a relay, in pieces, or to a proved address.
+//! Sends packets through a relay, in fragments, or to a verified alternative address.
 
 use alloc::vec::Vec;
 
@@ -15,21 +15,21 @@ use crate::time::Instant;
 use crate::wire::relay::{Carried, Piece};
 use crate::wire::{NoSpace, Sender, Writer, tag};
 
-/// Maximum number of bytes that the packet around a whole packet adds, and that it adds to a piece.
+/// Maximum overhead in bytes of wrapping a whole packet. Wrapping a fragment adds `PIECE_ENVELOPE` instead.
 pub(in crate::node) const ENVELOPE: usize = 40;
 const PIECE_ENVELOPE: usize = ENVELOPE + 8;
 
-/// The changes to a packet for a way that is not the plain one.
+/// An indirect route for an outgoing packet.
 #[derive(Debug)]
 pub(in crate::node) struct Detour<P> {
     row: Option<MemberIndex>,
     pub(in crate::node) way: Way<P>,
-    /// The body of its section VIA, if it has one.
+    /// The body of the packet's `VIA` section, if it needs one.
     pub(in crate::node) via: Option<u32>,
 }
 
 impl<P: Peer> Node<P> {
-    /// Chooses the way for a packet. `None` means that it goes as it would without this layer.
+    /// Selects the route for a packet. Returns `None` for the direct route.
     pub(super) fn plan(&mut self, to: &mut Target<P>, is_join: bool, asks_profiles: bool) -> Option<Detour<P>> {
         let cx = &mut self.shared.cx(Instant::ZERO);
         let at_hand = to.row.filter(|row| cx.table.is_live_at(*row, &to.addr));
@@ -57,7 +57,8 @@ impl<P: Peer> Node<P> {
         (via.is_some() || way != Way::At(to.addr.clone(), to.lane)).then_some(Detour { row, way, via })
     }
 
-    /// Sends a finished packet by its way. Returns the address if it can leave now, on the lane that it was made for.
+    /// Routes an encoded packet. Returns its destination if it can be sent immediately on `lane`, and otherwise queues
+    /// it.
     pub(super) fn divert(&mut self, detour: Detour<P>, lane: Lane, packet: &[u8]) -> Option<P> {
         match (detour.way, detour.row) {
             (Way::At(addr, taken), _) if taken == lane => return Some(addr),
@@ -76,7 +77,7 @@ impl<P: Peer> Node<P> {
         self.carry(relay, tag, Carried { other, lane, avoids_streams, piece: None, bytes }, lane == Lane::Stream);
     }
 
-    /// Queues a packet inside one to `hop`, or inside several if it is too long.
+    /// Wraps a packet for `hop` and queues it, fragmenting it if necessary.
     pub(super) fn carry(&mut self, hop: MemberIndex, tag: u8, whole: Carried<'_>, can_wait: bool) {
         let now = self.shared.now;
         let wanted =
@@ -86,7 +87,7 @@ impl<P: Peer> Node<P> {
         let longest = if is_narrow { SHORT } else { self.config().longest(lane) };
         let total = whole.bytes.len();
         let count = if total + ENVELOPE <= longest { 1 } else { total.div_ceil(longest - PIECE_ENVELOPE) };
-        // Pieces of equal length are never short.
+        // Equal sizes avoid a tiny last fragment.
         let step = total.div_ceil(count);
         self.relay.pieces = self.relay.pieces.wrapping_add(u16::from(count > 1));
         let Carried { other, lane: made_for, avoids_streams, .. } = whole;
@@ -114,7 +115,7 @@ impl<P: Peer> Node<P> {
         self.write_own(hop, lane, buf, &|packet| packet.section(tag, |body| carried.write(body)))
     }
 
-    /// Writes the next datagram that has waited for the uplink. Those for a member that is gone are dropped.
+    /// Encodes the next datagram that was waiting for uplink capacity, dropping any whose next hop is no longer live.
     fn wrap_patient(&mut self, buf: &mut [u8]) -> Option<(P, usize)> {
         let (mut bytes, mut packet) = (core::mem::take(&mut self.relay.outer), None);
         while packet.is_none() {
@@ -133,8 +134,8 @@ impl<P: Peer> Node<P> {
         self.shared.stats.relay_queue_full += u64::from(!self.relay.queue(self.shared.now, to, lane, packet));
     }
 
-    /// Writes a packet of this layer for a member. It has the short name, because only members that know this node
-    /// take it.
+    /// Encodes a relay-layer packet for a member. It always uses the short name, because only members that know this
+    /// node accept such packets.
     fn write_own(
         &mut self,
         row: MemberIndex,
@@ -196,14 +197,14 @@ impl<P: Peer> Node<P> {
         self.relay.inner = buf;
     }
 
-    /// Whether both probes and relayed packets wait for the transport. Further ones would leave too late, and delay the
-    /// acks of this node.
+    /// Whether both probes and relayed packets are waiting for the transport. Any more packets would be sent too late,
+    /// and would delay this node's acks.
     pub(super) fn is_transport_full(&self) -> bool {
         self.shared.table.paths.own_delay.is_backlogged && !self.relay.urgent.is_empty()
     }
 
-    /// Takes a queued packet. Long datagrams for others wait for the uplink, and take turns with this node's own
-    /// packets unless it `is_idle`. Short ones take turns with its probes, or a busy relay would seem to be down.
+    /// Dequeues a packet. Large relayed datagrams wait for uplink capacity, and alternate with this node's own packets
+    /// unless it `is_idle`. Small ones alternate with its probes, so that a busy relay does not appear to be down.
     pub(super) fn poll_queued(&mut self, lane: Lane, buf: &mut [u8], is_idle: bool) -> Option<Transmit<P>> {
         let is_transport_full = self.is_transport_full();
         while let Some(test) = self.relay.tests.pop_front() {
@@ -236,7 +237,7 @@ impl<P: Peer> Node<P> {
     }
 }
 
-/// The first `len` bytes of scratch memory, which grows if it must.
+/// Returns the first `len` bytes of a scratch buffer, growing it if necessary.
 fn room(scratch: &mut Vec<u8>, len: usize) -> &mut [u8] {
     if scratch.len() < len {
         scratch.resize(len, 0);
@@ -244,7 +245,7 @@ fn room(scratch: &mut Vec<u8>, len: usize) -> &mut [u8] {
     &mut scratch[..len]
 }
 
-/// Writes the section VIA. It does not count as content of the packet.
+/// Writes the `VIA` section, which does not count as packet content.
 pub(in crate::node) fn write_via(via: Option<u32>, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
     let Some([a, b, c, d]) = via.map(u32::to_be_bytes) else { return Ok(()) };
     packet.bytes(&[tag::VIA, 4, a, b, c, d])
