@@ -221,9 +221,9 @@ impl<P, I: Urgency> Intents<P, I> {
         let rank = intent.rank();
         if self.is_full(to.lane) {
             stats.dropped_intents += 1;
-            let sheds = to.lane == Lane::Datagram
+            let has_evicted = to.lane == Lane::Datagram
                 && self.datagrams[rank + 1..].iter_mut().rev().find_map(VecDeque::pop_back).is_some();
-            if !sheds {
+            if !has_evicted {
                 return;
             }
             self.waiting -= 1;
@@ -343,14 +343,14 @@ mod tests {
     }
 
     #[test]
-    fn the_most_urgent_goes_first_and_among_equals_the_oldest() {
+    fn intents_are_ordered_by_rank_and_then_by_age() {
         let (names, dropped) =
             filled(9, &[Ranked(2, 'a'), Ranked(0, 'b'), Ranked(1, 'c'), Ranked(0, 'd'), Ranked(2, 'e')]);
         assert_eq!((names, dropped), (['b', 'd', 'c', 'a', 'e'].to_vec(), 0));
     }
 
     #[test]
-    fn at_the_limit_the_newest_of_the_least_urgent_is_shed() {
+    fn a_full_queue_drops_the_newest_of_the_least_urgent_intents() {
         let (names, dropped) =
             filled(3, &[Ranked(2, 'a'), Ranked(2, 'b'), Ranked(1, 'c'), Ranked(0, 'd'), Ranked(2, 'e')]);
         assert_eq!((names, dropped), (['d', 'c', 'a'].to_vec(), 2));

@@ -147,7 +147,7 @@ impl<P: Peer> Recovery<'_, P> {
             unread.extend_from_slice(&piece);
             let mut reader = Reader::new(&unread);
             if keys.is_none() {
-                keys = self.read_head(&mut reader)?;
+                keys = self.read_header(&mut reader)?;
             }
             let Some(left) = &mut keys else { continue };
             let cx = &mut self.node.shared.cx(self.now);
@@ -170,7 +170,7 @@ impl<P: Peer> Recovery<'_, P> {
 
     /// Reads the part of a snapshot that precedes the keys. Returns the number of keys, or `None` if more input is
     /// needed.
-    fn read_head(&mut self, reader: &mut Reader<'_>) -> Result<Option<u32>, SnapshotError> {
+    fn read_header(&mut self, reader: &mut Reader<'_>) -> Result<Option<u32>, SnapshotError> {
         let Some(magic) = reader.array() else { return Ok(None) };
         let Layout { has_position, has_hints } = Layout::read(&magic)?;
         self.has_position = has_position;

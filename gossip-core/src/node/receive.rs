@@ -20,7 +20,7 @@ use crate::wire::relay::Carried;
 use crate::wire::{Packet, Section, Sender, membership, section_sizes, tag};
 
 /// How a packet arrived, and from whom.
-struct Arrival<'a, P> {
+struct PacketInfo<'a, P> {
     from: &'a P,
     lane: Lane,
     /// The packet's length in bytes.
@@ -55,8 +55,8 @@ impl<P: Peer> Node<P> {
         if let (Some(_), Some(hooks)) = (self.relay.delivery, self.relay_hooks) {
             // The packet contained a relayed packet. An error in the inner packet is counted but not returned, because
             // the outer packet was valid.
-            let carried = (hooks.deliver)(self, now);
-            self.count_dropped(from, carried);
+            let inner = (hooks.deliver)(self, now);
+            self.count_dropped(from, inner);
         }
         result
     }
@@ -90,8 +90,8 @@ impl<P: Peer> Node<P> {
     /// rejects relayed packets.
     pub fn sender_of(&self, from: &P, packet: &[u8]) -> Option<NodeId> {
         if section_sizes(packet).any(|(tag, _)| tag == tag::RELAYED) {
-            let carried = Carried::read(Packet::decode::<P>(&self.shared.hashes, packet).ok()?.find(tag::RELAYED)?)?;
-            return self.shared.table.find_live(carried.other).map(|row| self.shared.table.row(row).member.id);
+            let inner = Carried::read(Packet::decode::<P>(&self.shared.hashes, packet).ok()?.find(tag::RELAYED)?)?;
+            return self.shared.table.find_live(inner.other).map(|row| self.shared.table.row(row).member.id);
         }
         match Sender::peek(packet)? {
             Sender::Full(sender) => Some(sender.id),
@@ -153,8 +153,8 @@ impl<P: Peer> Node<P> {
             }
         }
 
-        let arrival = Arrival { from, lane, len, sender, row, is_from_advertised_addr, proof };
-        self.handle_sections(now, &packet, &arrival)
+        let info = PacketInfo { from, lane, len, sender, row, is_from_advertised_addr, proof };
+        self.handle_sections(now, &packet, &info)
     }
 
     /// Determines a packet's trust level, and dispatches its sections.
@@ -163,12 +163,12 @@ impl<P: Peer> Node<P> {
         &mut self,
         now: Instant,
         packet: &Packet<'_>,
-        arrival: &Arrival<'_, P>,
+        info: &PacketInfo<'_, P>,
     ) -> Result<(), PacketError> {
-        let Arrival { from, lane, len, sender, row, proof, .. } = *arrival;
+        let PacketInfo { from, lane, len, sender, row, proof, .. } = *info;
 
         let cx = &mut self.shared.cx(now);
-        let is_member_addr = arrival.is_from_advertised_addr || cx.table.find_addr(from).is_some();
+        let is_member_addr = info.is_from_advertised_addr || cx.table.find_addr(from).is_some();
         let is_from_member = is_member_addr && proof.permits_member(row.is_some());
         if let Some(row) = row.filter(|_| is_from_member) {
             self.membership.record_stream_support(cx, row, from, packet.takes_frames());

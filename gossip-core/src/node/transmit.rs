@@ -142,8 +142,8 @@ impl<P: Peer> Node<P> {
                 return Some(transmit);
             }
             // A slow event loop looks like queueing delay, and a rate limit would delay its acks by whole iterations.
-            let is_prompt = self.shared.table.paths.own_delay.turns.pace().is_zero();
-            self.shared.pacing.limit(self.shared.uplink.limit(self.shared.now).filter(|_| is_prompt));
+            let is_loop_fast = self.shared.table.paths.own_delay.turns.pace().is_zero();
+            self.shared.pacing.limit(self.shared.uplink.limit(self.shared.now).filter(|_| is_loop_fast));
             if !self.shared.pacing.allows(self.shared.now) {
                 return None;
             }
@@ -166,7 +166,8 @@ impl<P: Peer> Node<P> {
                 continue;
             }
             #[cfg(feature = "access")]
-            let is_question = matches!(purpose.seal_class(), SealClass::LivenessQuery | SealClass::FirstJoinRequest);
+            let is_ping_or_join =
+                matches!(purpose.seal_class(), SealClass::LivenessQuery | SealClass::FirstJoinRequest);
 
             let detour = relay.and_then(|hooks| {
                 (hooks.plan)(self, &mut target, purpose.is_for_address(), purpose.is_profile_request())
@@ -185,7 +186,7 @@ impl<P: Peer> Node<P> {
             }
             self.count_sent(lane, len);
             #[cfg(feature = "access")]
-            if is_question {
+            if is_ping_or_join {
                 self.ask_if_silent(&target, detour_addr.as_ref().unwrap_or(&target.addr), lane);
             }
 

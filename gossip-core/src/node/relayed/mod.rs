@@ -153,13 +153,13 @@ impl<P: Peer> Node<P> {
         else {
             return Disposition::Unchanged;
         };
-        let own = cx.table.row(row).addr.clone();
+        let advertised_addr = cx.table.row(row).addr.clone();
         let told = packet.find(tag::VIA).and_then(|body| body.try_into().ok()).map(u32::from_be_bytes);
-        let is_known = own == *from || told.is_some() || self.relay.is_bound(cx.table, row, from, lane);
-        let is_open = own == *from && told.is_none() && relay.is_none() && lane == Lane::Datagram;
-        let rest = if is_known { Disposition::From(own) } else { Disposition::Unchanged };
+        let is_known = advertised_addr == *from || told.is_some() || self.relay.is_bound(cx.table, row, from, lane);
+        let is_direct = advertised_addr == *from && told.is_none() && relay.is_none() && lane == Lane::Datagram;
+        let disposition = if is_known { Disposition::From(advertised_addr) } else { Disposition::Unchanged };
         if origin == Origin::Shared {
-            return rest;
+            return disposition;
         }
         let unsealed = (origin == Origin::Claimed).then_some(len as u32);
         let first = packet.find_any(&[tag::RELAY, tag::RELAYED, tag::PATH]);
@@ -186,33 +186,33 @@ impl<P: Peer> Node<P> {
                     // The sender may be unable to connect to this node, even though this node can connect to it.
                     self.relay.frame_detoured(cx, row);
                 }
-                self.receive_carried(now, row, tag, carried);
+                self.handle_wrapped(now, row, tag, carried);
             }
             None if !is_known => {
                 if origin == Origin::Proved && lane == Lane::Datagram {
                     self.relay.tell_address(cx, row, from);
                 }
-                return rest;
+                return disposition;
             }
             None => {
-                if is_open {
+                if is_direct {
                     self.relay.heard_openly(row);
                 }
-                let is_answer = || packet.find_any(&[tag::ACK, tag::DIRECT_ACK]).is_some();
+                let is_ack = || packet.find_any(&[tag::ACK, tag::DIRECT_ACK]).is_some();
                 // An ack over the stream lane does not prove that datagrams arrive.
-                let is_usual =
+                let is_on_usual_lane =
                     || lane == Lane::Datagram || self.relay.leg(cx.table, cx.now, row, Lane::Datagram).1 == lane;
-                if self.relay.awaits_answer(row) && is_answer() && is_usual() {
+                if self.relay.awaits_answer(row) && is_ack() && is_on_usual_lane() {
                     self.relay.answered(cx.now, row, relay.is_some());
                 }
-                return rest;
+                return disposition;
             }
         }
         Disposition::Consumed
     }
 
     /// Forwards a packet for another member, or stores one for this node until [`Self::deliver`] runs.
-    fn receive_carried(&mut self, now: Instant, hop: MemberIndex, tag: u8, carried: Option<Carried<'_>>) {
+    fn handle_wrapped(&mut self, now: Instant, hop: MemberIndex, tag: u8, carried: Option<Carried<'_>>) {
         let is_transport_full = self.is_transport_full();
         let cx = &mut self.shared.cx(now);
         let other = carried.and_then(|carried| cx.table.find_live(carried.other));
@@ -230,7 +230,7 @@ impl<P: Peer> Node<P> {
             cx.stats.relay_forwarded += 1;
             cx.stats.relay_forwarded_bytes += inner.len() as u64;
             let whole = Carried { other: name, piece: None, bytes: &inner, ..carried };
-            self.carry(other, tag::RELAYED, whole, inner.len() > SMALL);
+            self.wrap_and_queue(other, tag::RELAYED, whole, inner.len() > SMALL);
             self.relay.inner = inner;
         }
     }

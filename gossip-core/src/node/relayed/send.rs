@@ -32,8 +32,8 @@ impl<P: Peer> Node<P> {
     /// Selects the route for a packet. Returns `None` for the direct route.
     pub(super) fn plan(&mut self, to: &mut Target<P>, is_join: bool, asks_profiles: bool) -> Option<Detour<P>> {
         let cx = &mut self.shared.cx(Instant::ZERO);
-        let at_hand = to.row.filter(|row| cx.table.is_live_at(*row, &to.addr));
-        let mut row = at_hand.or_else(|| cx.table.find_addr(&to.addr)).filter(|row| *row != ME && !is_join);
+        let cached_row = to.row.filter(|row| cx.table.is_live_at(*row, &to.addr));
+        let mut row = cached_row.or_else(|| cx.table.find_addr(&to.addr)).filter(|row| *row != ME && !is_join);
         if let Some(other) = row.filter(|_| asks_profiles).and_then(|row| self.relay.informant(cx, row)) {
             (*to, row) = (Target::member(cx.table, other), Some(other));
         }
@@ -61,8 +61,8 @@ impl<P: Peer> Node<P> {
     /// it.
     pub(super) fn divert(&mut self, detour: Detour<P>, lane: Lane, packet: &[u8]) -> Option<P> {
         match (detour.way, detour.row) {
-            (Way::At(addr, taken), _) if taken == lane => return Some(addr),
-            (Way::At(addr, taken), _) => self.queue(addr, taken, packet),
+            (Way::At(addr, actual_lane), _) if actual_lane == lane => return Some(addr),
+            (Way::At(addr, actual_lane), _) => self.queue(addr, actual_lane, packet),
             (Way::Via(relay), Some(row)) => self.send_via(row, relay, lane, packet),
             (Way::Via(_), None) => (),
         }
@@ -74,11 +74,16 @@ impl<P: Peer> Node<P> {
         self.shared.stats.relay_sent += u64::from(relay != row);
         let other = self.shared.table.row(other).short();
         let avoids_streams = self.shared.table.preferred_lane(row, self.shared.now, lane) != lane;
-        self.carry(relay, tag, Carried { other, lane, avoids_streams, piece: None, bytes }, lane == Lane::Stream);
+        self.wrap_and_queue(
+            relay,
+            tag,
+            Carried { other, lane, avoids_streams, piece: None, bytes },
+            lane == Lane::Stream,
+        );
     }
 
     /// Wraps a packet for `hop` and queues it, fragmenting it if necessary.
-    pub(super) fn carry(&mut self, hop: MemberIndex, tag: u8, whole: Carried<'_>, can_wait: bool) {
+    pub(super) fn wrap_and_queue(&mut self, hop: MemberIndex, tag: u8, whole: Carried<'_>, can_wait: bool) {
         let now = self.shared.now;
         let wanted =
             if self.config().transport.stream.is_some() && !whole.avoids_streams { whole.lane } else { Lane::Datagram };
@@ -90,20 +95,20 @@ impl<P: Peer> Node<P> {
         // Equal sizes avoid a tiny last fragment.
         let step = total.div_ceil(count);
         self.relay.pieces = self.relay.pieces.wrapping_add(u16::from(count > 1));
-        let Carried { other, lane: made_for, avoids_streams, .. } = whole;
+        let Carried { other, lane: inner_lane, avoids_streams, .. } = whole;
         let is_own_frame =
-            made_for == Lane::Stream && (tag == tag::RELAY || other == self.shared.table.row(ME).short());
+            inner_lane == Lane::Stream && (tag == tag::RELAY || other == self.shared.table.row(ME).short());
         let mut outer = core::mem::take(&mut self.relay.outer);
         for (at, bytes) in whole.bytes.chunks(step).enumerate() {
             let piece = (count > 1).then_some(Piece { number: self.relay.pieces, total, offset: at * step });
-            let section = Carried { other, lane: made_for, avoids_streams, piece, bytes: &[] };
+            let section = Carried { other, lane: inner_lane, avoids_streams, piece, bytes: &[] };
             if can_wait && lane == Lane::Datagram {
                 let hop = (hop, self.shared.table.row(hop).short());
                 let wrapper = Wrapper { to: addr.clone(), hop, tag, section, is_own_frame };
                 self.shared.stats.relay_queue_full += u64::from(!self.relay.queue_patient(now, wrapper, bytes));
                 continue;
             }
-            let buf = room(&mut outer, bytes.len() + PIECE_ENVELOPE + 4);
+            let buf = scratch_prefix(&mut outer, bytes.len() + PIECE_ENVELOPE + 4);
             if let Some(len) = self.wrap(hop, lane, tag, Carried { bytes, ..section }, buf) {
                 self.queue(addr.clone(), lane, &buf[..len]);
             }
@@ -112,11 +117,11 @@ impl<P: Peer> Node<P> {
     }
 
     fn wrap(&mut self, hop: MemberIndex, lane: Lane, tag: u8, carried: Carried<'_>, buf: &mut [u8]) -> Option<usize> {
-        self.write_own(hop, lane, buf, &|packet| packet.section(tag, |body| carried.write(body)))
+        self.write_relay_packet(hop, lane, buf, &|packet| packet.section(tag, |body| carried.write(body)))
     }
 
     /// Encodes the next datagram that was waiting for uplink capacity, dropping any whose next hop is no longer live.
-    fn wrap_patient(&mut self, buf: &mut [u8]) -> Option<(P, usize)> {
+    fn wrap_deferred(&mut self, buf: &mut [u8]) -> Option<(P, usize)> {
         let (mut bytes, mut packet) = (core::mem::take(&mut self.relay.outer), None);
         while packet.is_none() {
             let Some(wrapper) = self.relay.pop_patient(self.shared.now, &mut bytes) else { break };
@@ -136,7 +141,7 @@ impl<P: Peer> Node<P> {
 
     /// Encodes a relay-layer packet for a member. It always uses the short name, because only members that know this
     /// node accept such packets.
-    fn write_own(
+    fn write_relay_packet(
         &mut self,
         row: MemberIndex,
         #[cfg_attr(not(feature = "sealed"), allow(unused_variables, reason = "only seals name it"))] lane: Lane,
@@ -163,11 +168,11 @@ impl<P: Peer> Node<P> {
                 #[cfg(feature = "identities")]
                 membership: &self.membership,
             };
-            let cover = seal.plan_packet(&seal_cx, Some(row), SealClass::NeedsTrustedSender);
-            if cover.is_sealed() {
+            let seal_plan = seal.plan_packet(&seal_cx, Some(row), SealClass::NeedsTrustedSender);
+            if seal_plan.is_sealed() {
                 let len =
-                    fill(cover.writer(buf, &mut shared.ids, true).ok()?, &|mut packet| packet.finish_ids() + TAG)?;
-                seal.seal(&cover, lane, &mut buf[..len]);
+                    fill(seal_plan.writer(buf, &mut shared.ids, true).ok()?, &|mut packet| packet.finish_ids() + TAG)?;
+                seal.seal(&seal_plan, lane, &mut buf[..len]);
                 return Some(len);
             }
         }
@@ -188,7 +193,7 @@ impl<P: Peer> Node<P> {
             packet.section(tag::PATH, |w| path.write(w))
         };
         let (mut buf, limit) = (core::mem::take(&mut self.relay.inner), max_len.map_or(SHORT, |max| max as usize));
-        if let Some(len) = self.write_own(row, lane, room(&mut buf, limit.min(SHORT)), &write) {
+        if let Some(len) = self.write_relay_packet(row, lane, scratch_prefix(&mut buf, limit.min(SHORT)), &write) {
             match way {
                 Way::At(addr, lane) => self.queue(addr, lane, &buf[..len]),
                 Way::Via(relay) => self.send_via(row, relay, lane, &buf[..len]),
@@ -225,7 +230,7 @@ impl<P: Peer> Node<P> {
         let (to, len) = match lane {
             Lane::Stream => relay.frames.pop(buf)?,
             Lane::Datagram if has_own_probes && !relay.has_turn => return None,
-            Lane::Datagram if relay.urgent.is_empty() && has_room && relay.has_turn => self.wrap_patient(buf)?,
+            Lane::Datagram if relay.urgent.is_empty() && has_room && relay.has_turn => self.wrap_deferred(buf)?,
             Lane::Datagram => relay.urgent.pop(buf)?,
         };
         self.relay.has_turn &= !is_idle;
@@ -238,7 +243,7 @@ impl<P: Peer> Node<P> {
 }
 
 /// Returns the first `len` bytes of a scratch buffer, growing it if necessary.
-fn room(scratch: &mut Vec<u8>, len: usize) -> &mut [u8] {
+fn scratch_prefix(scratch: &mut Vec<u8>, len: usize) -> &mut [u8] {
     if scratch.len() < len {
         scratch.resize(len, 0);
     }
