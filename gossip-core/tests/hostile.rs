@@ -5,12 +5,18 @@
 
 #[path = "hostile/accusations.rs"]
 mod accusations;
+#[path = "hostile/impostors.rs"]
+mod impostors;
 #[path = "hostile/inquiries.rs"]
 mod inquiries;
 #[path = "hostile/kinds.rs"]
 mod kinds;
 #[path = "hostile/limits.rs"]
 mod limits;
+#[path = "hostile/paging.rs"]
+mod paging;
+#[path = "hostile/trust.rs"]
+mod trust;
 
 use std::time::Duration;
 
