@@ -17,8 +17,8 @@ from launcher import isolate_network, run
 
 from . import __doc__ as manual
 from .cluster import MAX_MEMBERS, Cluster
-from .rows import TRIALS, Row
-from .sides import AGENT, SERF, SIDES, Side
+from .rows import README_LABELS, TRIALS, Row
+from .sides import AGENT, README_SIDES, SERF, SIDES, Side
 
 # The traffic of the joins ends within this time.
 _SETTLE_SECONDS = 15
@@ -105,13 +105,18 @@ class Comparison:
             self._table.setdefault(f"{row.name}: {label}", {})[cluster.side.name] = short(figure)
 
     def as_markdown(self) -> str:
+        """Returns the table of all figures, followed by the README's excerpt if the run has all of its rows."""
         names = [side.name for side in self._sides]
-        table = [[f"{self._members} members", *names]]
-        table += [[label, *(cells.get(name, "") for name in names)] for label, cells in self._table.items()]
-        widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-        table.insert(1, ["-" * width for width in widths])
-        lines = [f"| {' | '.join(map(str.ljust, line, widths))} |" for line in table]
-        return "\n".join([*lines, *(f"FAILED: {failure}" for failure in self.failures.values())])
+        parts = [self._format_table(list(self._table), names)]
+        if all(label in self._table for label in README_LABELS):
+            parts.append(self._format_table(README_LABELS, [name for name in README_SIDES if name in names]))
+        return "\n\n".join([*parts, *(f"FAILED: {failure}" for failure in self.failures.values())])
+
+    def _format_table(self, labels: Sequence[str], names: Sequence[str]) -> str:
+        rows = [[f"{self._members} members", *names], ["---"] * (len(names) + 1)]
+        rows += [[label, *(self._table[label].get(name, "") for name in names)] for label in labels]
+        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+        return "\n".join(f"| {' | '.join(map(str.ljust, row, widths))} |" for row in rows)
 
 
 def build(sides: Sequence[Side], target: str) -> None:
@@ -128,7 +133,7 @@ def main() -> int:
     os.environ["PATH"] = os.pathsep.join([f"{options.target}/release", os.environ["PATH"], "/usr/sbin"])
     if os.geteuid() != 0:
         sys.exit("error: a network namespace needs root")
-    tools = ["ip", "nft", "unshare", *([SERF.program] if SERF in options.sides else [])]
+    tools = ["ip", "nft", "size", "unshare", *([SERF.program] if SERF in options.sides else [])]
     if missing := [tool for tool in tools if not shutil.which(tool)]:
         sys.exit(f"error: these programs are missing: {', '.join(missing)}")
     if not options.no_build:

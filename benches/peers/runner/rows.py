@@ -5,12 +5,15 @@ import itertools
 import math
 import os
 import re
+import shutil
 import statistics
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+
+from launcher import run
 
 from .cluster import Cluster
 from .connections import ID_DIGITS, Event
@@ -42,7 +45,7 @@ class Cost:
         return sum(process.processor_seconds() for process in self._cluster.processes.values())
 
     def divided_by(self, count: float, unit: str) -> Figures:
-        figures = {f"processor µs {unit}": 1e6 * (self._processor_seconds() - self._seconds) / count}
+        figures = {f"CPU µs {unit}": 1e6 * (self._processor_seconds() - self._seconds) / count}
         sent = self._cluster.network.sent()
         return figures | {f"{name} {unit}": (sent[name] - before) / count for name, before in self._sent.items()}
 
@@ -109,6 +112,15 @@ async def _warm_up(cluster: Cluster) -> None:
     await _publish_paced(cluster, 10)
 
 
+async def _program_size(cluster: Cluster) -> Figures:
+    """Counts code and data, but not symbols or debug information, which only some of the programs include."""
+    path = shutil.which(cluster.side.program)
+    if not path:
+        raise FileNotFoundError(cluster.side.program)
+    text, data, *_ = run("size", "--format=berkeley", path).splitlines()[1].split()
+    return {"MB of code and data": (int(text) + int(data)) / 1e6}
+
+
 async def _join(cluster: Cluster) -> Figures:
     return {"s until all list all": cluster.join_seconds}
 
@@ -117,7 +129,7 @@ async def _idle(cluster: Cluster) -> Figures:
     await asyncio.sleep(_IDLE_SECONDS)
     cost = Cost(cluster)
     await asyncio.sleep(_IDLE_SECONDS)
-    figures = cost.divided_by(_IDLE_SECONDS * len(cluster.live), "a second")
+    figures = cost.divided_by(_IDLE_SECONDS * len(cluster.live), "per second")
     status = "".join(Path(f"/proc/{process.pid}/status").read_text() for process in cluster.processes.values())
     return figures | {"KiB of private memory": statistics.mean(map(int, re.findall(r"RssAnon:\s*(\d+)", status)))}
 
@@ -127,7 +139,7 @@ async def _message(cluster: Cluster) -> Figures:
     cost = Cost(cluster)
     deliveries = await _publish_paced(cluster, _MESSAGES)
     # This is the cost of the steady flow. The wait for a missing delivery would add idle seconds.
-    costs = cost.divided_by(_MESSAGES * (len(cluster.live) - 1), "for a delivery")
+    costs = cost.divided_by(_MESSAGES * (len(cluster.live) - 1), "per delivery")
     await deliveries.wait()
     return deliveries.figures() | costs
 
@@ -143,7 +155,7 @@ async def _stream(cluster: Cluster) -> Figures:
         await batch.wait()
         batches.append(batch)
     missing: Figures = {"missing deliveries": sum(batch.missing() for batch in batches)}
-    return missing | cost.divided_by(sum(batch.made() for batch in batches), "for a delivery")
+    return missing | cost.divided_by(sum(batch.made() for batch in batches), "per delivery")
 
 
 async def _key(cluster: Cluster) -> Figures:
@@ -151,7 +163,7 @@ async def _key(cluster: Cluster) -> Figures:
     deliveries = Deliveries(cluster)
     await _send_paced(deliveries.set, cluster.ports[-20:])
     await deliveries.wait()
-    return deliveries.figures() | cost.divided_by(deliveries.made(), "for a delivery")
+    return deliveries.figures() | cost.divided_by(deliveries.made(), "per delivery")
 
 
 async def _detection_seconds(cluster: Cluster, crashes: int) -> float:
@@ -197,6 +209,7 @@ class Row:
 # The rows of a trial share their clusters. Loss has its own trial, because failure detectors adapt to it.
 TRIALS = [
     [
+        Row("program", Ability.NONE, _program_size),
         Row("join", Ability.MEMBERS, _join),
         Row("idle member", Ability.NONE, _idle),
         Row("message", Ability.MESSAGES, _message, in_turns=True),
@@ -210,4 +223,16 @@ TRIALS = [
         Row("20 % loss", Ability.MEMBERS, partial(_false_verdicts, 20)),
         Row("50 % loss", Ability.MEMBERS, partial(_false_verdicts, 50)),
     ],
+]
+
+# The figures that the README shows, in its order.
+README_LABELS = [
+    "one crash: s until all know",
+    "20 % loss: false verdicts",
+    "message: ms until all have it",
+    "message: bytes per delivery",
+    "message: CPU µs per delivery",
+    "idle member: bytes per second",
+    "idle member: KiB of private memory",
+    "program: MB of code and data",
 ]

@@ -43,3 +43,6 @@ SIDES = [
     # gossipsub finds no peers by itself. Its mesh aims at six.
     Side("gossipsub", "peer-gossipsub", Ability.MESSAGES | Ability.STREAMS, contacts=6),
 ]
+
+# The sides that the README shows, in its order.
+README_SIDES = ["gossip", "memberlist", "foca", "foca-tuned", "chitchat", AGENT.name, SERF.name]
