@@ -7,7 +7,7 @@ use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
 use crate::replica::synced::Missing;
 use crate::store::Role;
-use crate::task::{Record, State, TaskId};
+use crate::task::Record;
 use crate::tasks::Tasks;
 
 /// A copy that is on its way counts as missing after this time.
@@ -73,39 +73,46 @@ impl Trouble {
 }
 
 impl Tasks {
-    /// Everything that does not work. Empty if all is well. Looks at each task that this member owns.
+    /// Everything that does not work. Empty if all is well.
     pub fn troubles<P: Peer>(&self, node: &Node<P>, now: Instant) -> Vec<Trouble> {
         let workers = self.unreachable_workers().map(|(worker, since)| Trouble::UnreachableWorker { worker, since });
+        workers.chain(self.lack_of_copies(node, now)).collect()
+    }
+
+    fn lack_of_copies<P: Peer>(&self, node: &Node<P>, now: Instant) -> Option<Trouble> {
         let wanted = self.promised_copies(node, |status| status != Status::Left);
-        let mut short = Vec::new();
+        let is_overdue = |missing: &&Missing| missing.is_refused || missing.since + COPY_TIME <= now;
+        let missing_since = |record: &Record| {
+            let since = record.missing_copies.iter().filter(is_overdue).map(|missing| missing.since).min()?;
+            Some(since.max(record.submitted))
+        };
+
+        let mut tasks = 0;
+        let mut beginnings = Vec::new();
         for log in self.store.logs.values().filter(|log| log.role != Role::Replica && log.unfinished_count > 0) {
-            let too_few = (log.other_keepers.len() < wanted).then_some(self.replica.keeper_count_changed_at());
-            let counts = |missing: &&Missing| missing.is_refused || missing.since + COPY_TIME <= now;
-            let short_since = |record: &Record| {
-                let missing = record.missing_copies.iter().filter(counts).map(|missing| Some(missing.since));
-                missing.chain(too_few).min().map(|since| since.unwrap_or(record.submitted).max(record.submitted))
-            };
-            short.extend(log.records.values().filter(|record| !record.has_ended()).filter_map(short_since));
+            let under_replicated = log.under_replicated.iter().filter_map(|number| log.records.get(number));
+            let overdue: Vec<Instant> = under_replicated.filter_map(missing_since).collect();
+            beginnings.extend(overdue.iter().min().copied());
+
+            if log.other_keepers.len() < wanted {
+                // All unfinished tasks are affected. Records are numbered in the order of their submission.
+                tasks += log.unfinished_count;
+                let changed_at = self.replica.keeper_count_changed_at().unwrap_or(Instant::ZERO);
+                let oldest = log.records.values().find(|record| !record.has_ended());
+                beginnings.extend(oldest.map(|record| record.submitted.max(changed_at)));
+            } else {
+                tasks += overdue.len();
+            }
         }
-        let copies = short.iter().min().map(|since| Trouble::TooFewCopies { tasks: short.len(), since: *since });
-        workers.chain(copies).collect()
+        beginnings.into_iter().min().map(|since| Trouble::TooFewCopies { tasks, since })
     }
 
     /// Returns [`Trouble::NoWorker`], if there are such tasks. [`Tasks::troubles`] leaves it out: the layer itself
     /// works then.
     pub fn lack_of_workers(&self, now: Instant) -> Option<Trouble> {
-        let owned = self.store.logs.iter().filter(|(_, log)| log.role == Role::Owner && log.unfinished_count > 0);
-        let tasks = owned.flat_map(|(origin, log)| {
-            log.records.iter().map(|(number, record)| (TaskId { origin: *origin, number: *number }, record))
-        });
-        let waiting = tasks.filter(|(id, record)| {
-            let is_queued = record.state == State::Waiting && self.retry_at(*id).is_none() && !self.is_deferred(*id);
-            is_queued && record.since + WORKER_TIME <= now
-        });
-        let hopeless = waiting.filter(|(id, record)| {
-            self.candidates(*id).iter().all(|worker| self.is_hot_for(*worker, &record.task.skill))
-        });
-        let beginnings: Vec<Instant> = hopeless.map(|(_, record)| record.since).collect();
+        let stalled = self.tasks_without_worker().filter(|id| self.store.owns(id.origin) && !self.is_deferred(*id));
+        let queued_at = stalled.filter_map(|id| Some(self.store.get(id)?.since));
+        let beginnings: Vec<Instant> = queued_at.filter(|since| *since + WORKER_TIME <= now).collect();
         beginnings.iter().min().map(|since| Trouble::NoWorker { tasks: beginnings.len(), since: *since })
     }
 }

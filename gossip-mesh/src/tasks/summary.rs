@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gossip_core::{Instant, NodeId};
-use gossip_tasks::{Outcome, Record, Skill, State, TaskId, Tasks};
+use gossip_tasks::{Record, Skill, StateCounts, TaskId, Tasks};
 
 /// Maximum number of skills with a row of their own. It bounds the labels of the metrics.
 const MAX_SKILLS: usize = 128;
@@ -33,14 +33,18 @@ pub struct SkillSummary {
 
 /// Counts the tasks that the member `me` has submitted or taken over.
 pub(super) fn summarise(tasks: &mut Tasks, me: NodeId, now: Instant, only: Option<&Skill>) -> Vec<SkillSummary> {
-    let mut origins = BTreeSet::new();
-    origins.extend(tasks.iter().map(|(id, _)| id.origin.id));
+    let mut origins: BTreeSet<NodeId> = tasks.counts_by_skill().map(|(origin, ..)| origin).collect();
     origins.retain(|origin| *origin == me || tasks.keepers(*origin).first().is_some_and(|owner| owner.id == me));
 
     let mut by_skill: BTreeMap<&Skill, SkillSummary> = BTreeMap::new();
-    for (id, record) in tasks.iter() {
-        if origins.contains(&id.origin.id) && only.is_none_or(|only| *only == record.task.skill) {
-            by_skill.entry(&record.task.skill).or_default().count(tasks, now, id, record);
+    for (origin, skill, counts) in tasks.counts_by_skill() {
+        if origins.contains(&origin) && only.is_none_or(|only| only == skill) {
+            by_skill.entry(skill).or_default().add_counts(counts);
+        }
+    }
+    for (id, record) in origins.iter().flat_map(|origin| tasks.due_tasks(now, *origin)) {
+        if let Some(row) = by_skill.get_mut(&record.task.skill).filter(|_| tasks.retry_at(id) <= Some(now)) {
+            row.mark_due(tasks, now, id, record);
         }
     }
 
@@ -52,21 +56,21 @@ pub(super) fn summarise(tasks: &mut Tasks, me: NodeId, now: Instant, only: Optio
 }
 
 impl SkillSummary {
-    fn count(&mut self, tasks: &Tasks, now: Instant, id: TaskId, record: &Record) {
-        match record.state {
-            State::Waiting if !record.delay_left(now).is_zero() || tasks.retry_at(id) > Some(now) => self.delayed += 1,
-            State::Waiting => {
-                // The age includes the time before a restart, which the time in the present state does not.
-                let overdue = tasks.age(now, id).unwrap_or_default().saturating_sub(record.extras.delay());
-                let wait = if record.starts == 0 { overdue } else { overdue.min(now.since(record.since)) };
-                self.due += 1;
-                self.oldest_wait = self.oldest_wait.max(Some(wait));
-            }
-            State::Running(_) => self.running += 1,
-            State::Ended { outcome: Outcome::Done, .. } => self.done += 1,
-            State::Ended { outcome: Outcome::Cancelled, .. } => {}
-            State::Ended { .. } => self.failed += 1,
-        }
+    /// Waiting tasks count as delayed until they are [marked as due](Self::mark_due).
+    fn add_counts(&mut self, counts: StateCounts) {
+        self.delayed += counts.waiting;
+        self.running += counts.running;
+        self.failed += counts.failed;
+        self.done += counts.done;
+    }
+
+    fn mark_due(&mut self, tasks: &Tasks, now: Instant, id: TaskId, record: &Record) {
+        // The age includes the time before a restart, which the time in the present state does not.
+        let overdue = tasks.age(now, id).unwrap_or_default().saturating_sub(record.extras.delay());
+        let wait = if record.starts == 0 { overdue } else { overdue.min(now.since(record.since)) };
+        self.delayed -= 1;
+        self.due += 1;
+        self.oldest_wait = self.oldest_wait.max(Some(wait));
     }
 
     fn plus(mut self, other: &Self) -> Self {

@@ -100,6 +100,7 @@ impl Tasks {
             record.mark_copy_missing(keeper, self.now, MissingReason::Refused);
         }
         let holds = is_stored && record.missing_copies.iter().all(|missing| missing.keeper != keeper);
+        self.store.reindex_missing_copies(id);
         self.store.set_has_copy(id, keeper, holds);
         if holds && is_keeper {
             self.confirm_unstarted(keeper, id);

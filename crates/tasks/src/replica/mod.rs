@@ -165,6 +165,9 @@ impl Tasks {
         if let Some(local) = self.store.get_mut_unindexed(id) {
             local.is_from_disk = false;
             local.missing_copies.retain(|missing| missing.keeper != from);
+            self.store.reindex_missing_copies(id);
+        }
+        if let Some(local) = self.store.get(id) {
             if received.has_ended() && local.end_rank() > received.end_rank() {
                 let legacy_members_agree = local.legacy_end_rank() > received.legacy_end_rank();
                 self.correct_outcome(from, id, legacy_members_agree);

@@ -124,6 +124,8 @@ impl Tasks {
                 self.owner.forget_copy_response(TaskId { origin, number: *number }, new.id);
             }
         }
+        let under_replicated = log.records.iter().filter(|(_, record)| record.is_under_replicated());
+        log.under_replicated = under_replicated.map(|(number, _)| *number).collect();
         true
     }
 

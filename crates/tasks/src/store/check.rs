@@ -1,5 +1,7 @@
 //! Compares the indexes of the store with its records.
 
+use alloc::collections::BTreeSet;
+
 use super::{OriginLog, Store};
 use crate::tasks::Tasks;
 
@@ -9,7 +11,7 @@ impl Tasks {
     pub fn indexes_agree(&self) -> bool {
         let kept = &self.store;
         let built = kept.rebuild();
-        kept.logs.values().map(|log| log.unfinished_count).eq(built.logs.values().map(|log| log.unfinished_count))
+        kept.logs.values().zip(built.logs.values()).all(|(kept, built)| kept.has_same_indexes(built))
             && (kept.bytes, kept.ended_bytes) == (built.bytes, built.ended_bytes)
             && kept.running == built.running
             && kept.deletion_times == built.deletion_times
@@ -19,6 +21,19 @@ impl Tasks {
             && kept.bodies == built.bodies
             && kept.keys.values().all(|id| self.get_or_receipt(*id).is_some())
             && kept.saved_inputs.iter().all(|id| kept.get(*id).is_some())
+    }
+}
+
+impl OriginLog {
+    fn has_same_indexes(&self, other: &Self) -> bool {
+        let waiting = |log: &Self| -> BTreeSet<u64> {
+            log.delayed.iter().map(|(_, number)| number).chain(&log.due).copied().collect()
+        };
+        self.unfinished_count == other.unfinished_count
+            && self.under_replicated == other.under_replicated
+            && self.counts == other.counts
+            && self.delayed.len() + self.due.len() == other.delayed.len() + other.due.len()
+            && waiting(self) == waiting(other)
     }
 }
 

@@ -116,6 +116,26 @@ impl Tasks {
             + self.owner.routing.filed.len()
     }
 
+    /// Returns the queued tasks for which all capable workers, if any, are hot. Queues and groups with available
+    /// workers are skipped as a whole.
+    pub(crate) fn tasks_without_worker(&self) -> impl Iterator<Item = TaskId> {
+        let are_all_hot =
+            |workers: &[NodeId], skill: &Skill| workers.iter().all(|worker| self.is_hot_for(*worker, skill));
+        let stalled_queues =
+            self.owner.queues.iter().filter(move |(skill, _)| are_all_hot(self.cluster.workers_with(skill), skill));
+        let without_needs = stalled_queues.flat_map(|(_, queue)| queue.tasks_without_audience());
+
+        // A task with a key can run on only one of its group's workers, so a single hot worker may stall it.
+        let affected_groups = self.owner.routing.groups.iter().filter(|((skill, _), group)| {
+            let workers = group.matches.first().map_or(&[][..], |(_, audience)| &audience.capable_workers);
+            workers.is_empty() || workers.iter().any(|worker| self.is_hot_for(*worker, skill))
+        });
+        let with_needs = affected_groups.flat_map(move |((skill, _), group)| {
+            group.tasks.iter().copied().filter(move |id| are_all_hot(&self.candidates(*id), skill))
+        });
+        without_needs.chain(with_needs)
+    }
+
     /// Puts a task into its queues. A member that is leaving queues only tasks that a permit binds to it, and
     /// leaves the others to the next owner.
     pub(crate) fn enqueue(&mut self, id: TaskId) {
