@@ -12,6 +12,8 @@ use crate::agent::keyname::{self, Shown};
 
 /// Maximum number of keys read under one lock of the node.
 const PAGE: usize = 512;
+/// A position after the last shared key: the empty key of an id that no member has.
+const AFTER_SHARED_KEYS: (Scope, &[u8]) = (Scope::Own(NodeId::from_bytes([0; 16])), b"");
 
 /// Selects keys by their shown form: `prefix` for shared keys, `@NAME/` for a member's own ones, and all if it is
 /// empty.
@@ -33,11 +35,13 @@ impl Selection {
 
     /// The keys after `last` that may be selected, in the order of the store. [`Self::holds`] has to check each.
     fn keys<'a>(&self, kv: Kv<'a>, last: Option<&(Scope, Vec<u8>)>) -> impl Iterator<Item = Holding<'a>> + use<'a> {
-        let scope = self.scope();
-        let prefix = if scope.is_some() { self.prefix.as_bytes() } else { b"" };
-        let (all, rest) = match last {
-            None => (Some(kv.keys(scope, prefix)), None),
-            Some((of, key)) => (None, Some(kv.keys_after(scope, prefix, (*of, key)))),
+        let (scope, prefix) = self.in_store();
+        let last = last.map(|(of, key)| (*of, key.as_slice()));
+        // A prefix such as `@` or `@web` selects own keys of several members. These sort after all shared keys.
+        let is_own_only = scope.is_none() && !self.prefix.is_empty();
+        let (all, rest) = match last.or(is_own_only.then_some(AFTER_SHARED_KEYS)) {
+            None => (Some(kv.keys(scope, prefix.as_bytes())), None),
+            Some(last) => (None, Some(kv.keys_after(scope, prefix.as_bytes(), last))),
         };
         all.into_iter().flatten().chain(rest.into_iter().flatten())
     }
