@@ -1,6 +1,7 @@
 //! The list of tasks.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use gossip_api::current::{ListTasks, SkillCounts, StateCounts, Tasks, millis};
@@ -35,10 +36,15 @@ pub(super) async fn list(state: &State, request: &ListTasks) -> Result<Tasks, Ap
             })
             .collect();
 
+        let mut own_origins = BTreeSet::new();
+        own_origins.extend(selected.iter().map(|(_, _, id, _)| id.origin.id));
+        own_origins.retain(|origin| {
+            *origin == state.me || view.keepers(*origin).first().is_some_and(|owner| owner.id == state.me)
+        });
+
         let mut counts = StateCounts::default();
         selected.retain(|(ended, _, id, is_running)| {
-            let is_own = id.origin.id == state.me
-                || view.keepers(id.origin.id).first().is_some_and(|owner| owner.id == state.me);
+            let is_own = own_origins.contains(&id.origin.id);
             let is_listed = is_own || request.all;
             let count = match (ended, is_own, is_running) {
                 (Some(_), ..) => &mut counts.ended,
@@ -50,11 +56,15 @@ pub(super) async fn list(state: &State, request: &ListTasks) -> Result<Tasks, Ap
             is_listed
         });
 
+        let total = selected.len();
+        if limit < total {
+            selected.select_nth_unstable(limit);
+            selected.truncate(limit);
+        }
         selected.sort_unstable();
-        let rows: Vec<_> =
-            selected.iter().take(limit).filter_map(|(_, _, id, _)| row_with(view, *id, &workloads)).collect();
+        let rows: Vec<_> = selected.iter().filter_map(|(_, _, id, _)| row_with(view, *id, &workloads)).collect();
         let skills = view.by_skill(can.as_ref()).into_iter().map(skill_row).collect();
-        filled!(Tasks { more: selected.len() - rows.len(), tasks: rows, counts: Some(counts), skills: Some(skills) })
+        filled!(Tasks { more: total - rows.len(), tasks: rows, counts: Some(counts), skills: Some(skills) })
     }))
 }
 
