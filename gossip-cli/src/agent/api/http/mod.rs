@@ -7,6 +7,7 @@ mod exchange;
 pub(super) mod guard;
 pub(super) mod listener;
 mod patient;
+mod repoll;
 pub(super) mod request;
 mod rights;
 pub(super) mod room;

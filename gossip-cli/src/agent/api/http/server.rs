@@ -21,6 +21,7 @@ use super::cork::Cork;
 use super::exchange::{Answered, Exchange};
 use super::guard::{CARD, Guard};
 use super::patient::Patient;
+use super::repoll::repoll;
 use super::room::{Place, overloaded};
 use super::route::respond;
 use super::token::CHALLENGES;
@@ -170,7 +171,7 @@ async fn answer_requests(
     builder.timer(TokioTimer::new()).header_read_timeout(HEADER_PATIENCE);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(&stream), service));
     let result = tokio::select! {
-        result = stream.run(connection.as_mut()) => result,
+        result = stream.run(repoll(connection.as_mut())) => result,
         _ = stopped.changed() => {
             connection.as_mut().graceful_shutdown();
             stream.run(connection).await
