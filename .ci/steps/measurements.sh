@@ -86,6 +86,12 @@ compare_counts() {
     run_comparison compare.counts "${GOSSIP_BIN:-$gossip}" "${TURNS_BIN:-$target/release/turns}" --rows "$rows"
 }
 
+# The targets are in benches/compare/scaling.py. SCALING='publish|idle' chooses rows. GOSSIP_BIN names a built binary.
+compare_scaling() {
+    [ -n "${GOSSIP_BIN:-}" ] || build_binary
+    run_comparison compare.scaling "${GOSSIP_BIN:-$gossip}" --rows "${SCALING:-.}"
+}
+
 # Lints the programs that run other gossip libraries. The long form also runs the comparison.
 compare_peers() {
     cargo clippy --locked -q --target-dir "$target" --manifest-path benches/peers/Cargo.toml --workspace -- -D warnings
