@@ -73,6 +73,7 @@ mod stream_lane;
 mod tasks;
 mod text_and_bytes;
 mod top;
+mod topic_filters;
 mod trust;
 mod tune;
 mod typed_keys;

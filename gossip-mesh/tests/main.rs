@@ -19,6 +19,7 @@ mod snapshots;
 mod tasks;
 mod test_kit;
 mod threads;
+mod topic_filters;
 mod typed;
 
 use std::time::Duration;

@@ -1,8 +1,10 @@
-//! Selects the kinds of events that a subscription receives.
+//! Selects the events that a subscription receives, by kind and by topic.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
+use gossip_core::Bytes;
 use gossip_core::event_queue::Kind;
 
 /// The kinds of events that a reader wants. Other events are not queued for it, and their loss is not reported to it.
@@ -12,17 +14,35 @@ use gossip_core::event_queue::Kind;
 pub struct EventFilter {
     /// One bit for each kind.
     unwanted: Arc<AtomicU32>,
+    topics: Option<Arc<BTreeSet<Bytes>>>,
 }
 
 impl EventFilter {
     /// Returns a filter that accepts only these kinds.
     pub fn only(kinds: &[Kind]) -> Self {
-        Self { unwanted: Arc::new(AtomicU32::new(!bits(kinds))) }
+        Self { unwanted: Arc::new(AtomicU32::new(!bits(kinds))), topics: None }
     }
 
     /// Returns a filter that accepts all other kinds.
     pub fn without(kinds: &[Kind]) -> Self {
-        Self { unwanted: Arc::new(AtomicU32::new(bits(kinds))) }
+        Self { unwanted: Arc::new(AtomicU32::new(bits(kinds))), topics: None }
+    }
+
+    /// Accepts only the messages of these topics. Subscriptions with such a filter are indexed, so other messages and
+    /// unwanted key changes cost them nothing. In return, its kinds must not be enabled after subscribing.
+    #[must_use]
+    pub fn with_topics(self, topics: impl IntoIterator<Item = Bytes>) -> Self {
+        Self { topics: Some(Arc::new(topics.into_iter().collect())), ..self }
+    }
+
+    /// Returns the accepted topics, or `None` if all are accepted.
+    pub fn topics(&self) -> Option<&BTreeSet<Bytes>> {
+        self.topics.as_deref()
+    }
+
+    /// Returns whether the messages of this topic are accepted, provided that messages are wanted at all.
+    pub fn wants_topic(&self, topic: &[u8]) -> bool {
+        self.topics().is_none_or(|topics| topics.contains(topic))
     }
 
     /// Enables or disables a kind for future events.

@@ -1,10 +1,12 @@
 //! Commands `subscribe` and `events`, which print events as they happen.
 
-use gossip_api::current::{Divergence, Event, EventKind, KeyChange, Message, Mode, Split, WatchEvents};
+use gossip_api::current::{
+    Divergence, Event, EventKind, KeyChange, Message, Mode, Split, WatchEvents, WatchEventsWith,
+};
 
 use super::deadline::{Deadline, end_of_listening, no_answer};
-use super::http::Client;
-use super::reply::Reply;
+use super::http::{Client, is_unknown_field};
+use super::reply::{Reply, Stream};
 use super::typed::in_one_line;
 use crate::args::{EventsArgs, SubscribeArgs};
 use crate::exit::Failure;
@@ -26,9 +28,8 @@ pub(super) async fn events(client: &Client, args: EventsArgs, json: bool) -> Res
 }
 
 pub(super) async fn subscribe(client: &Client, args: &SubscribeArgs, json: bool) -> Result<(), Failure> {
-    let request = WatchEvents { kind: vec![EventKind::Message, EventKind::Gap], history: args.history };
     let deadline = Deadline::after(args.timeout);
-    let mut source = deadline.limit(client.stream(&request)).await?.ok_or_else(no_answer)?;
+    let mut source = deadline.limit(open_messages(client, args)).await?.ok_or_else(no_answer)?;
     let mut left = args.count;
     while left != Some(0) {
         let Some(event) = deadline.limit(source.expect()).await? else { return end_of_listening(left) };
@@ -45,6 +46,22 @@ pub(super) async fn subscribe(client: &Client, args: &SubscribeArgs, json: bool)
         }
     }
     Ok(())
+}
+
+/// Opens the stream of messages. Agents up to 0.1.5 cannot filter by topic, so the stream may contain other topics.
+async fn open_messages(client: &Client, args: &SubscribeArgs) -> Result<Stream<Event>, Failure> {
+    let mut request = filled!(WatchEventsWith {
+        kind: vec![EventKind::Message, EventKind::Gap],
+        history: args.history,
+        topic: args.topic.iter().cloned().collect(),
+    });
+    match client.stream(&request).await {
+        Err(failure) if is_unknown_field(&failure, "topic") => {
+            request.topic.clear();
+            client.stream(&request).await
+        }
+        opened => opened,
+    }
 }
 
 /// Describes an event in words, escaped for the terminal.

@@ -37,6 +37,13 @@ impl<T> Backlog<T> {
         self.missing.remove(&id);
     }
 
+    /// Stops waiting for a message that the reader does not want.
+    pub(crate) fn skip(&mut self, now: Instant, id: MessageId) {
+        if self.missing.remove(&id) && self.missing.is_empty() {
+            self.due = Some(now);
+        }
+    }
+
     /// Holds a message back while the history is still arriving, and returns it otherwise. `joined` is when this member
     /// joined the cluster. `is_old` says that the message belongs to the history, and is not new to the application.
     pub(crate) fn take(&mut self, now: Instant, joined: Option<Instant>, is_old: bool, message: T) -> Option<T> {

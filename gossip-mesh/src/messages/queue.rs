@@ -26,14 +26,15 @@ struct Account {
     unread: Unread,
     /// The size of each queued gap. The last one may still grow.
     gaps: VecDeque<u64>,
+    ends_in_gap: bool,
 }
 
 /// The sending end of a subscriber's queue.
+#[derive(Clone)]
 pub(super) struct Subscriber {
     /// `None` marks a gap.
     sender: mpsc::UnboundedSender<Option<StoredMessage>>,
     account: Arc<Mutex<Account>>,
-    ends_in_gap: bool,
     /// The size of a full queue. From half of it the senders on other members slow down. For an awaited reader, the
     /// messages in flight may take another half.
     max_bytes: usize,
@@ -48,7 +49,7 @@ pub(crate) struct Queue {
 pub(super) fn channel(max_bytes: usize) -> (Subscriber, Queue) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let account = Arc::default();
-    (Subscriber { sender, account: Arc::clone(&account), ends_in_gap: false, max_bytes }, Queue { receiver, account })
+    (Subscriber { sender, account: Arc::clone(&account), max_bytes }, Queue { receiver, account })
 }
 
 impl Subscriber {
@@ -57,33 +58,39 @@ impl Subscriber {
     }
 
     /// Queues a message, or a gap marker if the queue is full.
-    pub(super) fn push(&mut self, now: Instant, message: &StoredMessage) {
+    pub(super) fn push(&self, now: Instant, message: &StoredMessage) {
         if !self.is_open() {
             return;
         }
         let mut account = lock(&self.account);
         let has_room = account.unread.bytes() < self.max_bytes;
         let is_admitted = account.unread.admit(now, message.content_len(), has_room, self.max_bytes / 2 * 3);
+        account.ends_in_gap &= !is_admitted;
         drop(account);
 
         if is_admitted {
-            self.ends_in_gap = false;
             _ = self.sender.send(Some(message.clone()));
         } else {
             self.push_gap(1);
         }
     }
 
-    pub(super) fn push_gap(&mut self, missed: u64) {
+    pub(super) fn push_gap(&self, missed: u64) {
         let mut account = lock(&self.account);
-        if let Some(gap) = account.gaps.back_mut().filter(|_| self.ends_in_gap) {
+        if account.ends_in_gap
+            && let Some(gap) = account.gaps.back_mut()
+        {
             *gap = gap.saturating_add(missed);
             return;
         }
         account.gaps.push_back(missed);
+        account.ends_in_gap = true;
         drop(account);
-        self.ends_in_gap = true;
         _ = self.sender.send(None);
+    }
+
+    pub(super) fn has_unread(&self) -> bool {
+        self.is_open() && lock(&self.account).unread.messages() > 0
     }
 
     /// Whether the senders on this member have to wait for the reader.

@@ -280,11 +280,22 @@ class Client:
         async with self._exchange(route, fields, waits_for_room=False) as connection:
             yield connection.lines()
 
-    async def follow(self, route: str, /, **fields: object) -> AsyncGenerator[Json, None]:
-        """Reads an endless stream, and opens it again after a restart of the agent. Each opening begins with `start`."""
+    async def follow(
+        self, route: str, /, *, optional: Json | None = None, **fields: object
+    ) -> AsyncGenerator[Json, None]:
+        """Reads an endless stream, and opens it again after a restart of the agent. Each opening begins with `start`.
+
+        The `optional` query parameters are omitted for an agent that is too old to know them.
+        """
         while True:
             with contextlib.suppress(Interrupted):
-                async with self.stream(route, **fields) as lines:
+                async with contextlib.AsyncExitStack() as stack:
+                    try:
+                        lines = await stack.enter_async_context(self.stream(route, **fields, **(optional or {})))
+                    except InvalidInput as error:
+                        if not any(error.message == f"unknown parameter `{name}`" for name in optional or ()):
+                            raise
+                        lines = await stack.enter_async_context(self.stream(route, **fields))
                     async for line in lines:
                         yield line
             await self.pause(route)

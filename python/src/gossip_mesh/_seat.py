@@ -5,6 +5,7 @@ import contextlib
 from typing import TYPE_CHECKING
 
 from ._http import Client
+from ._values import Json
 from .errors import Error
 
 if TYPE_CHECKING:
@@ -22,7 +23,7 @@ class Seat:
 
     async def serve(self) -> None:
         worker = self._worker
-        fields = {"can": worker.skills, "slots": worker.slots, "max_load": worker.max_load}
+        fields: Json = {"can": worker.skills, "slots": worker.slots, "max_load": worker.max_load}
         async with contextlib.aclosing(self._client.follow("POST /v1/tasks/work", **fields)) as orders:
             async for order in orders:
                 if order["event"] == "start":

@@ -2,10 +2,10 @@
 //!
 //! Programs may write those as literals, so they keep their form. The agent and OpenAPI use the types of this file.
 
-use super::codec::{Encoded, Input, Invalid, Pairs, Text};
+use super::codec::{Encoded, Input, Invalid, Lines, Pairs, Text};
 use super::lifetime;
-use super::routes::Request;
-use super::types::{ImportKeys, ImportOutcome, SaveSnapshot};
+use super::routes::{Request, target};
+use super::types::{Event, EventKind, ImportKeys, ImportOutcome, SaveSnapshot, WatchEvents};
 use crate::change::Stored;
 
 bodies! {
@@ -69,5 +69,34 @@ impl Request for SaveSnapshotWith {
         // This route has always ignored other parameters.
         let pair = query.split('&').find(|pair| pair.starts_with("force=")).unwrap_or_default();
         Ok(Self { force: Pairs::parse(pair, &["force"])?.get("force")? })
+    }
+}
+
+parameters! {
+    /// Stream events as they happen: one JSON object per line.
+    ///
+    /// The first line is the event `start`. All later events follow. If a reader is too slow, the event `lagged` has the
+    /// number of missed events.
+    #[non_exhaustive]
+    pub struct WatchEventsWith {
+        /// Only events of this kind. Repeatable: any may match. `start` and `lagged` are always sent.
+        pub kind: Vec<EventKind>,
+        /// Include recent messages from before, oldest first.
+        pub history: bool,
+        /// Only messages of this topic. Repeatable: any may match. Other kinds of events, such as `gap`, are not affected.
+        pub topic: Vec<String>,
+    }
+}
+
+impl Request for WatchEventsWith {
+    type Answer = Lines<Event>;
+
+    fn encode(&self) -> Encoded {
+        let plain = WatchEvents::default().encode();
+        Encoded { target: target(&plain.target, &self.query()), ..plain }
+    }
+
+    fn decode(query: &str, body: &[u8]) -> Result<Self, Invalid> {
+        Self::read(query, body)
     }
 }

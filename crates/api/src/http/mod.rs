@@ -28,7 +28,7 @@ pub use types::*;
 /// A type that has grown is `#[non_exhaustive]` here. Create it by `Default`, and then set its fields.
 pub mod current {
     pub use super::codec::{Encoded, Invalid, Json, Lines, Text, millis};
-    pub use super::extended::{ImportKeysWith, SaveSnapshotWith};
+    pub use super::extended::{ImportKeysWith, SaveSnapshotWith, WatchEventsWith};
     pub use super::latest::*;
     pub use super::lifetime::THIS_RUN_MS;
     #[cfg(feature = "routes")]

@@ -8,7 +8,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
 use super::codec::{Lines, Text};
-use super::extended::{ImportKeysWith, SaveSnapshotWith};
+use super::extended::{ImportKeysWith, SaveSnapshotWith, WatchEventsWith};
 use super::latest::Error;
 use super::routes::{Operation, ROUTES, Route};
 use crate::change::{Bytes, Change};
@@ -70,6 +70,7 @@ fn operation(route: &Route, requests: &mut SchemaGenerator, answers: &mut Schema
     let mut request = match route.operation() {
         Operation::ImportKeys => ImportKeysWith::json_schema(requests),
         Operation::SaveSnapshot => SaveSnapshotWith::json_schema(requests),
+        Operation::WatchEvents => WatchEventsWith::json_schema(requests),
         _ => (route.request)(requests),
     };
     RecursiveTransform(tidy).transform(&mut request);

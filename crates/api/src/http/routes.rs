@@ -50,7 +50,7 @@ impl Route {
     }
 }
 
-fn target(path: &str, query: &str) -> String {
+pub(super) fn target(path: &str, query: &str) -> String {
     if query.is_empty() { path.into() } else { format!("{path}?{query}") }
 }
 

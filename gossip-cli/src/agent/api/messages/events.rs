@@ -1,7 +1,8 @@
 //! The stream of events.
 
-use gossip_api::current::{Event, EventKind, WatchEvents};
+use gossip_api::current::{Event, EventKind, WatchEventsWith};
 use gossip_handle::EventFilter;
+use gossip_mesh::Bytes;
 
 use super::chunks::Chunks;
 use crate::agent::api::http::stream::{Sender, Stream, channel};
@@ -12,15 +13,20 @@ use crate::task;
 /// Maximum number of chunks queued for the connection. A long payload takes three.
 const WAITING: usize = 8;
 
-/// Streams events of the kinds that were asked for. The first line says that the stream has begun.
-pub(crate) fn watch(state: &State, WatchEvents { kind: kinds, history }: WatchEvents) -> Stream<Event> {
+/// Streams events of the kinds and topics that were asked for. The first line says that the stream has begun.
+pub(crate) fn watch(state: &State, request: WatchEventsWith) -> Stream<Event> {
+    let WatchEventsWith { kind: kinds, history, topic: topics, .. } = request;
     if kinds.is_empty() || kinds.iter().any(|kind| kind.is_of_committee()) {
         state.committee.follow();
     }
     // `lagged` is always sent: wanted events may be missing.
     let wanted = move |kind| kinds.is_empty() || kind == EventKind::Lagged || kinds.contains(&kind);
-    let filter = EventFilter::default();
+    let mut filter = EventFilter::default();
     set_filter(&filter, &wanted);
+    // A reader of no messages gets an empty set of topics, so that messages cost it nothing either.
+    if !topics.is_empty() || !wanted(EventKind::Message) {
+        filter = filter.with_topics(topics.into_iter().map(Bytes::from));
+    }
     let source = state.feed.subscribe(filter, history);
 
     let (to, stream) = channel(WAITING);

@@ -1,5 +1,7 @@
 //! Distributes each event to many subscribers, each with its own bounded queue.
 
+mod indexed;
+
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
@@ -8,11 +10,14 @@ use gossip_core::event_queue::{EventQueue, Kind, Limits, Loss};
 use gossip_core::unread::Arrears;
 use gossip_core::{Event, Instant};
 
+use self::indexed::IndexedQueues;
 use crate::filter::EventFilter;
 
 /// All subscriptions to one node.
 pub(crate) struct EventHub<P> {
+    /// The subscriptions that are not restricted to topics.
     queues: Vec<Arc<Queue<P>>>,
+    indexed: IndexedQueues<P>,
     limits: Limits,
     closed: bool,
 }
@@ -36,6 +41,13 @@ impl<P> Selection<P> {
         }
     }
 
+    fn filter(&self) -> Option<&EventFilter> {
+        match self {
+            Self::Events(_) => None,
+            Self::Kinds(filter) => Some(filter),
+        }
+    }
+
     fn may_want(&self, kind: Kind) -> bool {
         match self {
             Self::Events(_) => true,
@@ -48,11 +60,13 @@ struct Inner<P> {
     waiting: EventQueue<P>,
     closed: bool,
     reader: Option<Waker>,
+    /// Whether [`IndexedQueues`] lists the queue among those that may have unread messages.
+    is_backlogged: bool,
 }
 
 impl<P: Clone> EventHub<P> {
     pub(crate) fn new(limits: Limits) -> Self {
-        Self { queues: Vec::new(), limits, closed: false }
+        Self { queues: Vec::new(), indexed: IndexedQueues::new(), limits, closed: false }
     }
 
     /// Subscribes to future events that `wants` selects. [`Event::Lagged`] is always included.
@@ -69,10 +83,14 @@ impl<P: Clone> EventHub<P> {
         self.forget_abandoned();
         let mut limits = self.limits;
         limits.events = capacity;
-        let inner = Inner { waiting: EventQueue::new(limits), closed: self.closed, reader: None };
+        let inner = Inner { waiting: EventQueue::new(limits), closed: self.closed, reader: None, is_backlogged: false };
         let queue = Arc::new(Queue { selection, inner: Mutex::new(inner) });
-        if !self.closed {
-            self.queues.push(Arc::clone(&queue));
+        if self.closed {
+            return queue;
+        }
+        match queue.selection.filter().and_then(EventFilter::topics) {
+            Some(topics) => self.indexed.add(&queue, topics),
+            None => self.queues.push(Arc::clone(&queue)),
         }
         queue
     }
@@ -81,6 +99,8 @@ impl<P: Clone> EventHub<P> {
     pub(crate) fn publish(&mut self, now: Instant, event: Event<P>, woken: &mut Vec<Waker>) {
         self.forget_abandoned();
         let (kind, _) = Kind::of(&event);
+        self.indexed.publish(now, kind, &event, woken);
+
         let mut wanting = self.queues.iter().filter(|queue| queue.selection.wants(kind, &event));
         let Some(last) = wanting.next_back() else { return };
         for queue in wanting {
@@ -92,7 +112,8 @@ impl<P: Clone> EventHub<P> {
     /// Notifies each interested subscriber that the node has dropped events.
     pub(crate) fn publish_loss(&mut self, now: Instant, loss: &Loss, woken: &mut Vec<Waker>) {
         self.forget_abandoned();
-        for queue in self.queues.iter().filter(|queue| queue.selection.may_want(loss.kind())) {
+        let queues = self.queues.iter().cloned().chain(self.indexed.all());
+        for queue in queues.filter(|queue| queue.selection.may_want(loss.kind())) {
             queue.add(now, woken, |waiting| waiting.push_loss(loss));
         }
     }
@@ -101,13 +122,14 @@ impl<P: Clone> EventHub<P> {
     pub(crate) fn take_arrears(&mut self, now: Instant) -> Arrears {
         self.forget_abandoned();
         let each = self.queues.iter().map(|queue| queue.lock().waiting.take_arrears(now));
-        each.fold(Arrears::default(), Arrears::worst)
+        each.fold(self.indexed.take_arrears(now), Arrears::worst)
     }
 
     /// Ends all subscriptions. Queued events can still be read.
     pub(crate) fn close(&mut self, woken: &mut Vec<Waker>) {
         self.closed = true;
-        woken.extend(self.queues.drain(..).filter_map(|queue| {
+        let indexed = std::mem::replace(&mut self.indexed, IndexedQueues::new());
+        woken.extend(self.queues.drain(..).chain(indexed.all()).filter_map(|queue| {
             let mut inner = queue.lock();
             inner.closed = true;
             inner.reader.take()
@@ -117,7 +139,7 @@ impl<P: Clone> EventHub<P> {
     /// Whether any subscription still exists.
     pub(crate) fn is_read(&mut self) -> bool {
         self.forget_abandoned();
-        !self.queues.is_empty()
+        !self.queues.is_empty() || self.indexed.all().next().is_some()
     }
 
     fn forget_abandoned(&mut self) {
