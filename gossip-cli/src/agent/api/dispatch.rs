@@ -6,7 +6,7 @@ use hyper::body::Bytes;
 use super::committee::{agreed, locks, seats, snapshot, votes};
 use super::error::{ApiError, of_long_value};
 use super::http::admission::Class;
-use super::http::answer::{Answer, Reply};
+use super::http::answer::{Answer, Reply, Serialized};
 use super::http::guard::Guard;
 use super::http::request::{Body, check_values};
 use super::http::room::Place;
@@ -166,7 +166,7 @@ handlers! {
         },
         ChangeKey(request) => {
             guard.check_key(state, &request.key, request.own)?;
-            typed::change(state, request).await?
+            Serialized(typed::change(state, request).await?)
         },
         DeleteKey(request) => {
             guard.check_key(state, &request.key, request.own)?;
@@ -179,7 +179,7 @@ handlers! {
         Compare(request) => diff::compare(state, &request.member, request.limit, request.timeout_ms).await?,
 
         // Messages, queries and events
-        Publish(request) => broadcast::publish(state, request).await?,
+        Publish(request) => Serialized(broadcast::publish(state, request).await?),
         PublishMany(request) => broadcast::publish_many(state, request).await?,
         CancelMessage(request) => broadcast::cancel(state, request.version)?,
         SendMessage(request) => direct::send(state, request).await?,

@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use gossip_api::current::{Json, Text};
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 use hyper::header::HeaderValue;
+use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
@@ -41,6 +42,18 @@ pub(crate) trait Reply<T> {
 impl<T: Json> Reply<T> for T {
     fn into_answer(self) -> Answer {
         Answer::Json(self.to_json())
+    }
+}
+
+/// A JSON response that is serialised without an intermediate tree, for large values and frequent requests. Its fields
+/// are in the order of their declaration instead of being sorted.
+pub(crate) struct Serialized<T>(pub(crate) T);
+
+impl<T: Serialize> Reply<T> for Serialized<T> {
+    fn into_answer(self) -> Answer {
+        // This cannot fail: the keys of all maps are strings.
+        let line = serde_json::to_string(&self.0).unwrap_or_default() + "\n";
+        Answer::Text("application/json", line)
     }
 }
 
