@@ -1,4 +1,4 @@
-//! Any messages in any order, with restarts between them.
+//! Property test: no sequence of arbitrary messages and restarts may crash a member or corrupt its log.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Writes the log.
+/// Applies all pending writes to the in-memory log.
 fn sync(committee: &mut Committee<Registry>, node: &mut Node<u64>, now: Instant, log: &mut Vec<u8>) {
     while let Some(write) = committee.take_write() {
         if write.replace {
@@ -76,7 +76,7 @@ proptest! {
             sync(&mut committee, &mut node, now, &mut log);
             while committee.take_news().is_some() {}
         }
-        // It still takes commands.
+        // The member must still accept commands.
         let command = Command::Read { key: "k".into() };
         prop_assert!(committee.ask_for(&mut node, now, &command.to_bytes()).is_ok());
     }

@@ -1,12 +1,12 @@
-//! [`Committee`], the state of one member in the consensus protocol. Other modules add the methods of each role.
+//! [`Committee`], one member's state in the consensus protocol. Other modules add the methods for each role.
 //!
 //! The committee is a small group of members that replicates a state machine for the whole cluster.
 //!
-//! - A *seat* is the right to vote. A member without one may *follow*: it gets the decisions, and applies them too.
-//! - A *decision* is one batch of commands on which a quorum of the seats has agreed. Its *height* is its position.
-//! - The *state* is the result of all decisions so far: the state machine, and the list of seats.
-//! - The *notice* is an entry in the gossiped key-value store. It tells members without a state who has the seats.
-//! - A *generation* is one run of a member's program.
+//! - A *seat* is a voter. A member without a seat can *follow*: it receives the decisions and applies them too.
+//! - A *decision* is a batch of commands that a quorum of seats has committed. Its *height* is its log index.
+//! - The *state* is the result of all decisions so far: the state machine and the list of seats.
+//! - The *notice* is an entry in the gossiped key-value store, from which members without a state learn the seats.
+//! - A *generation* is one run of a member's process.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -43,41 +43,40 @@ use crate::voter::Voter;
 
 /// Port of the committee's direct messages.
 pub const PORT: u8 = gossip_core::reserved::port::COMMITTEE;
-/// Maximum length of a command in bytes. Members of version 0.1.1 need a stream transport, such as TCP, for commands
+/// Maximum size of a command in bytes. Members running version 0.1.1 need a stream transport, such as TCP, for commands
 /// over about 800 bytes.
 pub const MAX_COMMAND: usize = 16 << 10;
 
-/// One member's state in the consensus protocol. It is a [`gossip_core::Layer`]: the program that drives the node
-/// drives it too.
+/// One member's state in the consensus protocol. As a [`gossip_core::Layer`], it is driven together with the node.
 ///
-/// The application has two duties. It writes each [`Write`] to the log and calls [`Self::written`] once that is on
-/// disk. And it takes the events, [`News`].
+/// The application must persist each [`Write`] and call [`Self::written`] once it is on disk. It must also drain the
+/// [`News`] events.
 pub struct Committee<M: Machine> {
     pub(crate) me: NodeId,
     /// Signs votes and commands. Only a committee that tolerates Byzantine faults needs it.
     pub(crate) key: Option<Arc<KeyPair>>,
     /// The replicated state after the last decision that this member knows.
     pub(crate) state: Option<State<M>>,
-    /// The generation in which this member began its log, if it has one. A seat is bound to this number, so a member
+    /// The generation in which this member created its log, if it has one. A seat is bound to this number, so a member
     /// that has lost its log cannot vote in its old seat.
     pub(crate) log_generation: Option<u64>,
-    /// A change counter. It grows whenever the state, the seats or the ability to decide changes.
+    /// A counter that increases whenever the state, the seats or the availability of a quorum changes.
     pub(crate) revision: u64,
     /// Buffers records for the log, and holds output back until they are on disk.
     pub(crate) journal: Journal<HeldOutput<M>>,
     /// Events that are ready for the application.
     pub(crate) news: VecDeque<News<M>>,
 
-    // The roles of a member. The fields of each are private to its module.
+    // The member's roles. Each one's fields are private to its module.
     /// Proposes and votes, if this member has a seat.
     pub(crate) voter: Voter,
     /// Keeps the state current, if this member has no seat.
     pub(crate) follower: Follower,
-    /// Fetches missed decisions, or the whole state, from other members.
+    /// Fetches missed decisions, or a snapshot, from other members.
     pub(crate) learner: Learner,
-    /// Chooses the member that is asked for them.
+    /// Selects the member to fetch them from.
     pub(crate) source: Source,
-    /// Serves recent decisions, or the whole state, to members that are behind.
+    /// Serves recent decisions, or a snapshot, to lagging members.
     pub(crate) helper: Helper,
     /// Sends them as fast as the link to each member allows.
     pub(crate) feeds: Feeds,
@@ -86,8 +85,8 @@ pub struct Committee<M: Machine> {
     /// This member's linearizable reads, which usually need no decision.
     pub(crate) reads: Reads,
 
-    // The parts that serve all roles.
-    /// Finds the cluster's committee, or founds one.
+    // Components shared by all roles.
+    /// Discovers the cluster's committee, or bootstraps one.
     pub(crate) discovery: Discovery,
     /// Schedules the periodic messages by which members notice that they are behind.
     pub(crate) heartbeat: Heartbeat,
@@ -103,7 +102,7 @@ pub struct Committee<M: Machine> {
     pub(crate) census: Census,
     /// Packs messages into datagrams.
     pub(crate) outbox: Outbox,
-    /// Tracks the messages that the node still carries.
+    /// Tracks the messages that the node is still delivering.
     pub(crate) in_flight: InFlight,
     /// Tracks which protocol version each other member speaks.
     pub(crate) versions: Versions,
@@ -113,7 +112,7 @@ pub struct Committee<M: Machine> {
 pub(crate) enum HeldOutput<M: Machine> {
     /// An encoded message to a member. It may share a datagram with other messages.
     Send(NodeId, Arc<[u8]>, Content),
-    /// The permission to send a member the decisions and the state up to this height.
+    /// Permission to send a member the decisions and snapshots up to this height.
     Feed(NodeId, u64),
     /// A complete datagram to a member.
     Datagram(NodeId, Vec<u8>),
@@ -128,21 +127,22 @@ pub(crate) enum HeldOutput<M: Machine> {
 /// An event for the application, from [`Committee::take_news`].
 #[non_exhaustive]
 pub enum News<M: Machine> {
-    /// A command of this member is decided.
+    /// A command submitted by this member was decided.
     Answer {
-        /// The ticket that the command got when it was submitted.
+        /// The ticket returned when the command was submitted.
         ticket: Ticket,
-        /// The result. `None` if this member missed the decision: only the state can then tell what the command did.
+        /// The result, or `None` if this member missed the decision. In that case, inspect the state to see what the
+        /// command did.
         answer: Option<Answer<M::Answer>>,
     },
     /// Changes that a decision made.
     Events(Moment, Vec<M::Event>),
-    /// This member had fallen behind, and has received a copy of the current state. The decisions in between cause no
-    /// events.
+    /// This member fell behind and installed a snapshot. No events are emitted for the skipped decisions.
     Restored,
-    /// The committee has lost its quorum, or has regained it.
+    /// The committee has lost or regained its quorum.
     Mode(Mode),
-    /// The committee that this member followed is gone, with its state. Commands in flight get no answer.
+    /// The committee that this member followed no longer exists, and its state is gone. Commands in flight get no
+    /// result.
     Replaced,
 }
 
@@ -184,7 +184,7 @@ impl<M: Machine> Committee<M> {
         self.key.is_some() || self.faults() == Faults::Crashes
     }
 
-    /// Submits a change of the seats to these members. The others lose their seats once all of these have one.
+    /// Submits a reconfiguration to these members. The other seats are removed once all of them have joined.
     ///
     /// # Errors
     /// [`Refused::NoCommittee`], [`Refused::Members`], [`Refused::Busy`].
@@ -208,8 +208,8 @@ impl<M: Machine> Committee<M> {
         self.news.pop_front()
     }
 
-    /// The state machine after the last decision that this member knows. That decision may not be on disk yet, so act
-    /// only on [`News`].
+    /// Returns the state machine as of the last decision that this member knows. That decision may not be on disk yet,
+    /// so act only on [`News`].
     pub fn machine(&self) -> Option<&M> {
         self.state.as_ref().map(|state| &state.machine)
     }
@@ -219,19 +219,19 @@ impl<M: Machine> Committee<M> {
         self.state.as_ref().map_or(Moment::default(), |state| state.now)
     }
 
-    /// An estimate of the committee's agreed time in milliseconds, if a decision were made now. It is too low at a
-    /// member that has not seen the last decision being made.
+    /// Estimates the committee's clock in milliseconds, as if a decision were made now. The estimate is too low on a
+    /// member that did not observe the last decision being made.
     pub fn decided_time(&self, now: Instant) -> u64 {
         self.moment().clock.saturating_add(self.clock.elapsed(now))
     }
 
-    /// The members that have a seat, from this member's state or else from the key-value store.
+    /// Returns the current voters, from this member's state or else from the key-value store.
     pub fn seats(&self) -> Vec<NodeId> {
         let from_state = self.state.as_ref().map(|state| state.seats.iter().map(|seat| seat.id).collect());
         from_state.or_else(|| self.discovery.notice().map(|notice| notice.seats.clone())).unwrap_or_default()
     }
 
-    /// The members that are meant to have a seat. It differs from [`Self::seats`] while the seats change.
+    /// The target membership of the committee. It differs from [`Self::seats`] during a reconfiguration.
     pub fn wanted(&self) -> &[NodeId] {
         let from_state = self.state.as_ref().map(|state| &state.wanted);
         from_state.or_else(|| self.discovery.notice().map(|notice| &notice.wanted)).map_or(&[], Vec::as_slice)
@@ -263,7 +263,7 @@ impl<M: Machine> Committee<M> {
         from_state.or_else(|| self.discovery.notice().map(|notice| notice.committee))
     }
 
-    /// The committee's id as it begins each datagram. It is 0 if no committee is known.
+    /// The committee id that prefixes each datagram, or 0 if no committee is known.
     pub(crate) fn wire_id(&self) -> u64 {
         self.id().unwrap_or(0)
     }

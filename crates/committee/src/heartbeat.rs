@@ -1,4 +1,4 @@
-//! The heartbeat: the regular work of all roles.
+//! The committee's periodic timer, which runs maintenance for all roles and lets members detect that they are behind.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use crate::committee::Committee;
 use crate::machine::Machine;
 use crate::wire::message::Message;
 
-/// Time between two heartbeats of a committee that has nothing to decide.
+/// Heartbeat interval of an idle committee.
 pub(crate) const BEAT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct Heartbeat {
-    /// `None` while this member has nothing to do with the committee.
+    /// The next heartbeat, or `None` while this member is not involved with the committee.
     at: Option<Instant>,
-    /// Selects the seat that this member turns to.
+    /// Round-robin counter that selects the seat to contact.
     turn: usize,
 }
 
@@ -32,19 +32,19 @@ impl Heartbeat {
         self.at
     }
 
-    /// Turns to the next seat.
+    /// Advances to the next seat.
     pub(crate) fn rotate(&mut self) {
         self.turn += 1;
     }
 
-    /// The seat whose turn it is, of a list that is not empty.
+    /// Returns the seat whose turn it is. `seats` must not be empty.
     pub(crate) fn pick(&self, seats: &[NodeId]) -> NodeId {
         seats[self.turn % seats.len()]
     }
 }
 
 impl<M: Machine> Committee<M> {
-    /// Does the regular work if it is due. A member with a seat tells one other seat where it is.
+    /// Runs periodic maintenance if it is due. A seat also reports its height to one other seat.
     pub(crate) fn beat(&mut self, now: Instant) {
         if self.heartbeat.at.is_none_or(|at| at > now) {
             return;
@@ -55,7 +55,7 @@ impl<M: Machine> Committee<M> {
         self.claim_seat(now);
         self.watch_rival(now);
         if self.has_vote() {
-            // All members of the cluster may have restarted with an empty map.
+            // The whole cluster may have restarted with an empty key-value store.
             self.discovery.announce();
         }
         self.drop_outdated();

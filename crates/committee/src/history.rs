@@ -1,7 +1,8 @@
-//! Compares this member's history with that of each member that it hears.
+//! Detects forks by comparing this member's history of decisions with that of every member it hears from.
 //!
-//! Seats that start from old copies of their logs can decide a height a second time. Nothing prevents that. But each
-//! datagram has a digest of its sender's history, and members that differ ignore each other from their first contact on.
+//! Seats that start from old copies of their logs can decide a height a second time, and nothing can prevent that. Each
+//! datagram therefore carries a digest of its sender's history, and diverged members ignore each other from their first
+//! contact.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -14,22 +15,22 @@ use crate::signing::Faults;
 use crate::state::MAX_SEATS;
 use crate::wire::message::Message;
 
-/// Number of heights whose digests are kept at least.
+/// Minimum number of heights whose digests are retained.
 const DIGESTS: usize = 4096;
-/// The digest that says: our histories differ.
+/// Sentinel digest: the sender's history has diverged from the receiver's.
 const DIFFERS: u64 = 0;
-/// Maximum number of differing members without a seat that are remembered.
+/// Maximum number of diverged non-voting members that are tracked.
 const MAX_DIFFERING: usize = 4 * MAX_SEATS;
-/// Shortest time between two such answers to one member.
+/// Minimum interval between two divergence notifications to one member.
 const TELL_AGAIN: Duration = Duration::from_secs(1);
-/// Time for which a seat may stay at an old height.
+/// Time after which a seat that stays at an old height counts as stuck.
 const CATCH_UP_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    /// The digests of the last heights, the oldest first.
+    /// The digests of the most recent heights, oldest first.
     digests: VecDeque<u64>,
-    /// The height of the last one.
+    /// The height of the newest digest.
     height: u64,
     differing: BTreeMap<NodeId, Difference>,
     /// The seats whose last message came from an old height.
@@ -39,7 +40,7 @@ pub(crate) struct History {
 #[derive(Debug)]
 struct Difference {
     since: Instant,
-    /// The generation of the member. Another one may have another log.
+    /// The member's generation. After a restart it may have a different log.
     generation: Option<u64>,
     tell_at: Instant,
 }
@@ -47,7 +48,7 @@ struct Difference {
 #[derive(Debug)]
 struct Lag {
     height: u64,
-    /// The first and the last message from that height.
+    /// When the first message from that height arrived. `heard_at` is the time of the latest.
     since: Instant,
     heard_at: Instant,
 }
@@ -66,13 +67,13 @@ impl History {
         self.differing.entry(member).or_insert(Difference { since: now, generation: None, tell_at: now });
     }
 
-    /// Since when members differ from this one, and those members.
+    /// Returns when a fork was first detected, and the diverged members.
     pub(crate) fn differences(&self) -> Option<(Instant, Vec<NodeId>)> {
         let since = self.differing.values().map(|difference| difference.since).min()?;
         Some((since, self.differing.keys().copied().collect()))
     }
 
-    /// Forgets the members that have restarted or are gone. Returns whether one of them differed.
+    /// Removes members that have restarted or left. Returns whether any of them had diverged.
     fn forget_gone<P: Peer>(&mut self, node: &Node<P>) -> bool {
         let running =
             |id: &NodeId| node.members().get(*id).filter(|it| it.status != Status::Left).map(|it| it.generation);
@@ -85,7 +86,7 @@ impl History {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Notes the digest of the present state.
+    /// Records the digest of the current state.
     pub(crate) fn note_digest(&mut self) {
         let Some(state) = &self.state else { return };
         let history = &mut self.history;
@@ -95,7 +96,7 @@ impl<M: Machine> Committee<M> {
         if history.height + 1 != state.now.height {
             history.digests.clear();
         }
-        // A member can be checked if it can be sent the decisions that it lacks.
+        // Keep a digest for every height from which a member could catch up using retained decisions.
         while history.digests.len() >= DIGESTS.max(self.helper.decisions() + 1) {
             history.digests.pop_front();
         }
@@ -103,13 +104,13 @@ impl<M: Machine> Committee<M> {
         history.height = state.now.height;
     }
 
-    /// The end of a datagram to a member, if this one has a state.
+    /// Returns the digest to append to a datagram for `to`, if this member has a state.
     pub(crate) fn digest_for(&self, to: NodeId) -> Option<Message> {
         let digest = if self.history.differs(to) { DIFFERS } else { *self.history.digests.back()? };
         Some(Message::Digest { height: self.history.height, digest })
     }
 
-    /// Compares a member's digest with this one's, if this one has that height.
+    /// Compares a member's digest with the local one for the same height, if it is retained.
     pub(crate) fn compare_digest(&mut self, now: Instant, from: NodeId, height: u64, digest: u64) {
         let differs = digest == DIFFERS || self.history.digest(height).is_some_and(|own| own != digest);
         if differs && self.state.is_some() && (self.history.differing.len() < MAX_DIFFERING || self.is_seat(from)) {
@@ -129,8 +130,8 @@ impl<M: Machine> Committee<M> {
         self.state.as_ref().is_some_and(|state| state.seats.iter().any(|seat| seat.id == member))
     }
 
-    /// Whether the messages of a member have to be ignored. One that differs is told so, because it may be behind and
-    /// unable to compare.
+    /// Returns whether to ignore a member's messages. A diverged member is notified, because it may be too far behind
+    /// to detect the fork itself.
     pub(crate) fn ignores(&mut self, now: Instant, from: NodeId) -> bool {
         let Some(difference) = self.history.differing.get_mut(&from) else { return self.is_outvoted() };
         if difference.tell_at <= now {
@@ -140,19 +141,19 @@ impl<M: Machine> Committee<M> {
         true
     }
 
-    /// Whether this member has stopped answering. So many seats differ from it that the others are no quorum. Or it
-    /// differs from seats that were chosen after its own.
+    /// Returns whether this member has stopped serving because of a fork: either the seats that agree with it are not a
+    /// quorum, or it has diverged from seats of a newer configuration.
     pub(crate) fn is_outvoted(&self) -> bool {
         let Some(state) = self.state.as_ref().filter(|_| !self.history.differing.is_empty()) else { return false };
         let agreeing = state.seats.iter().filter(|seat| !self.history.differs(seat.id)).count();
-        // A liar could write such a notice.
+        // In Byzantine mode, a faulty member could forge such a notice.
         let successors = self.later_notice().filter(|_| state.faults == Faults::Crashes);
         let is_successor = |id: &NodeId| self.history.differs(*id) && !self.is_seat(*id);
         agreeing < state.faults.quorum(state.seats.len())
             || successors.is_some_and(|notice| notice.seats.iter().any(is_successor))
     }
 
-    /// The seats that run and do not catch up, and since when.
+    /// Returns the seats that are running but not catching up, and since when.
     pub(crate) fn seats_behind(&self) -> impl Iterator<Item = (NodeId, Instant)> + '_ {
         let is_stuck = |lag: &Lag| lag.heard_at.since(lag.since) >= CATCH_UP_TIME;
         let behind = self.history.behind.iter().filter(move |(id, lag)| is_stuck(lag) && self.is_seat(**id));

@@ -1,4 +1,4 @@
-//! The connection of a committee to its node: messages and events come in, messages and news go out.
+//! The committee's [`Layer`] implementation, which handles the node's events and timers.
 
 use gossip_core::{Event, Instant, Layer, Node, Peer};
 
@@ -41,13 +41,14 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                 self.note_mode(node, now);
                 true
             }
-            // A member that does not follow the committee sends it nothing, and so would learn nothing.
+            // A member that does not follow the committee sends it nothing, so it must probe to learn which seats are
+            // reachable.
             Event::Partition { .. } if self.id().is_some() => {
                 self.links.probe_now(now);
                 false
             }
             Event::Lagged(_) => {
-                // The outcomes of messages may be among the lost events.
+                // The dropped events may have included delivery results.
                 self.in_flight = Default::default();
                 self.refresh_discovery(node, now);
                 self.make_progress(node, now);

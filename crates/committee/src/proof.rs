@@ -1,4 +1,4 @@
-//! Proof that a member has lied.
+//! Proof of equivocation: evidence that a seat has signed two conflicting votes.
 
 use gossip_core::NodeId;
 
@@ -7,7 +7,7 @@ use crate::wire::bytes::{Put, Reader};
 use crate::wire::context::SignedVote;
 use crate::wire::message::{read_vote, vote_bytes, write_vote};
 
-/// Two votes of one member that exclude each other. Nobody else can have signed them.
+/// Two conflicting votes, both signed by the same member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proof {
     /// The member.
@@ -16,7 +16,7 @@ pub struct Proof {
 }
 
 impl Proof {
-    /// The number of the decision that the votes are about.
+    /// Returns the height of the two votes.
     pub fn height(&self) -> u64 {
         self.votes[0].height.0
     }

@@ -1,11 +1,11 @@
-//! Refusals of a committee's calls.
+//! [`Refused`], the error type of the committee's methods.
 
 use std::fmt;
 
 use crate::committee::MAX_COMMAND;
 use crate::state::MAX_SEATS;
 
-/// Why a call was refused.
+/// The reason why a call was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Refused {
@@ -13,17 +13,18 @@ pub enum Refused {
     NoCommittee,
     /// The cluster has a committee already.
     Exists,
-    /// A committee has 1 to [`MAX_SEATS`] members, each of them once.
+    /// The member list is invalid: a committee needs 1 to [`MAX_SEATS`] distinct members.
     Members,
     /// The command is longer than [`MAX_COMMAND`].
     TooLong,
     /// Too many commands of this member are in flight.
     Busy,
-    /// The log is damaged in a way that a torn last write does not explain.
+    /// The log is corrupt in a way that a torn last write does not explain.
     BadLog,
-    /// The members of this committee may lie, and this one has no key pair to sign with.
+    /// The committee runs in Byzantine mode, and this member has no key pair to sign with.
     NoKey,
-    /// This member has refused keys for one of its limits, so the cluster may have a committee that it does not know.
+    /// This member has dropped keys because of a storage limit, so the cluster may have a committee that it does not
+    /// know of.
     PartialView,
 }
 

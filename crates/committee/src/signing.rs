@@ -1,4 +1,4 @@
-//! The faults that a committee tolerates, and the signatures that members need who may lie.
+//! The committee's fault model (crash or Byzantine), and the message signatures that Byzantine mode requires.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use gossip_core::{KeyPair, NodeId};
 use crate::wire::batch::Commands;
 use crate::wire::bytes::{Put, Reader};
 
-/// The protocol that signatures are for.
+/// Domain separator for signatures.
 const PROTOCOL: &str = "gossip-committee";
 /// Length of a signature with its public key.
 pub(crate) const LEN: usize = 96;
@@ -17,16 +17,16 @@ pub(crate) const LEN: usize = 96;
 /// The faults that a committee tolerates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Faults {
-    /// Members may crash, but do not lie. More than half of the seats decide.
+    /// Crash faults: members may stop, but follow the protocol. A quorum is more than half of the seats.
     #[default]
     Crashes,
-    /// Members may also say anything to anybody. More than two thirds of the seats decide, and everything is signed, so
-    /// each member needs a key pair.
+    /// Byzantine faults: members may also send arbitrary messages. A quorum is more than two thirds of the seats.
+    /// Everything is signed, so each member needs a key pair.
     Lies,
 }
 
 impl Faults {
-    /// The votes that a decision needs, and those that are enough to follow into a later round.
+    /// Returns the vote thresholds for a decision, and for skipping to a later round.
     pub(crate) fn thresholds(self) -> ThresholdParams {
         match self {
             Self::Crashes => ThresholdParams { quorum: ThresholdParam::new(1, 2), honest: ThresholdParam::new(0, 1) },
@@ -39,13 +39,13 @@ impl Faults {
         self.thresholds().quorum.min_expected(seats as u64) as usize
     }
 
-    /// Number of seats of which one does not lie.
+    /// Returns the smallest number of seats that must include an honest one.
     pub(crate) fn believable(self, seats: usize) -> usize {
         self.thresholds().honest.min_expected(seats as u64) as usize
     }
 
-    /// Length of a batch from which on nothing more is added. With the signatures of a quorum it fits a datagram, unless
-    /// the committee is large.
+    /// Returns the target size of a batch. Together with a quorum's signatures it fits in a datagram, unless the
+    /// committee is large.
     pub(crate) fn target_batch_len(self, seats: usize) -> usize {
         match self {
             Self::Crashes => 800,
@@ -62,7 +62,7 @@ impl Faults {
     }
 }
 
-/// A signature with its public key. Members that do not lie leave it out.
+/// A signature with its public key. It is empty outside Byzantine mode.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Signature(Option<Arc<[u8; LEN]>>);
 
@@ -78,7 +78,7 @@ impl Signature {
     }
 }
 
-/// Signs for a member of one committee, and checks the signatures of others.
+/// Signs a member's messages for one committee, and verifies those of others.
 #[derive(Clone, Debug)]
 pub(crate) struct Signing {
     pub(crate) faults: Faults,
@@ -92,13 +92,13 @@ impl Signing {
         Signature(key.map(|key| Arc::new(key.sign_for(PROTOCOL, &self.named(message)))))
     }
 
-    /// Whether a member has signed a message. Members that do not lie are believed.
+    /// Verifies that `by` signed `message`. Always true outside Byzantine mode.
     pub(crate) fn is_signed(&self, by: NodeId, message: &[u8], signature: &Signature) -> bool {
         let has_signed = |bytes: &Arc<[u8; LEN]>| KeyPair::has_signed(by, PROTOCOL, &self.named(message), bytes);
         self.faults == Faults::Crashes || signature.0.as_ref().is_some_and(has_signed)
     }
 
-    /// A command as it is sent: the signature of its member follows it.
+    /// Appends this member's signature to a command.
     pub(crate) fn sign_command(&self, generation: u64, number: u64, mut command: Vec<u8>) -> Vec<u8> {
         if let Signature(Some(signature)) = self.sign(&of_command(generation, number, &command)) {
             command.extend_from_slice(&signature[..]);
@@ -118,7 +118,7 @@ impl Signing {
         all.all(|(number, signed)| self.is_command_signed(commands.from, commands.generation, number, signed))
     }
 
-    /// A signature counts in this committee only.
+    /// Prefixes the committee id, so that a signature is valid in this committee only.
     fn named(&self, message: &[u8]) -> Vec<u8> {
         [&self.committee.to_le_bytes(), message].concat()
     }

@@ -1,4 +1,5 @@
-//! The replicated state: the validator set, the commands that each member has had decided, and the machine above them.
+//! The replicated state: the seats (validator set), each member's last decided command for deduplication, and the
+//! application's state machine.
 
 use std::collections::BTreeMap;
 
@@ -14,20 +15,20 @@ use crate::wire::context::Place;
 
 /// Maximum number of seats that a committee is meant to have.
 pub const MAX_SEATS: usize = 13;
-/// Maximum number of members whose commands are numbered. Those that were idle for longest are forgotten.
+/// Maximum number of members whose command numbers are tracked. The least recently active are evicted.
 const MAX_CLIENTS: usize = 4096;
 
-/// First bytes of commands.
+/// Tags that identify a command's kind in its first byte.
 const FOR_MACHINE: u8 = 0;
 const WANT: u8 = 1;
 const SIT: u8 = 2;
 const ACCUSE: u8 = 3;
 const ENLARGE: u8 = 4;
-/// Last byte of a request for a seat from a member that knows the extension, and first byte after an extended machine.
+/// Marks support for the extension at the end of a seat request, and follows the machine in an extended state.
 const EXTENDED: u8 = 1;
-/// Number of heights between two common states, before the extension.
+/// Interval in heights between common snapshots, before the extension.
 pub(crate) const COMMON: u64 = 64;
-/// Weight of a decision besides its commands.
+/// Fixed weight of a decision, in addition to the size of its commands.
 const WEIGHT: usize = 1024;
 /// Maximum number of proofs that are kept.
 const MAX_PROOFS: usize = 64;
@@ -37,17 +38,18 @@ const MAX_PROOFS: usize = 64;
 pub struct Seat {
     /// The member.
     pub id: NodeId,
-    /// The generation in which its log began. A member that lost its log has another one and may not vote.
+    /// The generation in which its log was created. A member that has lost its log has a different one, and cannot
+    /// vote.
     pub born: u64,
 }
 
-/// The commands of a member that are decided.
+/// Deduplication state for one member's decided commands.
 #[derive(Clone, Copy, Debug, Default)]
 struct Client {
     generation: u64,
-    /// The number of the last one.
+    /// The number of the last decided command.
     last: u64,
-    /// The decided time of the last one.
+    /// The decided time of that command.
     clock: u64,
 }
 
@@ -61,14 +63,14 @@ fn hash(id: NodeId, numbers: [u64; 3]) -> u64 {
     SipHasher13::new_with_key(id.as_bytes()).hash(numbers.map(u64::to_be_bytes).as_flattened())
 }
 
-/// The answer to a command.
+/// The result of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer<A> {
     /// The machine's answer.
     Machine(A),
-    /// The command was about the validator set.
+    /// The command concerned the committee's membership.
     Roster,
-    /// The committee does not know such a command.
+    /// The committee does not recognise the command.
     Invalid,
 }
 
@@ -83,27 +85,27 @@ pub(crate) struct Applied<A> {
 /// The state after a decision.
 #[derive(Clone, Debug)]
 pub(crate) struct State<M> {
-    /// Tells committees apart.
+    /// The committee's unique id.
     pub(crate) committee: u64,
     pub(crate) faults: Faults,
     pub(crate) now: Moment,
     /// The member that proposes next.
     pub(crate) leader: NodeId,
-    /// The members that shall have a seat.
+    /// The target membership.
     pub(crate) wanted: Vec<NodeId>,
     pub(crate) seats: Vec<Seat>,
     /// The height at which the validator set changed last.
     pub(crate) changed: u64,
     clients: BTreeMap<NodeId, Client>,
-    /// The sum of their hashes, for [`Self::digest`].
+    /// The sum of the hashes of `clients`, for [`Self::digest`].
     clients_sum: u64,
-    /// Proofs against members that have lied, one for each.
+    /// Proofs of equivocation, at most one per member.
     pub(crate) proofs: Vec<Proof>,
     pub(crate) machine: M,
     /// Once the state is extended: the weight of the decisions since the last common state.
     extension: Option<u64>,
-    /// Whether these seats have decided on large batches. It only guides proposers, so it is not written: a seat that
-    /// has lost it asks again.
+    /// Whether the current seats have enabled large batches. It only guides proposers, so it is not serialised, and a
+    /// seat that loses it requests it again.
     pub(crate) has_large_batches: bool,
 }
 
@@ -136,12 +138,13 @@ impl<M: Machine> State<M> {
         !self.is_extended() && self.machine.needs_extension(len)
     }
 
-    /// Whether all seats copy this state, if members may lie. Only states of the same height can be compared.
+    /// Returns whether all seats snapshot this state in Byzantine mode. Only snapshots at the same height can be
+    /// compared.
     pub(crate) fn is_common(&self) -> bool {
         self.changed == self.now.height || self.extension.map_or(self.now.height.is_multiple_of(COMMON), |it| it == 0)
     }
 
-    /// The number of the next command that is accepted from a member. `None` if it has a newer generation.
+    /// Returns the next command number accepted from a member, or `None` if it has a newer generation.
     pub(crate) fn next_command_number(&self, from: NodeId, generation: u64) -> Option<u64> {
         match self.clients.get(&from) {
             Some(client) if client.generation > generation => None,
@@ -155,7 +158,7 @@ impl<M: Machine> State<M> {
         self.clients.get(&from).map(|client| client.generation)
     }
 
-    /// The place of a seat.
+    /// Returns a seat's index.
     pub(crate) fn place(&self, seat: Seat) -> Option<Place> {
         self.seats.iter().position(|other| *other == seat).map(|place| Place(place as u8))
     }
@@ -205,15 +208,17 @@ impl<M: Machine> State<M> {
         self.clients_sum = self.clients_sum.wrapping_sub(hash(old)).wrapping_add(hash(client));
     }
 
-    /// Tells two histories of the same length apart. It is never 0.
+    /// Returns a digest that distinguishes two histories of the same length. It is never 0.
     ///
-    /// It covers the decided time, and the number and time of each member's last command. No generation of a member
-    /// gives two commands one number. So the digest needs no field of its own, and states of all versions have one.
+    /// It covers the decided time, and the number and time of each member's last command. A member never reuses a
+    /// command number within a generation, so the digest needs no extra field and can be computed for states of all
+    /// versions.
     pub(crate) fn digest(&self) -> u64 {
         hash(self.leader, [self.now.clock, self.changed, self.clients_sum]).max(1)
     }
 
-    /// Whether this state may be a later one of the same history: it lacks no time and no command of the earlier one.
+    /// Returns whether this state could be a successor of `earlier`: its clock is not behind, and it includes all of
+    /// the earlier commands.
     pub(crate) fn may_follow(&self, earlier: &Self) -> bool {
         let place = |client: &Client| (client.generation, client.last);
         let has_all = |(id, old)| self.clients.get(id).is_some_and(|new| place(new) >= place(old));
@@ -226,7 +231,7 @@ impl<M: Machine> State<M> {
         self.clients.is_empty()
     }
 
-    /// Makes a new state begin with this machine, after this height.
+    /// Initialises a new state with `machine`, starting after `height`.
     pub(crate) fn begin_with(&mut self, machine: M, height: u64) {
         self.machine = machine;
         self.now.height = height;
@@ -255,7 +260,7 @@ impl<M: Machine> State<M> {
             }
             Some(SIT) if self.wanted.contains(&from) => {
                 let Some(born) = reader.integer() else { return Answer::Invalid };
-                // A member of 0.1.1 may have asked before the extension. It could never vote.
+                // A member running 0.1.1 may have asked before the extension, but would never be able to vote.
                 if self.is_extended() && reader.byte() != Some(EXTENDED) {
                     return Answer::Invalid;
                 }
@@ -283,7 +288,7 @@ impl<M: Machine> State<M> {
             _ => return Answer::Invalid,
         }
         (self.changed, self.has_large_batches) = (self.now.height, false);
-        // Those that are no longer wanted stay until all others are there.
+        // Outgoing seats remain until all incoming ones have joined.
         if self.wanted.iter().all(|id| self.seats.iter().any(|seat| seat.id == *id)) {
             self.seats.retain(|seat| self.wanted.contains(&seat.id));
         }
@@ -369,19 +374,19 @@ impl<M: Machine> State<M> {
     }
 }
 
-/// A command for the machine.
+/// Encodes a command for the state machine.
 pub(crate) fn for_machine(command: &[u8]) -> Vec<u8> {
     [&[FOR_MACHINE], command].concat()
 }
 
-/// Asks for a committee of these members.
+/// Encodes a command that sets the target membership.
 pub(crate) fn want(wanted: &[NodeId]) -> Vec<u8> {
     let mut command = vec![WANT];
     write_wanted(wanted, &mut command);
     command
 }
 
-/// Asks for a seat for the sender, whose log began in this generation.
+/// Encodes a request for a seat from a member whose log was created in generation `born`.
 pub(crate) fn sit(born: u64) -> Vec<u8> {
     let mut command = vec![SIT];
     command.put_integer(born);
@@ -389,14 +394,14 @@ pub(crate) fn sit(born: u64) -> Vec<u8> {
     command
 }
 
-/// Says that all seats since the change at this height take large batches.
+/// Encodes a command that enables large batches for the configuration that began at height `changed`.
 pub(crate) fn enlarge(changed: u64) -> Vec<u8> {
     let mut command = vec![ENLARGE];
     command.put_integer(changed);
     command
 }
 
-/// Accuses a member.
+/// Encodes a command that submits a proof of equivocation.
 pub(crate) fn accuse(proof: &Proof) -> Vec<u8> {
     let mut command = vec![ACCUSE];
     proof.write(&mut command);

@@ -1,7 +1,7 @@
-//! Sends decisions or parts of the state to members that have asked for them, as a leader of Raft does.
+//! Streams decisions or snapshot parts to lagging members, like a Raft leader replicating to its followers.
 //!
-//! A *feed* knows the next thing that its member lacks. It sends while the link has room, and each ack makes room. So a
-//! request only moves the feed, and costs nothing if its answer is in flight.
+//! A *feed* tracks the next item that one member is missing, and sends while the link has capacity. Each ack frees
+//! capacity. A request only repositions the feed, so it costs nothing if the response is already in flight.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,20 +15,20 @@ use crate::machine::Machine;
 use crate::state::MAX_SEATS;
 use crate::wire::message::Message;
 
-/// Maximum number of members that follow one seat.
+/// Maximum number of followers per seat.
 const MAX_FOLLOWERS: usize = 1024;
-/// Maximum number of feeds. Seats and further members get what they ask for, but no later decisions.
+/// Maximum number of feeds. Seats, and followers over their limit, receive what they request but no later decisions.
 const MAX_FEEDS: usize = 2 * MAX_FOLLOWERS + MAX_SEATS;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Subject {
     Decisions,
-    /// The parts of the state at this height.
+    /// The parts of the snapshot at this height.
     State(u64),
 }
 
 impl Subject {
-    /// Whether a message has the decision or the part at this position.
+    /// Returns whether a message contains the decision or snapshot part at `position`.
     fn is_in(self, content: &Content, position: u64) -> bool {
         match (self, content) {
             (Self::Decisions, Content::Decisions(range)) | (Self::State(_), Content::Parts(range)) => {
@@ -43,12 +43,13 @@ impl Subject {
 #[derive(Clone, Copy, Debug)]
 struct Feed {
     subject: Subject,
-    /// The height or the part that is sent next, and the highest that was requested.
+    /// The next height or part to send. `requested` is the highest that the member has requested.
     next: u64,
     requested: u64,
-    /// A position that was requested after its ack. That request may be older than the ack, so only a second one counts.
+    /// A position that was requested again after its ack. The request may predate the ack, so the feed only rewinds on
+    /// a second one.
     doubted: Option<u64>,
-    /// Nothing above this height may leave: it is not on disk, or was not asked for.
+    /// The highest height that may be sent. Later ones are not yet on disk, or were not requested.
     released: u64,
     is_follower: bool,
     asked_at: Instant,
@@ -62,7 +63,7 @@ pub(crate) struct Feeds {
 }
 
 impl Feeds {
-    /// The members without a seat that get each decision.
+    /// Returns the non-voting members that receive every decision.
     pub(crate) fn followers(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.feeds.iter().filter(|(_, feed)| feed.is_follower).map(|(id, _)| *id)
     }
@@ -71,7 +72,7 @@ impl Feeds {
         self.feeds.get(&id).is_some_and(|feed| feed.is_follower)
     }
 
-    /// The height of the state that a member is being sent.
+    /// Returns the height of the snapshot that is being sent to a member.
     pub(super) fn state_for(&self, id: NodeId) -> Option<u64> {
         let Subject::State(height) = self.feeds.get(&id)?.subject else { return None };
         Some(height)
@@ -81,7 +82,7 @@ impl Feeds {
         self.feeds.remove(&id);
     }
 
-    /// Sends no later decisions to these members. Seats have each batch from its proposal.
+    /// Stops streaming new decisions to these members. Seats already receive each batch in its proposal.
     pub(crate) fn unfollow(&mut self, seats: &[NodeId]) {
         self.feeds.iter_mut().for_each(|(id, feed)| feed.is_follower &= !seats.contains(id));
     }
@@ -103,7 +104,7 @@ impl Feeds {
         }
     }
 
-    /// Goes back to a lost message, unless the member has asked for later things.
+    /// Rewinds the feed to a lost message, unless the member has since requested a later position.
     pub(crate) fn on_lost(&mut self, id: NodeId, content: &Content) {
         if let (Some(feed), Content::Decisions(lost) | Content::Parts(lost)) = (self.feeds.get_mut(&id), content)
             && feed.subject.is_in(content, lost.start.max(feed.requested))
@@ -114,7 +115,7 @@ impl Feeds {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Handles a member's request for the decisions or the parts from a position on.
+    /// Handles a member's request for decisions or snapshot parts, starting at `position`.
     pub(super) fn feed(&mut self, now: Instant, to: NodeId, subject: Subject, position: u64) {
         let is_seat = self.seats().contains(&to);
         let is_follower = !is_seat && (self.feeds.is_follower(to) || self.feeds.followers().count() < MAX_FOLLOWERS);
@@ -146,7 +147,7 @@ impl<M: Machine> Committee<M> {
         self.hold_for_network(HeldOutput::Feed(to, self.moment().height));
     }
 
-    /// Lets the decision that was just applied go to the followers, and to seats that are still catching up.
+    /// Releases the decision that was just applied to followers, and to seats that are still catching up.
     pub(crate) fn feed_decision(&mut self) {
         let feeds = self.feeds.feeds.iter().filter(|(_, feed)| feed.subject == Subject::Decisions);
         let hungry = feeds.filter(|(_, feed)| feed.is_follower || feed.next <= feed.released);
@@ -162,7 +163,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Sends the next message of a feed. `None` if there is none, or the node has refused it.
+    /// Sends a feed's next message. Returns `None` if there is none or the node rejected it.
     fn feed_next<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId) -> Option<()> {
         let feed = self.feeds.feeds.get_mut(&to)?;
         while self.in_flight.contents(to).any(|content| feed.subject.is_in(content, feed.next)) {
@@ -181,7 +182,7 @@ impl<M: Machine> Committee<M> {
         self.feeds.feeds.get_mut(&to)?.next = range.end;
 
         if len > node.directs().max_len() && link.send_time(len) > ASK_AGAIN {
-            // The member learns that something is on its way, and does not turn to another seat.
+            // Announce the slow transfer, so that the member does not switch to another seat.
             self.send_now(node, now, to, &[Message::At(released + 1)], &Content::Other);
         }
         self.send_now(node, now, to, &messages, &content);

@@ -1,4 +1,4 @@
-//! The helper: a member that hands out its last decisions, and a copy of its state.
+//! The serving side of catch-up: retains recent decisions and a snapshot of the state for lagging members.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -21,28 +21,29 @@ use super::feed::Subject;
 use super::source::NOTHING;
 use super::transfer::Outgoing;
 
-/// Number of decisions that are always kept for members that are late.
+/// Number of decisions that are always retained for lagging members.
 const RECENT: usize = 128;
-/// Maximum length of more decisions that a seat keeps, if the state is longer than they are.
+/// Maximum size of the additional decisions that a seat retains while they are smaller than a snapshot.
 const RECENT_BYTES: usize = 32 << 20;
-/// Memory that a decision takes besides its batch.
+/// Memory overhead of a decision, excluding its batch.
 const OVERHEAD: usize = 256;
-/// Length of the longest batch that surely fits a datagram.
+/// Largest batch that is guaranteed to fit in a datagram.
 const DATAGRAM: usize = 900;
-/// Number of decisions by which a copy of the state may be old when a transfer begins: at least, and one for this many bytes.
+/// How many decisions a snapshot may lag when a transfer starts: the minimum, and the snapshot bytes that allow one
+/// decision.
 const STALE: (usize, usize) = (64, 16 << 10);
-/// Time after a decision in which votes for it are still in flight, so that they need no answer.
+/// Votes that arrive within this time of a decision were already in flight, and need no response.
 const LATE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Default)]
 pub(crate) struct Helper {
     recent: Recent,
     outgoing: Option<Outgoing>,
-    /// When this member last answered a late vote with decisions.
+    /// When this member last responded to a late vote with decisions.
     helped_at: Instant,
 }
 
-/// The last decisions, the oldest first.
+/// The most recent decisions, oldest first.
 #[derive(Debug, Default)]
 struct Recent {
     decisions: VecDeque<Decision>,
@@ -50,7 +51,7 @@ struct Recent {
 }
 
 impl Helper {
-    /// Number of decisions that this member can hand out.
+    /// Returns the number of retained decisions.
     pub(crate) fn decisions(&self) -> usize {
         self.recent.decisions.len()
     }
@@ -59,7 +60,7 @@ impl Helper {
         self.outgoing.as_ref().filter(|outgoing| outgoing.height == height)
     }
 
-    /// Drops the decisions and the copy, because the state does not follow from them any more.
+    /// Discards the retained decisions and the snapshot, because the current state no longer derives from them.
     pub(crate) fn forget_history(&mut self) {
         self.recent = Recent::default();
         self.outgoing = None;
@@ -67,13 +68,13 @@ impl Helper {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Keeps the decision that was just applied, and forgets those that no member is likely to need.
+    /// Retains the decision that was just applied, and evicts those that no member is likely to need.
     pub(crate) fn keep_for_catch_up(&mut self, decision: Decision) {
         let (Some(state), recent) = (&self.state, &mut self.helper.recent) else { return };
         recent.bytes += decision.value.bytes().len() + OVERHEAD;
         recent.decisions.push_back(decision);
         let cheap = if self.log_generation.is_some() { state.machine.size().min(RECENT_BYTES) } else { 0 };
-        // A member that receives the state goes on with the decisions after it.
+        // A member that is receiving the snapshot will need the decisions that follow it.
         let needed = self.helper.outgoing.as_ref().filter(|outgoing| {
             state.faults == Faults::Lies && self.log_generation.is_some()
                 || recent.bytes <= outgoing.len() + RECENT_BYTES
@@ -85,15 +86,15 @@ impl<M: Machine> Committee<M> {
         self.note_digest();
     }
 
-    /// Makes the present state the one that this member hands out and vouches for.
+    /// Takes the snapshot that this member serves and attests to.
     pub(crate) fn copy_state(&mut self) {
-        // The old copy goes first, so that there are never two.
+        // Drop the old snapshot first, so that there are never two in memory.
         self.helper.outgoing = None;
         self.helper.outgoing =
             self.state.as_ref().map(|state| Outgoing::new(state.now.height, state.to_bytes(), state.faults));
     }
 
-    /// Forgets the followers and the copy of the state that nobody has asked for lately.
+    /// Removes idle feeds, and drops the snapshot if it has not been requested recently.
     pub(crate) fn forget_idle_learners(&mut self, now: Instant) {
         self.feeds.remove_idle(now);
         if self.faults() == Faults::Crashes {
@@ -101,8 +102,8 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Answers a vote for a height that is decided. A seat that is only slow votes late at each height, and has the
-    /// decisions on their way.
+    /// Responds to a vote for a decided height. A seat that is merely slow votes late at every height but will receive
+    /// the decisions anyway, so responses are rate-limited.
     pub(crate) fn help_late_voter(&mut self, now: Instant, voter: NodeId, height: u64) {
         let is_far_behind = height + 1 < self.next_height() && now >= self.helper.helped_at + LATE;
         if is_far_behind || now >= self.clock.decided_at() + LATE {
@@ -111,7 +112,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Another member needs the decisions from this height on.
+    /// Handles a request for the decisions starting at `height`.
     pub(crate) fn needed(&mut self, now: Instant, from: NodeId, height: u64) {
         if self.state.is_none() {
             return;
@@ -127,26 +128,28 @@ impl<M: Machine> Committee<M> {
         self.send([from], &Message::At(self.next_height()));
     }
 
-    /// Tells a member that it is behind, with a datagram of decisions. Several seats may do so. It asks one for the rest.
+    /// Tells a member that it is behind, and includes one datagram of decisions. Several seats may do this, and the
+    /// member requests the rest from one of them.
     pub(crate) fn help(&mut self, now: Instant, to: NodeId, height: u64) {
         match self.pack_decisions(height..=self.moment().height) {
             Some((decisions, len, _)) if len <= TARGET_DATAGRAM_BYTES => {
                 decisions.iter().for_each(|it| self.send([to], it));
             }
-            // If seats may lie, a member takes a state only after several of them have offered one.
+            // In Byzantine mode, a member accepts a snapshot only after several seats have offered one.
             None if self.faults() == Faults::Lies => self.part_needed(now, to, height, 0),
             _ => {}
         }
         self.send([to], &Message::At(self.next_height()));
     }
 
-    /// The decision of a height, if it is still kept.
+    /// Returns the decision at `height`, if it is still retained.
     fn recent(&self, height: u64) -> Option<&Decision> {
         let age = usize::try_from(self.moment().height.checked_sub(height)?).ok()?;
         self.helper.recent.decisions.iter().nth_back(age).filter(|_| height > 0)
     }
 
-    /// The first of these decisions that fit a datagram, or one long decision, with their length and content.
+    /// Packs as many of these decisions as fit in a datagram, or a single large one. Also returns their size and
+    /// content.
     pub(super) fn pack_decisions(&self, heights: RangeInclusive<u64>) -> Option<(Vec<Message>, usize, Content)> {
         let first = *heights.start();
         let mut messages = Vec::new();
@@ -164,9 +167,9 @@ impl<M: Machine> Committee<M> {
         (len > 0).then_some((messages, len, Content::Decisions(first..end)))
     }
 
-    /// Sends parts of the state at a height, or of the present state if that one is gone.
+    /// Sends parts of the snapshot at `height`, or of the current snapshot if that one is gone.
     pub(crate) fn part_needed(&mut self, now: Instant, to: NodeId, height: u64, part: u64) {
-        // The first parts may be in flight. A newer copy would begin the transfer anew.
+        // The first parts may already be in flight, and a newer snapshot would restart the transfer.
         let begun = self.feeds.state_for(to).filter(|begun| *begun > height && self.helper.copy_at(*begun).is_some());
         let (height, part) = begun.map_or((height, part), |begun| (begun, 0));
         let Some(state) = &self.state else { return };
@@ -174,7 +177,7 @@ impl<M: Machine> Committee<M> {
         if newest < height {
             return self.send([to], &Message::At(self.next_height()));
         }
-        // A member that has the state goes on with the decisions after it, so these must be at hand.
+        // The receiver will need the decisions that follow the snapshot, so they must still be retained.
         let is_usable = |outgoing: &Outgoing| {
             let (is_new, kept) = (outgoing.height != height, self.helper.recent.decisions.len());
             let limit = if is_new { kept.min(STALE.0.max(outgoing.len() / STALE.1)) } else { kept };
@@ -190,7 +193,7 @@ impl<M: Machine> Committee<M> {
         self.feed(now, to, subject, part);
     }
 
-    /// Answers a member that asks if a state is right.
+    /// Confirms a snapshot's hash to a member that asks, if it matches the local snapshot.
     pub(crate) fn check_sum(&mut self, from: NodeId, height: u64, sum: Id) {
         if self.helper.outgoing.as_ref().is_some_and(|outgoing| (outgoing.height, outgoing.sum) == (height, sum)) {
             self.send([from], &Message::Sum { height, sum, asks: false });

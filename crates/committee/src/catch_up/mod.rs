@@ -1,4 +1,4 @@
-//! Catching up: a member that is late gets decisions or the whole state from one that is not.
+//! Catch-up: a lagging member fetches missed decisions, or a snapshot of the whole state, from an up-to-date one.
 
 pub(crate) mod feed;
 pub(crate) mod helper;

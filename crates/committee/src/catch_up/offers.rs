@@ -1,30 +1,33 @@
-//! Chooses the seat whose state a member takes, if seats may lie. A state is large, and can only be checked when it is whole.
+//! In Byzantine mode, selects the seat from which a lagging member downloads a snapshot.
+//!
+//! A snapshot is large and can only be verified once it is complete, so seats take turns and a faulty one cannot block
+//! catch-up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
-/// Time for which an offer counts.
+/// Time for which an offer remains valid.
 const VALID: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct Offers {
-    /// The seats that have sent parts of a later state, and when.
+    /// The seats that have sent parts of a newer snapshot, and when.
     offered: BTreeMap<NodeId, Instant>,
-    /// The seats whose states were taken since the last progress. Each waits until an honest one has had its turn.
+    /// The seats that were tried since the last progress. None is retried until an honest seat has had a turn.
     tried: BTreeSet<NodeId>,
 }
 
 impl Offers {
-    /// Notes an offer, and returns the number of seats that have made one.
+    /// Records an offer, and returns the number of seats that have made one.
     pub(super) fn add(&mut self, now: Instant, seat: NodeId) -> usize {
         self.offered.retain(|_, at| now.since(*at) < VALID);
         self.offered.insert(seat, now);
         self.offered.len()
     }
 
-    /// Gives a seat its turn, unless it has had one. Among `believable` seats one is honest.
+    /// Gives a seat its turn, unless it has already had one. Any `believable` seats include an honest one.
     pub(super) fn take_turn(&mut self, seat: NodeId, believable: usize) -> bool {
         if self.tried.len() >= believable {
             self.tried.clear();

@@ -1,7 +1,8 @@
-//! The source: the one member that this one asks for decisions or for the state.
+//! Selects the *source*, the single member from which this one fetches decisions or a snapshot, and handles failover.
 //!
-//! A slow source stays, because any other would use the same link. The next one gets its turn after a silence, or at once
-//! after a suspicion. A source that has named a later height has *promised* something, and gets the link's time for it.
+//! A slow source is kept, because any other would share the same local link. It is replaced after a timeout, or
+//! immediately if it is suspected. A source that has advertised a higher height gets a longer timeout, based on the
+//! link's transfer time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,43 +18,44 @@ use crate::signing::Faults;
 use crate::state::MAX_SEATS;
 use crate::wire::message::Message;
 
-/// Shortest time between two requests for the same thing.
+/// Minimum interval between two identical requests.
 pub(super) const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// A height that is never reached. A request for it ends a feed, and still gets an answer.
+/// A height that is never reached. Requesting it closes the feed, but still gets a response.
 pub(crate) const NOTHING: u64 = u64::MAX;
-/// Seats up to version 0.1.4 have no feed. They answer a request with this many decisions.
+/// Seats up to version 0.1.4 do not stream. They respond to each request with this many decisions.
 const DECISIONS_PER_REQUEST: u64 = 16;
-/// Round trips count as equal in steps of this many milliseconds.
+/// Granularity in milliseconds at which round-trip times are compared.
 const DISTANCE_STEP_MILLIS: u128 = 25;
-/// If seats may lie, each byte buys a source this much time. A liar cannot keep its role with a trickle.
+/// In Byzantine mode, each received byte extends the source's deadline by this much, so that a faulty source cannot
+/// keep its role by trickling data.
 const TIME_PER_BYTE: Duration = Duration::from_micros(80);
 
 #[derive(Debug, Default)]
 pub(crate) struct Source {
     member: Option<NodeId>,
-    /// The last height that it has named.
+    /// The height that the source last advertised.
     promised: u64,
     heard_at: Instant,
-    /// The members that are ahead of this one, each with the height that it needs next.
+    /// The members that are ahead of this one, with the next height of each.
     ahead: BTreeMap<NodeId, u64>,
-    /// When a missed decision or a part of the state last arrived.
+    /// When a missed decision or a snapshot part last arrived.
     progress_at: Instant,
     wait: Option<Wait>,
-    /// Whether a request is due without a wait.
+    /// Whether a request should be sent immediately.
     is_urgent: bool,
     /// The time and the height of the last request.
     asked_at: Instant,
     asked_for: u64,
-    /// Number of changes since the last progress.
+    /// Number of source changes since the last progress.
     changes: usize,
     timer: Option<Instant>,
 }
 
-/// The time without progress, and the number of requests in it.
+/// A period without progress, and the number of requests sent during it.
 #[derive(Clone, Copy, Debug)]
 struct Wait {
     since: Instant,
-    /// Since when something is known to be missing.
+    /// When this member learned that it is missing something.
     missing_since: Option<Instant>,
     requests: u32,
 }
@@ -67,7 +69,7 @@ impl Source {
         self.progress_at
     }
 
-    /// Makes a request due.
+    /// Schedules an immediate request.
     pub(crate) fn ask(&mut self) {
         self.is_urgent = true;
     }
@@ -76,7 +78,7 @@ impl Source {
         self.timer
     }
 
-    /// Notes that a member has at least this height.
+    /// Records that a member has reached at least this height.
     pub(crate) fn note_ahead(&mut self, member: NodeId, height: u64) {
         if self.ahead.len() >= 2 * MAX_SEATS {
             self.ahead.pop_first();
@@ -85,7 +87,7 @@ impl Source {
         *known = height.max(*known);
     }
 
-    /// Notes the height that a member has named itself.
+    /// Records the height that a member reported for itself.
     pub(super) fn note_height(&mut self, now: Instant, member: NodeId, height: u64) {
         self.ahead.remove(&member);
         self.note_ahead(member, height);
@@ -97,14 +99,14 @@ impl Source {
 }
 
 impl<M: Machine> Committee<M> {
-    /// The highest height that this member knows to be decided. It exceeds that of [`Self::moment`] while the member is
-    /// catching up. It relies on unverified reports of other members.
+    /// Returns the highest height that this member knows to be decided, which exceeds that of [`Self::moment`] while it
+    /// is catching up. It is based on unverified reports from other members.
     pub fn known_height(&self) -> u64 {
         let reported = self.source.ahead.values().map(|next| next.saturating_sub(1));
         reported.chain(self.learner.incoming_height()).fold(self.moment().height, u64::max)
     }
 
-    /// Begins the wait anew, because a decision or a part of this length has come.
+    /// Resets the source's timeout after a decision or snapshot part of `len` bytes has arrived.
     pub(crate) fn note_progress(&mut self, now: Instant, len: usize) {
         if self.is_missing_something() {
             self.source.progress_at = now;
@@ -120,7 +122,7 @@ impl<M: Machine> Committee<M> {
         });
     }
 
-    /// Asks for decisions that a member has shown, unless a request has just left.
+    /// Requests decisions that `from` is known to have, unless a request was just sent.
     pub(crate) fn need(&mut self, now: Instant, from: NodeId, height: u64) {
         self.source.note_ahead(from, height);
         let is_coming = self.learner.is_receiving() || self.source.promised > self.next_height();
@@ -129,12 +131,12 @@ impl<M: Machine> Committee<M> {
         }
         self.source.ask();
         if self.source.member.is_some_and(|source| source != from) && self.state.is_some() {
-            // The source may have failed. This brings short decisions, and begins no second feed.
+            // The source may have failed. Reporting our height fetches small decisions without opening a second feed.
             self.send([from], &Message::At(self.next_height()));
         }
     }
 
-    /// Makes a member the source. The former one is told to stop.
+    /// Makes `member` the source, and tells the previous one to stop sending.
     pub(super) fn set_source(&mut self, now: Instant, member: NodeId) {
         if let Some(former) = self.source.member.replace(member).filter(|former| *former != member) {
             self.send([former], &Message::Need(NOTHING));
@@ -144,7 +146,7 @@ impl<M: Machine> Committee<M> {
         self.source.wait = None;
     }
 
-    /// Changes the source if it has failed, and asks it if that is due.
+    /// Replaces the source if it has failed, and sends a request if one is due.
     pub(crate) fn review_source<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         let next = self.next_height();
         self.source.ahead.retain(|_, height| *height > next);
@@ -152,7 +154,7 @@ impl<M: Machine> Committee<M> {
         if !self.is_waiting_for_source() {
             self.source.wait = None;
             if !self.source.is_urgent {
-                // A seat chooses anew for each gap.
+                // A seat selects a new source for each gap.
                 self.source.member = self.source.member.filter(|_| !self.has_vote());
                 return;
             }
@@ -196,14 +198,15 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// When to repeat the request. It is short, and the source ignores it while the answer is in flight.
+    /// Returns when to retry the request. Retries are cheap, and the source ignores them while the response is in
+    /// flight.
     fn next_request_at(&self, link: &Link) -> Option<Instant> {
         let wait = self.source.wait?;
         let pause = backoff(link.response_timeout().max(ASK_AGAIN), wait.requests.saturating_sub(1), 4_u32);
         Some(wait.missing_since?.max(self.source.asked_at) + pause.min(BEAT))
     }
 
-    /// When the source has been silent for too long.
+    /// Returns when the source times out.
     fn source_deadline(&self, link: &Link) -> Option<Instant> {
         let wait = self.source.wait?;
         let transfer = link.receive_timeout(TransportConfig::FRAME);
@@ -213,12 +216,12 @@ impl<M: Machine> Committee<M> {
         Some(match wait.missing_since {
             _ if self.learner.is_receiving() || has_promised && !may_lie => wait.since + transfer,
             _ if has_promised && !self.has_vote() => wait.since + transfer.min(BEAT),
-            // It has been asked for something that another member has.
+            // The source was asked for something that only another member is known to have.
             Some(since) if self.source.member.is_some_and(|it| !self.source.ahead.contains_key(&it)) => {
                 since + response
             }
             Some(since) => since + response.max(BEAT / 4),
-            // The committee needs some time to decide.
+            // Allow time for the committee to decide.
             None => wait.since + response.max(BEAT / 4),
         })
     }
@@ -234,7 +237,7 @@ impl<M: Machine> Committee<M> {
         self.source.ahead.retain(|id, _| Some(*id) != failed);
         self.source.changes += 1;
         if self.source.changes > self.seats().len() {
-            // Nobody has the rest of this state.
+            // No member has the rest of this snapshot.
             self.learner.drop_transfer();
         }
         match self.choose_source(node) {
@@ -244,7 +247,7 @@ impl<M: Machine> Committee<M> {
         self.source.ask();
     }
 
-    /// The seats and the members that are ahead, without suspected ones if any other is left.
+    /// Returns the seats and the members that are ahead, excluding suspected ones unless no others remain.
     fn candidates(&self) -> Vec<NodeId> {
         let seats = self.sources();
         let others = self.source.ahead.keys().filter(|id| !seats.contains(id));
@@ -255,8 +258,9 @@ impl<M: Machine> Committee<M> {
         all
     }
 
-    /// Chooses a member that is ahead, or else any. After a failure they take turns. A first choice is the nearest one. For
-    /// a seat it is the leader, which knows the proposals in flight.
+    /// Selects a source, preferring members that are ahead. After a failure, candidates are tried round-robin.
+    ///
+    /// The first choice is the nearest member. A seat prefers the leader, which knows the proposals in flight.
     fn choose_source<P: Peer>(&self, node: &Node<P>) -> Option<NodeId> {
         let mut all = self.candidates();
         match all.iter().position(|id| self.source.is(*id)) {

@@ -1,4 +1,6 @@
-//! The whole state, in parts. The receiver reports its progress, and the sender stays a window ahead of that.
+//! Chunked transfer of a snapshot of the replicated state.
+//!
+//! The receiver reports its progress, and the sender stays at most one window ahead of it.
 
 use std::collections::BTreeMap;
 
@@ -10,30 +12,30 @@ use crate::signing::Faults;
 use crate::wire::context::Id;
 use crate::wire::message::Message;
 
-/// Length of each part but the last one.
+/// Size of every part except the last.
 const PART: usize = 900;
-/// Number of parts after which the receiver reports. Released members keep twice as many that arrive early.
+/// Number of parts between progress reports. Released versions buffer twice as many out-of-order parts.
 const WINDOW: u64 = 16;
 /// Number of parts in one frame.
 const FRAME: usize = 64;
-/// Maximum number of messages that are kept while an earlier one is missing.
+/// Maximum number of out-of-order messages that are buffered.
 const MAX_EARLY: usize = 64;
-/// Length from which on a state is sent in frames.
+/// Minimum size of a snapshot that is sent in frames.
 const LONG: usize = 1 << 18;
-/// Maximum length of a state.
+/// Maximum size of a snapshot.
 const MAX_LEN: u64 = 1 << 29;
 
-/// The hash by which seats vouch for a state. Members that do not lie need none.
+/// Computes the hash with which seats attest to a snapshot. Only Byzantine mode needs one.
 pub(crate) fn sum(state: &[u8], faults: Faults) -> Id {
     Id(if faults == Faults::Lies { Sha256::digest(state).into() } else { [0; 32] })
 }
 
-/// A state that this member hands out.
+/// A snapshot that this member serves.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     pub(crate) height: u64,
     pub(crate) sum: Id,
-    /// When a member last asked for it.
+    /// When it was last requested.
     pub(crate) used_at: Instant,
     bytes: Vec<u8>,
 }
@@ -47,8 +49,8 @@ impl Outgoing {
         self.bytes.len()
     }
 
-    /// The message that begins with a part, with its length and content. `None` if that part is more than `window` bytes
-    /// ahead of the `requested` one. Version 0.1.1 takes no frames.
+    /// Builds the message that starts at `part`, and returns it with its size and content. Returns `None` if that part
+    /// is more than `window` bytes ahead of `requested`. Version 0.1.1 does not accept frames.
     pub(crate) fn pack(
         &self,
         part: u64,
@@ -71,18 +73,18 @@ impl Outgoing {
     }
 }
 
-/// A state that this member receives.
+/// A snapshot that this member is receiving.
 #[derive(Debug)]
 pub(crate) struct Incoming {
     pub(crate) height: u64,
     len: u64,
-    /// The parts before the first one that is missing.
+    /// The contiguous prefix received so far.
     pub(crate) bytes: Vec<u8>,
-    /// Later parts of the window.
+    /// Parts that arrived out of order.
     later: BTreeMap<u64, Vec<u8>>,
     /// The first part that is missing.
     pub(crate) missing: u64,
-    /// The first part that was not asked for.
+    /// The first part that has not been requested.
     asked: u64,
 }
 
@@ -92,7 +94,7 @@ impl Incoming {
         (1..=MAX_LEN).contains(&len).then_some(Self { height, len, bytes, later, missing: 0, asked: WINDOW })
     }
 
-    /// Adds parts. Returns true if it is time to ask for the next ones.
+    /// Adds received parts. Returns true if the next window should be requested.
     pub(crate) fn add(&mut self, len: u64, part: u64, bytes: Vec<u8>) -> bool {
         let has_room = part <= self.missing || self.later.len() < MAX_EARLY;
         if len != self.len || part > len || !has_room {

@@ -1,39 +1,40 @@
-//! The responses of the seats to the census, and the times of the next questions.
+//! Tracks which seats have confirmed that they can vote, and when to query the others again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
-/// The question for a bound that stands for the census. It has the mark of a roll call.
+/// The reserved read query id that identifies a census. It has the roll call bit set.
 pub(crate) const CENSUS: (u64, u64) = (0, 3 << 47);
-/// The height in the response of a member that lacks the log of a seat.
+/// Sentinel height: the responder does not have its seat's log.
 pub(crate) const NO_VOTE: u64 = u64::MAX - 1;
-/// The height in the response of a member whose disk fails.
+/// Sentinel height: the responder's disk is failing.
 pub(crate) const FAILING_DISK: u64 = u64::MAX - 2;
-/// The height in the response of a member that can vote.
+/// Sentinel height: the responder can vote.
 pub(crate) const VOTING: u64 = u64::MAX - 3;
 
-/// Pause before the first question. Each further pause is twice as long, up to the limit.
+/// Delay before the first query. It doubles after each query, up to the maximum.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(64);
-/// Time for which a seat has to deny its vote. A majority usually gives it a new one sooner.
+/// How long a seat must report that it cannot vote before its vote counts as lost. A majority usually gives it a new
+/// seat sooner.
 const DENIAL_TIME: Duration = Duration::from_secs(1);
-/// Time for which a report of a failing disk holds, unless it is repeated.
+/// Time after which a report of a failing disk expires, unless it is repeated.
 const DISK_REPORT_TIME: Duration = Duration::from_secs(5);
-/// Maximum number of members whose failing disks are remembered.
+/// Maximum number of members that are tracked as having a failing disk.
 const MAX_FAILING_DISKS: usize = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct Census {
     seats: BTreeMap<NodeId, Entry>,
-    /// The height of the last change of the seats.
+    /// The height of the last reconfiguration.
     changed: u64,
-    /// The members whose disks fail, each with the end of its report.
+    /// The members with a failing disk, and when each report expires.
     failing_disks: BTreeMap<NodeId, Instant>,
 }
 
-/// The knowledge about one run of a seat's member.
+/// What is known about one generation of a seat.
 #[derive(Debug)]
 struct Entry {
     generation: u64,
@@ -45,7 +46,7 @@ struct Entry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Vote {
     Unknown,
-    /// The seat has its log. The time is that of its last response, if one was needed.
+    /// The seat has its log. Holds the time of its last response, if it had to be queried.
     Present(Option<Instant>),
     DeniedSince(Instant),
     Lost,
@@ -71,14 +72,14 @@ impl Census {
         questions.chain(self.failing_disks.values().copied()).min()
     }
 
-    /// Forgets former seats and old reports. A change of the seats may have given lost votes back.
+    /// Removes former seats and expired reports. A reconfiguration may have restored lost votes.
     pub(super) fn prune(&mut self, now: Instant, seats: &[NodeId], changed: u64) {
         let has_changed = std::mem::replace(&mut self.changed, changed) != changed;
         self.seats.retain(|id, entry| seats.contains(id) && !(has_changed && entry.is_in_doubt()));
         self.failing_disks.retain(|_, until| *until > now);
     }
 
-    /// Notes the generation in which a seat's member runs, and whether the seat's log began in that one.
+    /// Records a seat's current generation, and whether its log was created in that generation.
     pub(super) fn note_generation(&mut self, now: Instant, id: NodeId, generation: u64, began_log: bool) {
         if self.seats.get(&id).is_none_or(|entry| entry.generation != generation || began_log && entry.is_in_doubt()) {
             let vote = if began_log { Vote::Present(None) } else { Vote::Unknown };
@@ -86,7 +87,7 @@ impl Census {
         }
     }
 
-    /// Takes a seat whose question is due, and schedules the next one.
+    /// Returns a seat that is due to be queried, and schedules its next query.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<NodeId> {
         let (id, entry) = self.seats.iter_mut().find(|(_, entry)| entry.is_in_doubt() && entry.ask_at <= now)?;
         entry.pause = (2 * entry.pause).min(MAX_PAUSE);

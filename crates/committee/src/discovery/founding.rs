@@ -1,8 +1,9 @@
-//! Founding by consent. A founder invites all named members, and founds once each has stored its consent.
+//! Bootstraps (*founds*) a committee: the founder invites all listed members, and proceeds once each has persisted its
+//! consent.
 //!
-//! A member consents to one attempt at a time, and only the founder can release it. So two foundings that share a member
-//! never both succeed. If two founders block each other, the one with the higher id gives way. An attempt that takes
-//! long gives way to any other.
+//! A member consents to one attempt at a time, and only the founder can release it, so two attempts that share a member
+//! cannot both succeed. If two founders block each other, the one with the higher id yields. An attempt that has run
+//! for too long yields to any other.
 
 use std::time::Duration;
 
@@ -17,21 +18,21 @@ use crate::signing::Faults;
 use crate::state::{self, Seat, State};
 use crate::wire::note::{Attempt, Note};
 
-/// Time after which an invitation or a consent is sent again.
+/// Retransmission interval for invitations and consents.
 const REPEAT: Duration = Duration::from_millis(250);
-/// Age at which an attempt gives way to any other, and the pause before the next one.
+/// Age at which an attempt yields to any other. Also the backoff before the next attempt.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
 pub(crate) struct Founding {
-    /// The committee that this member wants to found.
+    /// The committee that this member was asked to found.
     wish: Option<(Vec<NodeId>, Faults)>,
-    /// This member's attempt. It is not stored: a restart ends it.
+    /// This member's current attempt. It is not persisted, so a restart ends it.
     open: Option<Open>,
     attempts: u64,
-    /// No attempt begins before this time.
+    /// The earliest start of the next attempt.
     paused: Instant,
-    /// The attempt of another member that has this member's consent.
+    /// The other founder's attempt to which this member has consented.
     consent: Option<Attempt>,
     pub(super) due: Option<Instant>,
     since: Option<Instant>,
@@ -45,7 +46,7 @@ struct Open {
 }
 
 impl Founding {
-    /// Since when this member waits, and for whom.
+    /// Returns when this member started waiting, and for whom.
     pub(crate) fn waits(&self) -> Option<(Instant, Vec<NodeId>)> {
         let members = match (&self.open, self.consent) {
             (Some(open), _) => open.missing.clone(),
@@ -57,10 +58,12 @@ impl Founding {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Founds the cluster's committee. It begins with this member, and the others join by themselves.
+    /// Founds (bootstraps) the cluster's committee with this member as its only seat. The other members join
+    /// automatically.
     ///
-    /// It asks nobody, so only one member of the cluster may call it. [`crate::registry::Client::set_members`] takes the
-    /// consent of all members first, and may be called anywhere.
+    /// This does not coordinate with other members, so only one member of the cluster may call it.
+    /// [`crate::registry::Client::set_members`] obtains the consent of all members first, and can be called on any of
+    /// them.
     ///
     /// # Errors
     /// [`Refused::Exists`], [`Refused::Members`], [`Refused::NoKey`].
@@ -96,7 +99,7 @@ impl<M: Machine> Committee<M> {
         State::found(committee, faults, Seat { id: self.me, born: generation }, members.to_vec())
     }
 
-    /// Begins a committee with its first state. Returns the ticket of its first command.
+    /// Starts a committee from its initial state. Returns the ticket of its first command.
     pub(super) fn begin(&mut self, now: Instant, state: State<M>) -> Ticket {
         let first = state::want(&state.wanted);
         self.log_generation = state.seats.first().map(|founder| founder.born);
@@ -104,11 +107,11 @@ impl<M: Machine> Committee<M> {
         self.clock.reset(now, 0);
         self.begin_log(now);
         self.discovery.announce();
-        // The first decision removes the founder if it is not wanted.
+        // The first decision removes the founder if it is not in the target membership.
         self.enqueue_command(now, first)
     }
 
-    /// Begins to found a committee by consent, instead of an earlier wish of this member.
+    /// Starts founding a committee by consent, replacing any earlier request on this member.
     pub(crate) fn convene<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -130,7 +133,7 @@ impl<M: Machine> Committee<M> {
         Ok(())
     }
 
-    /// Gives up this member's wish to found a committee. Its consent to another founder stays.
+    /// Cancels this member's request to found a committee. Consent given to another founder remains in effect.
     pub fn withdraw<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.start_clock(now);
         self.abandon(now);
@@ -138,7 +141,7 @@ impl<M: Machine> Committee<M> {
         self.make_progress(node, now);
     }
 
-    /// Repeats what may have been lost, and begins an attempt if one is due.
+    /// Retransmits unanswered messages, and starts an attempt if one is due.
     pub(crate) fn found_next<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         if self.validator_config().is_some()
             || self.discovery.founding.wish.is_none() && self.discovery.founding.consent.is_none()
@@ -165,14 +168,14 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Forgets wish and consent, because there is a committee or nothing to wait for.
+    /// Clears the request and the consent, because a committee exists or there is nothing to wait for.
     pub(crate) fn end_founding(&mut self) {
         self.discovery.founding = Founding { attempts: self.discovery.founding.attempts, ..Founding::default() };
     }
 
     pub(crate) fn handle_note<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, from: NodeId, note: Note) {
-        // A member that knows a committee neither consents nor releases. The others find that committee in the
-        // key-value store.
+        // A member that knows of a committee neither consents nor releases. The others will discover that committee in
+        // the key-value store.
         if self.id().is_some() {
             return;
         }
@@ -196,13 +199,13 @@ impl<M: Machine> Committee<M> {
             Note::Release(attempt) if attempt.founder == from && self.discovery.founding.consent == Some(attempt) => {
                 self.store_consent(None);
             }
-            // Version 0.1.1 cannot consent. It knows no committee, and that has to do.
+            // Version 0.1.1 cannot consent, so its report that it knows no committee counts as consent.
             Note::Unable => self.count_consent(node, now, from),
             _ => {}
         }
     }
 
-    /// Takes the consent that the log has.
+    /// Restores the consent recorded in the log.
     pub(crate) fn resume_consent(&mut self, consent: Option<Attempt>) {
         self.store_consent(consent);
         self.discovery.founding.due = Some(Instant::ZERO);
@@ -213,7 +216,7 @@ impl<M: Machine> Committee<M> {
         self.journal.replace(&Record::Consent(consent));
     }
 
-    /// Notes a consent to this member's attempt, and founds the committee if it was the last one.
+    /// Records a consent to this member's attempt, and founds the committee if it was the last one missing.
     fn count_consent<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, from: NodeId) {
         let Some(open) = &mut self.discovery.founding.open else { return };
         open.missing.retain(|id| *id != from);
@@ -224,7 +227,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Ends this member's attempt if a rival goes first.
+    /// Aborts this member's attempt if `rival` has priority.
     fn give_way(&mut self, now: Instant, rival: NodeId) {
         if self
             .discovery
@@ -238,7 +241,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Ends this member's attempt, and releases those that have consented.
+    /// Aborts this member's attempt, and releases the members that consented.
     fn abandon(&mut self, now: Instant) {
         self.discovery.founding.paused = now;
         let (Some(open), Some((mut members, _))) =

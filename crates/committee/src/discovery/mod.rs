@@ -1,4 +1,7 @@
-//! Which committee a member belongs to: the one that it founds, finds in the key-value store, or has in its log.
+//! Determines which committee a member belongs to: one that it bootstraps, discovers in the key-value store, or loads
+//! from its log.
+//!
+//! Also discards the state of a committee that no longer exists, and detects a second committee in the cluster.
 
 mod founding;
 pub(crate) mod notice;
@@ -17,19 +20,19 @@ use crate::wire::note::Note;
 use self::founding::Founding;
 use self::notice::Notice;
 
-/// Number of unanswered questions to all seats after which a member drops an outdated state.
+/// Number of unanswered requests to all seats after which a member drops an outdated state.
 const DOUBTS: u8 = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct Discovery {
     notice: Option<Notice>,
-    /// Whether the cluster has to hear of the seats.
+    /// Whether the list of seats needs to be published.
     must_announce: bool,
     founding: Founding,
     rival: Option<Rival>,
-    /// Number of beats without an answer from a seat, while the key-value store contradicts the state.
+    /// Number of heartbeats without a response from a seat while the key-value store contradicts the local state.
     unanswered: u8,
-    /// The committee and the height of a state that was dropped. An older state could give back a vote of the past.
+    /// The committee and height of the last dropped state. Installing an older state could revive a former vote.
     dropped: Option<(u64, u64)>,
 }
 
@@ -50,22 +53,22 @@ impl Discovery {
         self.notice.as_ref()
     }
 
-    /// Notes that the cluster has to hear of the seats.
+    /// Marks the list of seats for publication.
     pub(crate) fn announce(&mut self) {
         self.must_announce = true;
     }
 
-    /// The height at which this member dropped its state of a committee, or 0.
+    /// Returns the height at which this member dropped its state of `committee`, or 0.
     pub(crate) fn dropped_height(&self, committee: u64) -> u64 {
         self.dropped.filter(|(dropped, _)| *dropped == committee).map_or(0, |(_, height)| height)
     }
 
-    /// Since when there is a second committee, and its members.
+    /// Returns when a second committee was detected, and its members.
     pub(crate) fn rival(&self) -> Option<(Instant, Vec<NodeId>)> {
         self.rival.as_ref().map(|rival| (rival.since, rival.members.clone()))
     }
 
-    /// Since when a founding waits, and for whom.
+    /// Returns when a pending founding started waiting, and for whom.
     pub(crate) fn founding_waits(&self) -> Option<(Instant, Vec<NodeId>)> {
         self.founding.waits()
     }
@@ -76,7 +79,7 @@ impl Discovery {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Looks for news of the committee in the key-value store.
+    /// Reloads the committee's notice from the key-value store.
     pub(crate) fn refresh_discovery<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         let notice = Notice::find(node);
         if notice == self.discovery.notice {
@@ -99,7 +102,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// The notice, if it names later seats of this member's committee than its state does.
+    /// Returns the notice if it has a newer configuration of this member's committee than the local state.
     pub(crate) fn later_notice(&self) -> Option<&Notice> {
         let state = self.state.as_ref()?;
         self.discovery
@@ -108,7 +111,7 @@ impl<M: Machine> Committee<M> {
             .filter(|notice| notice.committee == state.committee && notice.height > state.changed)
     }
 
-    /// The other members that may know decisions: the seats of the state, and those that came later.
+    /// Returns the other members that may have decisions: the seats in the local state, and any added since.
     pub(crate) fn sources(&self) -> Vec<NodeId> {
         let mut sources = self.other_seats();
         for id in self.later_notice().into_iter().flat_map(|notice| &notice.seats) {
@@ -119,23 +122,25 @@ impl<M: Machine> Committee<M> {
         sources
     }
 
-    /// Whether the key-value store contradicts the state of a member without a seat. The committee may be gone, or
-    /// founded anew. If members may lie, all the seats may be gone that could vouch for a later state.
+    /// Returns whether the key-value store contradicts the state of a member without a seat.
+    ///
+    /// The committee may be gone, or may have been founded again. In Byzantine mode, all seats that could attest to a
+    /// newer state may be gone.
     pub(crate) fn is_outdated(&self) -> bool {
         let Some(state) = self.state.as_ref().filter(|_| !self.is_bound()) else { return false };
         self.discovery.notice.as_ref().is_none_or(|notice| notice.committee != state.committee)
             || state.faults == Faults::Lies && self.later_notice().is_some()
     }
 
-    /// Drops an outdated state once none of its seats answers. Anybody can write to the key-value store, so that alone
-    /// is no reason.
+    /// Drops an outdated state once none of its seats responds. The notice alone is not sufficient, because any member
+    /// can write to the key-value store.
     pub(crate) fn drop_outdated(&mut self) {
         if !self.is_outdated() {
             self.discovery.unanswered = 0;
             return;
         }
         self.discovery.unanswered = self.discovery.unanswered.saturating_add(1);
-        // Messages that wait for the log must not leave under another committee's number.
+        // Messages that are waiting for the log must not be sent under another committee's id.
         if self.discovery.unanswered <= DOUBTS || !self.journal.holds_nothing() {
             return;
         }
@@ -159,7 +164,7 @@ impl<M: Machine> Committee<M> {
         self.voter.abandon();
     }
 
-    /// Gives up everything that was in flight with a committee that is gone.
+    /// Abandons all work in flight for a committee that no longer exists.
     fn leave(&mut self) {
         self.learner = Default::default();
         self.source = Default::default();
@@ -172,14 +177,14 @@ impl<M: Machine> Committee<M> {
         self.abandon_requests();
     }
 
-    /// Notes a message from a member of this committee.
+    /// Records a message from a member of this committee.
     pub(crate) fn note_answer(&mut self, from: NodeId) {
         if self.discovery.unanswered > 0 && self.seats().contains(&from) {
             self.discovery.unanswered = 0;
         }
     }
 
-    /// Brings the cluster's notice up to date, once the log has the state.
+    /// Publishes the notice once the state is on disk.
     pub(crate) fn publish(&mut self) {
         if let Some(state) = self.state.as_ref().filter(|_| self.discovery.must_announce) {
             self.discovery.must_announce = false;
@@ -188,23 +193,25 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Whether this member has a log, and a seat or the prospect of one. It never leaves such a committee by itself.
+    /// Returns whether this member has a log and is a current or designated seat. Such a member never leaves its
+    /// committee on its own.
     fn is_bound(&self) -> bool {
         self.log_generation.is_some() && (self.wanted().contains(&self.me) || self.seats().contains(&self.me))
     }
 
-    /// Whether the cluster has a committee, as far as this member knows. The state of a former one does not count.
+    /// Returns whether this member knows of a current committee. State left over from a previous one does not count.
     pub fn exists(&self) -> bool {
         self.validator_config().is_some()
     }
 
-    /// The members and the faults of the cluster's committee, if it has one.
+    /// Returns the target membership and fault model of the cluster's committee, if it has one.
     pub(crate) fn validator_config(&self) -> Option<(&[NodeId], Faults)> {
         let own = self.is_bound().then(|| (self.wanted(), self.faults()));
         own.or_else(|| self.discovery.notice.as_ref().map(|notice| (&notice.wanted[..], notice.faults)))
     }
 
-    /// Notices a second committee in the key-value store, and tells its seats: their map shows nothing wrong.
+    /// Detects a second committee in the key-value store, and notifies its seats, which cannot see the conflict in
+    /// their own replica.
     pub(crate) fn watch_rival(&mut self, now: Instant) {
         if self.discovery.rival.take_if(|rival| now.since(rival.seen) > 3 * BEAT).is_some() {
             self.revision += 1;

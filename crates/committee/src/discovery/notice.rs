@@ -1,4 +1,6 @@
-//! The key under which members find the committee. Its value is text, so that people can read it.
+//! The *notice*: the entry in the gossiped key-value store through which members discover the committee's seats.
+//!
+//! Its value is human-readable text.
 
 use std::fmt;
 
@@ -10,10 +12,10 @@ use crate::machine::Machine;
 use crate::signing::Faults;
 use crate::state::State;
 
-/// The shared key.
+/// The shared key under which the committee's membership is published.
 pub const KEY: &[u8] = gossip_core::reserved::key::COMMITTEE;
 
-/// The public facts about the committee, which all members of the cluster know.
+/// The committee's configuration, as published to all members of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Notice {
     pub(crate) committee: u64,
@@ -35,13 +37,14 @@ impl Notice {
         node.kv().get(Scope::Shared, KEY).and_then(|entry| Self::parse(std::str::from_utf8(entry.value).ok()?))
     }
 
-    /// Tells the cluster, unless it knows. A notice of another committee stays, unless this one was restored later.
+    /// Writes the notice unless the stored one is current. Another committee's notice is only overwritten if this
+    /// committee was restored later.
     pub(crate) fn publish<P: Peer>(&self, node: &mut Node<P>, now: Instant) {
         let is_news = |old: Self| {
             if old.committee == self.committee { old.height < self.height } else { replaces(self.height, old.height) }
         };
         if Self::find(node).is_none_or(is_news) {
-            // If the key-value store is full, the next change tries again.
+            // If the key-value store is full, the next change retries.
             _ = node.kv_mut(now).set(Scope::Shared, KEY, self.to_string().as_bytes());
         }
     }

@@ -1,7 +1,8 @@
-//! A new committee that begins with a saved machine, and replaces the cluster's former one.
+//! Disaster recovery: starts a new committee from a saved state machine, replacing the cluster's previous committee.
 //!
-//! Its heights begin far above all earlier ones. So its tokens are higher, and the height in its notice shows to any
-//! former seat that its own committee is over. Neither needs a new field, so released members can follow it.
+//! The new committee's heights start far above all earlier ones. Its fencing tokens are therefore higher, and the
+//! height that it publishes tells every former seat that its own committee was replaced. Neither needs a new field, so
+//! released versions can follow it.
 
 use std::time::Duration;
 
@@ -15,25 +16,26 @@ use crate::requests::pending::Ticket;
 use crate::signing::Faults;
 use crate::state::State;
 
-/// The lowest height of a restored committee. A thousand decisions a second need 35 years for it.
+/// Minimum height of a restored committee. Reaching it at a thousand decisions per second would take 35 years.
 const RESTORED: u64 = 1 << 40;
-/// The distance to the highest number that is known here. It covers the decisions that are not, if the date is wrong.
+/// Margin above the highest locally known height or token. It covers unknown decisions if the wall clock is wrong.
 const MARGIN: u64 = 1 << 32;
-/// The highest first height. Counters in a state end at twice that.
+/// Maximum initial height. Counters in an encoded state are limited to twice this value.
 const HIGHEST: u64 = 1 << 61;
-/// Time in which the leases of a former committee end.
+/// Time until all leases of the previous committee have expired.
 const LEASES: Duration = Duration::from_millis(LEASE_MS);
 
-/// Whether a committee at the first height has replaced another one at the second height.
+/// Returns whether a committee at `height` supersedes a different committee at `other`.
 pub(super) fn replaces(height: u64, other: u64) -> bool {
     height >= RESTORED && height > other
 }
 
 impl<M: Machine> Committee<M> {
-    /// Begins a new committee with this machine. All members give up the former one, with its state and its logs.
-    /// `highest` is the highest height or token that the machine's committee is known to have had.
+    /// Starts a new committee from `machine`. All members discard the previous committee, including its state and logs.
+    /// `highest` is the highest height or token known to have been used by the committee that `machine` came from.
     ///
-    /// The ticket is answered with the first decision. If there was a committee, that waits ten seconds for its leases.
+    /// The ticket resolves with the first decision. If a committee existed, that decision is delayed by ten seconds to
+    /// let its leases expire.
     ///
     /// # Errors
     /// [`Refused::Members`], [`Refused::NoKey`].
@@ -53,8 +55,8 @@ impl<M: Machine> Committee<M> {
         self.start_clock(now);
         self.refresh_discovery(node, now);
 
-        // No committee gives out a million tokens a second. So the date puts a restore above all that it never heard of.
-        // Tokens stay at a plausible date, because a later founding begins there.
+        // No committee issues a million tokens per second, so wall-clock microseconds exceed even tokens that this
+        // member never saw. Tokens must stay close to the wall clock, because a later founding starts from it.
         let date = node.wall_clock(now).saturating_mul(1000);
         let above_tokens = if date > highest { date } else { highest.saturating_add(MARGIN) };
         let known_height = self.moment().height.max(self.discovery.notice().map_or(0, |notice| notice.height));
@@ -73,7 +75,7 @@ impl<M: Machine> Committee<M> {
         Ok(ticket)
     }
 
-    /// The member at which a restored committee waits for its first decision, as far as this one knows.
+    /// Returns the member on which a restored committee is waiting for its first decision, if one is known.
     pub fn restoring_member(&self) -> Option<NodeId> {
         let notice = self.discovery.notice().filter(|notice| notice.height >= RESTORED)?;
         let [founder] = notice.seats[..] else { return None };
@@ -81,14 +83,14 @@ impl<M: Machine> Committee<M> {
         is_new.then_some(founder)
     }
 
-    /// Waits for the leases of a former committee again, if the founder has restarted before its first decision.
+    /// Restarts the wait for the previous committee's leases if the founder restarted before its first decision.
     pub(crate) fn resume_restore(&mut self, now: Instant) {
         if self.state.as_ref().is_some_and(|state| state.now.height >= RESTORED && state.is_new()) {
             self.voter.pause_until(now + LEASES);
         }
     }
 
-    /// Gives up this member's committee if the cluster has one that was restored later.
+    /// Abandons this member's committee if a more recently restored one exists.
     pub(crate) fn yield_to_restored(&mut self, now: Instant) {
         let Some((state, notice)) = self.state.as_ref().zip(self.discovery.notice()) else { return };
         if notice.committee != state.committee && replaces(notice.height, state.now.height) {
@@ -101,7 +103,7 @@ impl<M: Machine> Committee<M> {
     }
 
     fn give_up_committee(&mut self) {
-        // Messages that wait for the log must not leave under another committee's number.
+        // Messages that are waiting for the log must not be sent under another committee's id.
         self.journal.retain_held(|item| matches!(item, HeldOutput::News(..)));
         self.drop_state();
         self.leave();

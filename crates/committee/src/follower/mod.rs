@@ -1,4 +1,4 @@
-//! The follower: a member without a vote, to which one seat sends the decisions.
+//! The follower role: a non-voting member (a learner, in Raft's terms) that receives decisions from one seat.
 
 use gossip_core::Instant;
 
@@ -7,9 +7,9 @@ use crate::machine::Machine;
 
 #[derive(Debug, Default)]
 pub(crate) struct Follower {
-    /// Whether the application wants to follow the committee without a seat.
+    /// Whether the application has asked to follow the committee without a seat.
     follows: bool,
-    /// Whether this member has stopped asking for decisions, so that its state may be far behind.
+    /// Whether this member has stopped requesting decisions, so its state may be far behind.
     is_dormant: bool,
 }
 
@@ -22,14 +22,14 @@ impl Follower {
         self.is_dormant
     }
 
-    /// Notes that the state is kept current again. Returns whether it was not.
+    /// Marks the follower as active. Returns whether it was dormant.
     pub(crate) fn wake(&mut self) -> bool {
         std::mem::take(&mut self.is_dormant)
     }
 }
 
 impl<M: Machine> Committee<M> {
-    /// Follows the committee without a seat, or no longer. A member that asks for a decision follows by itself.
+    /// Starts or stops following the committee without a seat. Submitting a command starts following automatically.
     pub fn follow(&mut self, now: Instant, follows: bool) {
         if follows && !self.follower.follows && !self.has_vote() {
             self.heartbeat.schedule(now);
@@ -37,10 +37,10 @@ impl<M: Machine> Committee<M> {
         self.follower.follows = follows;
     }
 
-    /// Asks the source for what is missing, which also keeps its feed going.
+    /// Requests missing decisions from the source, which also keeps the feed alive.
     pub(crate) fn poll_source(&mut self) {
         if self.sources().is_empty() {
-            // There is nobody to ask. News of a committee wake this member.
+            // There is no member to ask. Discovering a committee restarts the heartbeat.
             return self.heartbeat.stop();
         }
         if !self.needs_decisions() {
@@ -50,7 +50,7 @@ impl<M: Machine> Committee<M> {
         self.source.ask();
     }
 
-    /// Whether this member has no seat, and waits for a current state or for the result of a command.
+    /// Returns whether this non-voting member is waiting for a current state or for a command's result.
     pub(crate) fn awaits_decisions(&self) -> bool {
         let is_lacking = self.state.is_none() || self.follower.is_dormant || !self.requests.is_empty();
         is_lacking && !self.has_vote() && self.heartbeat.poll_timeout().is_some() && self.needs_decisions()
@@ -59,11 +59,11 @@ impl<M: Machine> Committee<M> {
     fn needs_decisions(&self) -> bool {
         let is_wanted = self.wanted().contains(&self.me) || self.log_generation.is_some();
         let is_asking = !self.requests.is_empty() || self.reads.len() > 0;
-        // A state that nobody keeps current would hide a later list of seats, which may name this member.
+        // A stale state would hide a newer list of seats, which may include this member.
         is_wanted || self.follower.follows || is_asking || self.later_notice().is_some()
     }
 
-    /// Asks again at once, because the seat that sends this member the decisions may have stopped.
+    /// Polls again immediately, because the seat that sends this member the decisions may have stopped.
     pub(crate) fn doubt_source(&mut self, now: Instant) {
         if !self.has_vote() && !self.learner.is_receiving() && self.heartbeat.poll_timeout().is_some() {
             self.heartbeat.schedule(now);

@@ -1,5 +1,6 @@
-//! The messages that the node still carries. It repeats their bytes, so the committee sends a long one again only after
-//! it was lost.
+//! Tracks the committee's messages that the node is still delivering.
+//!
+//! The node retransmits them itself, so the committee only resends a large message after its delivery has failed.
 
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
@@ -11,10 +12,10 @@ use gossip_core::{Instant, Node, NodeId, Peer, StreamHealth};
 use crate::committee::Committee;
 use crate::machine::Machine;
 
-/// Each request is answered with the height. More answers in flight would only make a slow member slower.
+/// Every request is answered with the current height. More copies in flight would only slow down a slow member further.
 const MAX_HEIGHT_COPIES: usize = 3;
 
-/// The content of a message, as far as it matters for repeats.
+/// What a message contains, to the extent that retransmission depends on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Content {
     #[default]
@@ -22,11 +23,11 @@ pub(crate) enum Content {
     /// The sender's next height.
     Height(u64),
     Commands,
-    /// A proposal that fits no datagram: its height and its round.
+    /// The height and round of a proposal that does not fit in a datagram.
     Proposal(u64, Round),
     /// The decisions of these heights.
     Decisions(Range<u64>),
-    /// These parts of the state.
+    /// These snapshot parts.
     Parts(Range<u64>),
 }
 
@@ -34,7 +35,7 @@ pub(crate) enum Content {
 pub(crate) struct InFlight {
     /// The length and the content of each message.
     messages: BTreeMap<DirectId, (usize, Content)>,
-    /// The last long proposal that each seat was sent, unless it was lost.
+    /// The last large proposal sent to each seat, unless it was lost.
     proposals: BTreeMap<NodeId, Content>,
 }
 
@@ -59,7 +60,8 @@ impl InFlight {
         self.messages.range(all_to(to)).map(|(_, (len, _))| len).sum()
     }
 
-    /// Whether a further message would leave at once. Half of the node's places stay free for votes and for pieces.
+    /// Returns whether another message would be sent immediately. Half of the node's per-peer queue is reserved for
+    /// votes and fragments.
     pub(crate) fn has_room<P: Peer>(&self, node: &Node<P>, to: NodeId) -> bool {
         self.bytes(to) < node.link(to).max_in_flight()
             && self.contents(to).count() <= node.config().direct.max_pending_per_peer / 2
@@ -70,13 +72,13 @@ impl InFlight {
     }
 }
 
-/// Whether frames do not reach a member at present.
+/// Returns whether the stream transport to a member is currently stalled or failed.
 pub(crate) fn is_lane_blocked<P: Peer>(node: &Node<P>, now: Instant, to: NodeId) -> bool {
     matches!(node.stream_health(now, to), StreamHealth::Stalled | StreamHealth::Failed)
 }
 
 impl<M: Machine> Committee<M> {
-    /// Handles the outcome of a message.
+    /// Handles a message's delivery result.
     pub(crate) fn on_send_result(&mut self, id: DirectId, has_arrived: bool) {
         let Some((_, content)) = self.in_flight.messages.remove(&id) else { return };
         if has_arrived {
@@ -96,7 +98,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Counts the frames in a blocked lane as lost, so that their content can go in pieces.
+    /// Treats the frames queued on a blocked stream as lost, so that their content can be resent as fragments.
     pub(crate) fn write_off_blocked_frames<P: Peer>(&mut self, node: &Node<P>, now: Instant, to: NodeId) {
         if !is_lane_blocked(node, now, to) || !self.versions.is_new(to) {
             return;
@@ -106,7 +108,8 @@ impl<M: Machine> Committee<M> {
         frames.iter().for_each(|(_, content)| self.on_lost(to, content));
     }
 
-    /// Whether to send a message. A long proposal goes once, and a seat whose link is full gets the decision later.
+    /// Returns whether to send a message. A large proposal is sent only once, and a seat with a saturated link receives
+    /// the decision later instead.
     pub(crate) fn admits<P: Peer>(&mut self, node: &Node<P>, now: Instant, to: NodeId, content: &Content) -> bool {
         match content {
             Content::Height(_) => {

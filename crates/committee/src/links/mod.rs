@@ -1,4 +1,4 @@
-//! The links to the seats, and whether enough of them work for a decision.
+//! The committee's transport: tracks which seats are reachable, and whether they form a quorum.
 
 pub(crate) mod in_flight;
 pub(crate) mod outbox;
@@ -15,29 +15,29 @@ use crate::heartbeat::BEAT;
 use crate::machine::Machine;
 use crate::wire::bytes::Put;
 
-/// Whether the committee can decide, as far as a member knows.
+/// The committee's availability, as seen by one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
     /// There is no committee.
     #[default]
     None,
-    /// Enough seats seem to be alive for a decision.
+    /// A quorum of seats appears to be alive.
     Normal,
-    /// Too few seats seem to be alive, as on the smaller side of a split network. Nothing can be decided.
+    /// Too few seats appear to be alive, as on the minority side of a partition. Nothing can be decided.
     ReadOnly,
 }
 
-/// Which seats acknowledge this member's messages. The member table cannot tell: a node that hears nobody doubts itself,
-/// and keeps the others as alive.
+/// Tracks which seats acknowledge this member's messages. The member table is not sufficient, because an isolated node
+/// suspects its own connection and keeps the others marked as alive.
 #[derive(Debug, Default)]
 pub(crate) struct Links {
-    /// When each seat was heard last, or `None` if a message to it has timed out since.
+    /// When each seat was last heard from, or `None` if a message to it has timed out since.
     heard: BTreeMap<NodeId, Option<Instant>>,
-    /// When all seats get a message that only asks for an acknowledgement.
+    /// When to send all seats an empty message, to elicit an ack.
     probe_at: Option<Instant>,
-    /// Seats that do not answer, as the node sees it.
+    /// The seats that the failure detector does not report as alive.
     down: Vec<NodeId>,
-    /// The mode that the application knows.
+    /// The mode last reported to the application.
     reported: Mode,
     read_only_since: Option<Instant>,
 }
@@ -61,12 +61,12 @@ impl Links {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Whether a member is live and, if it has a seat, has not left this member's messages unanswered.
+    /// Returns whether a member is live and, if it is a seat, acknowledges this member's messages.
     pub fn reaches<P: Peer>(&self, node: &Node<P>, id: NodeId) -> bool {
         is_live(node, id) && self.links.heard.get(&id).is_none_or(Option::is_some)
     }
 
-    /// Notes a message from another member, or the outcome of one to it.
+    /// Records a message from another member, or the delivery result of a message to it.
     pub(crate) fn note_link<P: Peer>(
         &mut self,
         node: &Node<P>,
@@ -92,7 +92,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Probes all seats, again and again while one that the cluster holds live is silent.
+    /// Probes all seats. Repeats for as long as a seat is unresponsive but still considered live.
     pub(crate) fn probe<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         let mut seats = self.other_seats();
         seats.retain(|id| is_live(node, *id));
@@ -103,8 +103,8 @@ impl<M: Machine> Committee<M> {
         seats.into_iter().for_each(|id| self.hold_for_network(HeldOutput::Datagram(id, bytes.clone())));
     }
 
-    /// Whether enough seats seem to be alive for a decision. Seats that the cluster considers down still count as
-    /// seats.
+    /// Returns whether a quorum of seats appears to be alive. Seats that are down still count towards the committee's
+    /// size.
     pub fn mode<P: Peer>(&self, node: &Node<P>) -> Mode {
         match self.spare(node) {
             Some(_) => Mode::Normal,
@@ -113,7 +113,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Notes which seats the node holds to be down.
+    /// Updates the list of seats that the failure detector does not report as alive.
     pub(crate) fn find_down_seats<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         let is_up = |id: &NodeId| node.members().get(*id).is_some_and(|member| member.status == Status::Alive);
         let down: Vec<NodeId> = self.sources().into_iter().filter(|id| !is_up(id)).collect();
@@ -124,7 +124,8 @@ impl<M: Machine> Committee<M> {
         self.update_down_seats();
     }
 
-    /// Reports a change of the mode. A member that has just started knows few others, so it waits for a majority first.
+    /// Reports a change of mode. A member that has just started knows few peers, so it reports nothing until it has
+    /// seen a majority.
     pub(crate) fn note_mode<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         let mode = self.mode(node);
         self.revision += u64::from(self.links.read_only_since.is_some() != (mode == Mode::ReadOnly));

@@ -1,8 +1,8 @@
-//! Packs the committee's messages for the node's direct messaging, sends them, and unpacks those that arrive.
+//! Packs and sends the committee's messages as direct messages, and unpacks incoming ones.
 //!
-//! Short messages to one member share a *datagram*. A longer one travels as a *frame* on a stream transport such as TCP
-//! (a *stream lane*). If that fails, it is cut into *pieces* that each fit a datagram. A *digest* at the end is a hash
-//! of the sender's history of decisions.
+//! Small messages to one member share a datagram. A larger one is sent as a *frame* on a stream transport such as TCP
+//! or, if that fails, split into datagram-sized fragments. A trailing *digest* is a hash of the sender's history of
+//! decisions.
 
 use std::sync::Arc;
 
@@ -19,9 +19,9 @@ use super::pieces::{self, Pieces};
 
 /// Messages to one member are packed together up to this length.
 pub(crate) const TARGET_DATAGRAM_BYTES: usize = 1000;
-/// Maximum length of a vote, which may join a long proposal.
+/// Maximum size of a vote, which may be piggybacked on a large proposal.
 const MAX_VOTE_BYTES: usize = 160;
-/// Room that [`Message::Version`] takes.
+/// Encoded size of [`Message::Version`].
 const VERSION_TRAILER_BYTES: usize = 2;
 
 #[derive(Debug, Default)]
@@ -115,7 +115,7 @@ impl<M: Machine> Committee<M> {
         if !self.ignores(now, from) {
             let next = self.next_height();
             messages.into_iter().for_each(|message| self.handle_message(now, from, message));
-            // The messages may have brought this member to the height of the digest.
+            // The messages may have advanced this member to the digest's height.
             if self.next_height() > next {
                 compare(self);
             }
@@ -187,7 +187,7 @@ impl<M: Machine> Committee<M> {
         self.run_feeds(node, now);
     }
 
-    /// Sends messages with this member's version, in pieces if no stream lane takes them.
+    /// Appends this member's version and sends the messages, as fragments if no stream transport is available.
     fn send_messages<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -208,7 +208,7 @@ impl<M: Machine> Committee<M> {
         }
         let is_long = bytes.len() > node.directs().max_len();
         let is_blocked = is_long && is_lane_blocked(node, now, to);
-        // A member that may be of version 0.1.1 takes no pieces, so a frame is its only chance.
+        // Version 0.1.1 does not accept fragments, so a frame is the only option for a member that may be running it.
         let tries_whole = !is_blocked || !self.versions.is_new(to);
         if tries_whole && self.transmit(node, now, to, &bytes, content) {
             return;
@@ -224,7 +224,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Hands a datagram or a frame to the node. Returns false if it is too long.
+    /// Passes a datagram or frame to the node. Returns false if it is too large.
     fn transmit<P: Peer>(
         &mut self,
         node: &mut Node<P>,

@@ -1,9 +1,11 @@
-//! Members of version 0.1.1, and the two rules that wait until none of them takes part.
+//! Tracks which members run version 0.1.1, and gates two features until none of them participates.
 //!
-//! **Large batches** begin with a decided command, and last until the seats change. Version 0.1.1 skips that command.
+//! **Large batches** are enabled by a decided command, and last until the next reconfiguration. Version 0.1.1 skips
+//! that command.
 //!
-//! **The extension** raises the machine's limits for good. It begins with a marked batch, when the old limits would refuse
-//! a command. Version 0.1.1 can decode neither that batch nor a later state. So it stops there, and cannot diverge.
+//! **The extension** permanently raises the state machine's size limits. A flagged batch enables it when the old limits
+//! would reject a command. Version 0.1.1 can decode neither that batch nor any later state, so it stops there and
+//! cannot diverge.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,23 +21,23 @@ use crate::wire::decision::Decision;
 
 /// Maximum length of a large batch. With its votes it fits a frame of 64 KiB.
 pub(crate) const LARGE_BATCH: usize = 60 << 10;
-/// Length of the first large batches.
+/// Initial size of large batches.
 const FIRST_BATCH: usize = 8 << 10;
 /// Time for which batches do not grow after a round has failed.
 const CAUTION: Duration = Duration::from_secs(5);
 /// Maximum number of members whose version is remembered.
 const MAX_KNOWN: usize = 2048;
 
-/// The version of a member, by its last message.
+/// A member's protocol version, according to its last message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Version {
-    /// 0.1.1.
+    /// Version 0.1.1.
     Old,
-    /// 0.1.1, and without a stream lane.
+    /// Version 0.1.1, with no stream transport.
     OldWithoutLane,
-    /// A later one, which a member of 0.1.1 follows.
+    /// A later version that has a follower running 0.1.1.
     Followed,
-    /// A later one.
+    /// A later version.
     Current,
 }
 
@@ -44,11 +46,12 @@ pub(crate) struct Versions {
     known: BTreeMap<NodeId, Version>,
     /// Whether a member of 0.1.1 follows this one.
     has_old_follower: bool,
-    /// Number of beats for which followers from before a restart may still come back. They count as old.
+    /// Remaining heartbeats during which followers from before a restart may reconnect. Until then they are assumed to
+    /// run 0.1.1.
     unsure: u8,
-    /// The last member that is too old for the extended state: its id, and when it asked first and last.
+    /// The last member rejected as too old for the extended state, with the times of its first and latest request.
     refused: Option<(NodeId, Instant, Instant)>,
-    /// The length of large batches. It doubles while they are full and succeed, so it follows the speed of the links.
+    /// The target size of large batches. It doubles while batches are full and succeed, so it adapts to the bandwidth.
     batch: usize,
     grow_at: Instant,
 }
@@ -87,18 +90,18 @@ impl Versions {
         self.has_old_follower |= self.is_old(id);
     }
 
-    /// Notes a restart. The followers of the time before it count as old, until they have had time to come back.
+    /// After a restart, assumes that previous followers run 0.1.1 until they have had time to reconnect.
     pub(crate) fn expect_old_followers(&mut self) {
         self.has_old_follower = true;
         self.unsure = 5;
     }
 
-    /// A member that is too old for the state, and when it first asked.
+    /// Returns a member that is too old for the state, and the time of its first request.
     pub(crate) fn refused(&self) -> Option<(NodeId, Instant)> {
         self.refused.map(|(member, since, _)| (member, since))
     }
 
-    /// Adapts the length of large batches to the outcome of a height.
+    /// Adapts the size of large batches to the outcome of a height.
     pub(crate) fn decided(&mut self, now: Instant, decision: &Decision) {
         if decision.round > Round::ZERO {
             (self.batch, self.grow_at) = ((self.batch / 4).max(512), now + CAUTION);
@@ -109,7 +112,7 @@ impl Versions {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Forgets old members that have stopped asking. It is called at each heartbeat.
+    /// Expires old members that have stopped sending requests. Called on every heartbeat.
     pub(crate) fn review_versions(&mut self, now: Instant) {
         let versions = &mut self.versions;
         versions.unsure = versions.unsure.saturating_sub(1);
@@ -128,14 +131,15 @@ impl<M: Machine> Committee<M> {
         self.versions.known.insert(id, version);
     }
 
-    /// Whether every seat has shown a later version than 0.1.1, and has no follower of that version.
+    /// Returns whether every seat runs a version later than 0.1.1 and has no follower on that version.
     pub(crate) fn are_all_upgraded(&self) -> bool {
         let is_current = |id| id == self.me || self.versions.get(id) == Some(Version::Current);
         self.state.as_ref().is_some_and(|state| state.seats.iter().all(|seat| is_current(seat.id)))
             && !self.versions.has_old_follower
     }
 
-    /// Whether a member is too old for the state. It gets no decisions then, and its commands are not taken.
+    /// Returns whether a member is too old for the state. If so, it receives no decisions and its commands are
+    /// rejected.
     pub(crate) fn refuses(&mut self, now: Instant, id: NodeId) -> bool {
         let refuses = self.versions.is_old(id) && self.state.as_ref().is_some_and(State::is_extended);
         if refuses {
@@ -146,7 +150,7 @@ impl<M: Machine> Committee<M> {
         refuses
     }
 
-    /// Length of a batch from which on nothing more is added in the first round.
+    /// Returns the target size of a batch in the first round.
     pub(crate) fn target_batch_len(&self) -> usize {
         let Some(state) = &self.state else { return 0 };
         let small = state.faults.target_batch_len(state.seats.len());

@@ -1,8 +1,10 @@
-//! Lets a member go on as a client while a write to its log is overdue. Unless it leads, its commands overtake any write.
+//! Keeps a member working as a client while a write to its log is overdue. Unless it is the leader, its commands never
+//! wait for a write.
 //!
-//! Requests promise nothing, so they may overtake the write. Results may not: this member may have counted a vote of its
-//! own that a crash would erase. But a seat reports a height only after its own sync. That decision is therefore final,
-//! and by the safety of consensus it is the one that this member has applied. So results up to that height are released.
+//! Requests make no promises, so they can be sent before the write completes. Results cannot be reported that early,
+//! because this member may have counted a vote of its own that a crash would erase. However, a seat reports a height
+//! only after its own fsync. That decision is therefore final and, by the safety of consensus, the same one that this
+//! member applied, so results up to that height are released.
 
 use std::time::Duration;
 
@@ -12,19 +14,19 @@ use crate::committee::{Committee, HeldOutput, News};
 use crate::machine::Machine;
 use crate::wire::message::Message;
 
-/// Time after which a write is overdue. A renewal may take 4.3 s before the holders of locks are told to stop.
+/// Time after which a write is overdue. A lease renewal may take 4.3 s before lock holders are told to stop.
 const OVERDUE_AFTER: Duration = Duration::from_secs(1);
-/// Time between two requests for decisions. Seats send decisions unasked only to members without a seat.
+/// Interval between requests for decisions. Seats push decisions only to non-voting members.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl<M: Machine> Committee<M> {
-    /// Reports an event once the decisions so far are final.
+    /// Queues an event, to be reported once all decisions so far are final.
     pub(crate) fn hold_news(&mut self, news: News<M>) {
         self.journal.hold(HeldOutput::News(self.moment().height, news));
     }
 
-    /// Holds output for the network until the log is on disk. While the disk fails the output is dropped, so that it
-    /// does not pile up. The protocol repeats it like any lost message.
+    /// Holds network output until the log is on disk. While the disk is failing, output is dropped so that it cannot
+    /// accumulate, and the protocol retransmits it like any lost message.
     pub(crate) fn hold_for_network(&mut self, output: HeldOutput<M>) {
         if !self.log.stall.has_failed() {
             self.journal.hold(output);
@@ -33,7 +35,7 @@ impl<M: Machine> Committee<M> {
 
     /// Whether a message is sent without waiting for the log.
     pub(crate) fn bypasses_log(&self, message: &Message) -> bool {
-        // A command that waits may miss the leader's next batch.
+        // A command that waits for the log could miss the leader's next batch.
         let would_wait = self.journal.is_waiting_for_sync() && self.leader() != Some(self.me);
         match message {
             Message::Ask(_) => would_wait || self.log.stall.is_active(),
@@ -46,7 +48,7 @@ impl<M: Machine> Committee<M> {
         self.log.stall.poll_at.or(self.log.writing_since.map(|since| since + OVERDUE_AFTER))
     }
 
-    /// Asks the next seats in turn for their decisions, if that is due.
+    /// Polls the next seats in round-robin order for their decisions, if that is due.
     pub(crate) fn poll_during_stall(&mut self, now: Instant) {
         if self.stall_timeout().is_none_or(|at| at > now) {
             return;
@@ -76,7 +78,7 @@ impl<M: Machine> Committee<M> {
         self.log.stall.note_report(from, next_height.saturating_sub(1), &seats);
         let Some(confirmed) = self.log.stall.confirmed_height(self.witnesses()) else { return };
 
-        // Events keep their order, even if the heights begin anew with another committee.
+        // Preserve the order of events, even if heights restart with another committee.
         let mut is_final = true;
         let released = self.journal.take_held(|output| {
             let HeldOutput::News(height, _) = output else { return false };
@@ -90,7 +92,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Number of seats among which one is honest.
+    /// Returns the smallest number of seats that must include an honest one.
     fn witnesses(&self) -> usize {
         self.faults().believable(self.seats().len())
     }

@@ -1,6 +1,6 @@
 //! Buffers the records of a member's write-ahead log for consensus, and delays its output until they are on disk.
 //!
-//! A member must not send a vote that it could forget in a crash. So the *journal* has two queues: the *records* that
+//! A member must not send a vote that it could forget in a crash, so the *journal* has two queues: the *records* that
 //! go to the log, and the *items* (messages and events) that depend on them. A record is either *required* or *lazy*.
 //! An item is *held* until all required records that were appended before it are on disk. No item waits for a lazy
 //! record.

@@ -56,17 +56,18 @@ impl Log {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Creates the layer from the log of a member: the content of all [`Write`](crate::Write)s. A torn last write is
+    /// Creates the layer from a member's log, the content of all [`Write`](crate::Write)s. A torn last write is
     /// dropped.
     ///
     /// # Errors
-    /// [`Refused::BadLog`]. A member whose log is damaged has to start without one, so that it does not vote before
-    /// the others have given it a new seat.
+    /// [`Refused::BadLog`]. A member with a corrupt log must start without one, so that it does not vote until the
+    /// others have given it a new seat.
     pub fn open<P: Peer>(node: &Node<P>, log: &[u8]) -> Result<Self, Refused> {
         Self::replay(node, log, 0).map_err(|_| Refused::BadLog)
     }
 
-    /// As [`Self::open`], for a log of which at least `synced` bytes were synced. The error is the offset of the damage.
+    /// Like [`Self::open`], for a log of which at least `synced` bytes were synced. The error is the offset of the
+    /// corruption.
     pub(crate) fn replay<P: Peer>(node: &Node<P>, log: &[u8], synced: usize) -> Result<Self, usize> {
         let mut committee = Self::new(node);
         let mut records = Record::read_all(log, synced)?.into_iter();
@@ -103,7 +104,7 @@ impl<M: Machine> Committee<M> {
                     let state = committee.state.as_mut().ok_or(0_usize)?;
                     state.apply(&batch, &mut Vec::new());
                     decisions_left -= 1;
-                    // Only the last common state is needed.
+                    // Only the last common snapshot is needed.
                     if is_byzantine && state.is_common() && (decisions_left < state::COMMON || state.is_extended()) {
                         committee.copy_state();
                     }
@@ -135,7 +136,7 @@ impl<M: Machine> Committee<M> {
         let Some(state) = self.state.as_ref().filter(|_| self.log_generation.is_some()) else { return };
         let LogSize { first_record_bytes, appended_bytes } = self.journal.log_size();
 
-        // Each seat has another threshold, so that the others go on deciding while one writes its checkpoint.
+        // Stagger the threshold by seat, so that the others keep deciding while one writes its checkpoint.
         let seat_index = self.own_place().map_or(0, |place| usize::from(place.0));
         let threshold_bytes = first_record_bytes + first_record_bytes / state.seats.len() * seat_index;
         let is_checkpoint_due = appended_bytes >= threshold_bytes
@@ -151,8 +152,8 @@ impl<M: Machine> Committee<M> {
             self.copy_state();
         }
 
-        // A crash may lose a decision: a quorum has logged its votes, and would decide the same again. That does not
-        // hold for a change of the seats, because the former seats may go away.
+        // A decision may be lost in a crash, because a quorum has logged its votes and would reach it again. That does
+        // not hold for a reconfiguration, because the previous seats may shut down.
         let record = Record::Decided(decision.clone());
         if have_seats_changed { self.journal.append(&record) } else { self.journal.append_lazily(&record) }
     }
@@ -168,7 +169,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Starts a new log with a checkpoint of the current state, because this member is to get a seat.
+    /// Starts a new log with a checkpoint of the current state, because this member is about to get a seat.
     pub(crate) fn begin_log(&mut self, now: Instant) {
         self.follower.wake();
         self.note_digest();
@@ -179,15 +180,15 @@ impl<M: Machine> Committee<M> {
 
     /// Sets the flush timer if records are buffered that no message waits for, and clears it otherwise.
     ///
-    /// A vote would have to wait for the flush, and then for its own write. So the flush waits for a pause between
-    /// heights. The next vote takes the records along anyway.
+    /// A flush during a height would delay the next vote, which has to wait for both the flush and its own write.
+    /// Flushes therefore happen only between heights. The next vote's write includes the records anyway.
     pub(crate) fn schedule_flush(&mut self, now: Instant) {
         let needs_flush = self.journal.has_lazy_records() && !self.voter.is_deciding();
         let delay = LAZY_FLUSH_DELAY + self.voter.timeout_margin();
         self.log.flush_at = needs_flush.then(|| self.log.flush_at.unwrap_or(now + delay));
     }
 
-    /// Begins to measure the time of a write, if one is due.
+    /// Starts timing a write, if one is due.
     pub(crate) fn start_write_timer(&mut self, now: Instant) {
         if self.journal.is_writing() {
             self.log.writing_since.get_or_insert(now);

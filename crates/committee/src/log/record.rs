@@ -1,4 +1,4 @@
-//! Records of the log on disk. Each has a checksum, so that damage and a torn end are recognised.
+//! The record format of the consensus write-ahead log. Checksums detect corruption and a torn final write.
 
 use std::hash::Hasher as _;
 
@@ -12,7 +12,7 @@ use crate::wire::decision::{Decision, Votes, read_votes, write_votes};
 use crate::wire::message::{self, read_id, read_round, write_round};
 use crate::wire::note::Attempt;
 
-/// After a damaged record, the search for intact ones skips records longer than this. That bounds its time.
+/// When scanning for intact records after a corrupt one, larger records are skipped to bound the scan's cost.
 const MAX_SEARCHED_RECORD_BYTES: usize = 2 * crate::MAX_COMMAND;
 
 /// A record in the log, which a member reads again after a restart.
@@ -24,14 +24,14 @@ pub(crate) enum Record {
     Decided(Decision),
     /// An input of the consensus state machine for the undecided height. Replaying these in order restores its state.
     DriverInput(Input<Cx>),
-    /// The attempt to found a committee that this member has agreed to, if any. It is the only record of its log.
+    /// The founding attempt that this member has consented to, if any. It is the only record in its log.
     Consent(Option<Attempt>),
 }
 
 impl Record {
-    /// Adds the record to the bytes of a log: length, checksum, content.
+    /// Appends the record to `log` as length, checksum and content.
     pub(crate) fn write(&self, log: &mut Vec<u8>) {
-        // A state is long, so it is copied only once.
+        // The state can be large, so avoid copying it twice.
         let mut body = Vec::new();
         let mut rest: &[u8] = &[];
         match self {
@@ -65,7 +65,8 @@ impl Record {
     /// Reads a log of which at least `synced` bytes were synced. A torn last write is dropped.
     ///
     /// # Errors
-    /// The offset of any other damage: a bad record in the synced part, or one that a whole record follows.
+    /// Returns the offset of any other corruption: a bad record in the synced part, or one that is followed by an
+    /// intact record.
     pub(crate) fn read_all(log: &[u8], synced: usize) -> Result<Vec<Self>, usize> {
         let mut records = Vec::new();
         let mut end = 0;
@@ -73,7 +74,7 @@ impl Record {
             records.push(Self::read(&mut Reader::new(body)).ok_or(end)?);
             end += len;
         }
-        // The length of the bad record may be wrong too, so the next one may begin anywhere.
+        // The bad record's length may also be corrupt, so the next record could start anywhere.
         let has_intact_record_later =
             || (end + 1..log.len()).any(|at| split_record(&log[at..], MAX_SEARCHED_RECORD_BYTES).is_some());
         if records.is_empty() || end < synced || has_intact_record_later() { Err(end) } else { Ok(records) }
@@ -89,7 +90,7 @@ impl Record {
     }
 }
 
-/// The content of the record at the start of `bytes` and the record's length, if it is whole and at most `max` long.
+/// Returns the content and length of the record at the start of `bytes`, if it is intact and at most `max` bytes long.
 fn split_record(bytes: &[u8], max: usize) -> Option<(&[u8], usize)> {
     let mut reader = Reader::new(bytes);
     let len = reader.count(1).filter(|len| *len <= max)?;
@@ -141,7 +142,7 @@ fn write_input(input: &Input<Cx>, out: &mut Vec<u8>) {
             });
             write_round(timeout.round, out);
         }
-        // Decisions of others are not told to the driver: they end the height.
+        // Decisions received from other members end the height, so they never reach the driver.
         Input::CommitCertificate(_) | Input::SyncDecision(_) => {}
     }
 }

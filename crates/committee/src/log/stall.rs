@@ -1,17 +1,17 @@
-//! The state of a member whose write to the log is overdue.
+//! Tracks an overdue write to the consensus log, and the heights that other seats have confirmed in the meantime.
 
 use std::collections::BTreeMap;
 
 use gossip_core::{Instant, NodeId};
 
-/// It is reset when the write succeeds.
+/// The state of an overdue write. It is reset when the write succeeds.
 #[derive(Debug, Default)]
 pub(crate) struct Stall {
-    /// When the seats are asked for their decisions next. `None` unless the write is overdue.
+    /// When to poll the seats for decisions next. `None` unless the write is overdue.
     pub(super) poll_at: Option<Instant>,
-    /// Whether the write has failed or hangs. The member casts no further vote then.
+    /// Whether the write has failed or hung, in which case the member stops voting.
     pub(super) has_failed: bool,
-    /// By seat: the last height that it has reported as decided.
+    /// The last height that each seat reported as decided.
     decided: BTreeMap<NodeId, u64>,
 }
 
@@ -33,7 +33,7 @@ impl Stall {
         self.decided.clear();
     }
 
-    /// Notes a member's last decided height. Only the reports of these seats are kept.
+    /// Records a member's last decided height. Only reports from `seats` are kept.
     pub(super) fn note_report(&mut self, from: NodeId, height: u64, seats: &[NodeId]) {
         self.decided.insert(from, height);
         self.decided.retain(|id, _| seats.contains(id));

@@ -1,4 +1,6 @@
-//! Checks that this member's state is current. All callers share one read, so nothing piles up without a majority.
+//! Freshness checks, which confirm that this member's copy of the registry is up to date.
+//!
+//! All callers share one linearizable read, so requests cannot accumulate while there is no quorum.
 
 use std::time::Duration;
 
@@ -11,26 +13,26 @@ use crate::requests::pending::Ticket;
 /// Time after which callers stop waiting for the read.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Names a call of [`Client::check`].
+/// Identifies a call to [`Client::check`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Check(u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Checks {
-    /// The last check that was asked for.
+    /// The most recently requested check.
     asked: Check,
-    /// The last check whose read has begun, or was refused.
+    /// The last check whose read was started or rejected.
     begun: Check,
     confirmed: Check,
     /// The check with which the application began to follow.
     first: Option<Check>,
     read: Option<Ticket>,
-    /// The end of the wait for the read. `None` once nobody has to wait.
+    /// When callers stop waiting for the read. `None` if none is waiting.
     pub(super) deadline: Option<Instant>,
 }
 
 impl Checks {
-    /// Begins a read if a check needs one. Returns whether it has tried.
+    /// Starts a read if a check needs one. Returns whether it tried.
     pub(super) fn start_read_if_due<P: Peer>(
         &mut self,
         committee: &mut Committee<Registry>,
@@ -46,7 +48,7 @@ impl Checks {
         true
     }
 
-    /// Handles the end of a read or command. Returns whether it was the read of these checks.
+    /// Handles the result of a read or command. Returns whether it was the read for these checks.
     pub(super) fn handle_answer(&mut self, ticket: Ticket, has_answer: bool) -> bool {
         if self.read.take_if(|read| *read == ticket).is_none() {
             return false;
@@ -63,15 +65,17 @@ impl Checks {
 
 impl Client {
     /// Brings this member's state up to date, without following the committee afterwards.
-    /// [`Changed`](super::ClientNews::Changed) comes when [`Self::is_current`] has the outcome.
+    /// [`Changed`](super::ClientNews::Changed) is emitted when [`Self::is_current`] has the result.
     pub fn check<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Check {
         self.freshness_checks.asked.0 += 1;
         self.advance(node, now);
         self.freshness_checks.asked
     }
 
-    /// Whether a majority has confirmed that the state has all decisions from before the check. `None` while that is
-    /// worth waiting for. False after two seconds without an answer, until the answer comes.
+    /// Returns whether a majority has confirmed that the local state includes all decisions made before the check.
+    ///
+    /// Returns `None` while the check is pending. After two seconds without a response it returns `Some(false)`, until
+    /// the response arrives.
     pub fn is_current(&self, check: Check) -> Option<bool> {
         let is_confirmed = check <= self.freshness_checks.confirmed;
         let is_hopeless =
@@ -79,7 +83,7 @@ impl Client {
         (is_confirmed || is_hopeless).then_some(is_confirmed)
     }
 
-    /// Follows the committee from now on. A member without a vote catches up first.
+    /// Starts following the committee. A non-voting member catches up first.
     pub fn follow<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         let is_following = self.committee().follower.follows() || self.committee().has_vote();
         self.committee_mut().follow(now, true);
@@ -88,7 +92,7 @@ impl Client {
         }
     }
 
-    /// Whether this member gets each decision, and is no longer catching up after [`Self::follow`].
+    /// Returns whether this member receives every decision, and has finished catching up after [`Self::follow`].
     pub fn is_following(&self) -> bool {
         let has_caught_up = self.freshness_checks.first.is_none_or(|check| self.is_current(check).is_some());
         self.committee().has_vote() || self.committee().follower.follows() && has_caught_up

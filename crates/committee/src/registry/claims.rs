@@ -3,7 +3,7 @@
 //! This file is the client's side: it turns claims into commands for the registry, and decides when the application may
 //! rely on a lock. See [`crate::registry`] and [`crate::committee`] for the terms.
 //!
-//! This member counts the lease from the time at which it submitted the command that extended it. So the lease ends on
+//! This member counts the lease from the time at which it submitted the command that extended it, so the lease ends on
 //! this member before it ends in the registry.
 //!
 //! - A command that has its place in the committee's order is *decided*. From its submission until then it is *in
@@ -30,7 +30,8 @@ const LEASE_DURATION: Duration = Duration::from_millis(LEASE_MS);
 const USABLE_LEASE_DURATION: Duration = Duration::from_millis(LEASE_MS - LEASE_MS / 50);
 /// A lock is handed to the application only if more than this is left of the lease.
 const MIN_LEASE_TO_GRANT: Duration = Duration::from_millis(LEASE_MS / 2);
-/// Time between two renewals of the lease. The rest must allow for a failed round and two decisions on slow disks.
+/// Interval between lease renewals. The remainder of the lease must allow for a failed round and two decisions on slow
+/// disks.
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(LEASE_MS / 4);
 /// Maximum time by which a renewal is sent early when the committee is slow.
 const MAX_RENEWAL_ADVANCE: Duration = Duration::from_millis(LEASE_MS / 6);
@@ -50,7 +51,7 @@ pub enum Held {
     Waiting,
     /// The claim holds the lock or the role, with this fencing token.
     Granted(u64),
-    /// The claim has ended for good.
+    /// The claim has ended permanently.
     Ended,
 }
 
@@ -205,18 +206,18 @@ impl Claims {
     /// `locks` must reflect all commands of earlier generations. `registry_time_ms` is the registry's clock in that
     /// state.
     ///
-    /// A command under a new generation would end the old claims at once, while their holders may still be stopping. So
-    /// while old claims exist, the new session's commands carry the old generation. The old locks are released when
-    /// their lease is over.
+    /// A command under a new generation would end the old claims immediately, while their holders may still be
+    /// stopping, so while old claims exist, the new session's commands carry the old generation. The old locks are
+    /// released when their lease is over.
     ///
-    /// This generation may crash before that, too. So it queues a *restart marker* behind each old holder: a claim whose
-    /// time tells later generations when the holder's lease is over. Markers take the first registry numbers.
+    /// This generation may crash before that, too, so it queues a *restart marker* behind each old holder: a claim
+    /// whose time tells later generations when the holder's lease is over. Markers take the first registry numbers.
     pub(super) fn adopt_session(&mut self, now: Instant, locks: &Locks, registry_time_ms: u64) {
         let mut generation = self.identity.generation.max(locks.session_generation(self.identity.id).unwrap_or(0));
         let mut number_offset = 0_u64;
         let mut unmarked_locks = Vec::new();
         // A new generation takes its registry numbers from a range above all claims that this member still has in the
-        // registry. So a claim in a higher range is from a later generation.
+        // registry, so a claim in a higher range is from a later generation.
         let generation_index = |claim: &Claim| claim.id.number / CLAIM_NUMBERS_PER_GENERATION;
 
         for (name, lock) in locks.iter() {
@@ -358,8 +359,8 @@ impl Claims {
         self.lease_end.is_some_and(|end| end > self.to_lease_clock(node_time))
     }
 
-    /// Shortens the remaining lease by the `duration` for which the machine was suspended, and makes a renewal due at
-    /// once.
+    /// Shortens the remaining lease by the `duration` for which the machine was suspended, and makes a renewal due
+    /// immediately.
     pub(super) fn on_suspended(&mut self, now: Instant, duration: Duration) {
         self.time_suspended = self.time_suspended.saturating_add(duration);
         self.renew_at = now;
@@ -423,8 +424,8 @@ impl Claims {
         (needs_lease && !self.is_renewal_in_flight).then_some(at)
     }
 
-    /// The next time after `now` at which the lease ends, or a release or renewal is due. An overdue command needs no
-    /// timer: it is submitted when a decision frees room in this member's queue of commands.
+    /// Returns the next time after `now` at which the lease expires, or a release or renewal is due. An overdue command
+    /// needs no timer, because it is submitted when a decision frees space in this member's queue.
     pub(super) fn next_deadline(&self, now: Instant) -> Option<Instant> {
         let lease_end = self.valid_until().filter(|_| self.holds_any_lock());
         let next_release = self.scheduled_releases.first_key_value().map(|(release, _)| release.due_at);
@@ -439,8 +440,8 @@ impl Claims {
 
         if outcome == CommandOutcome::Accepted {
             let lease_end = lease_command.submitted_at + USABLE_LEASE_DURATION;
-            // After missed decisions, `reload_claim_states` makes a renewal due at once. A command that was submitted
-            // before that call must not postpone the renewal.
+            // After missed decisions, `reload_claim_states` makes a renewal due immediately. A command that was
+            // submitted before that call must not postpone the renewal.
             if lease_end >= self.min_lease_end_to_grant {
                 self.renew_at = self.renew_at.max(self.to_node_clock(lease_command.submitted_at) + RENEWAL_INTERVAL);
             }
@@ -492,7 +493,7 @@ impl Claims {
         }
 
         // `locks` may reflect decisions that are not on disk yet. A command's result is reported only once its decision
-        // is on disk. So grant no claim until a command submitted from now on has extended the lease.
+        // is on disk, so grant no claim until a command submitted from now on has extended the lease.
         self.min_lease_end_to_grant = self.to_lease_clock(now) + USABLE_LEASE_DURATION;
         self.renew_at = now;
     }

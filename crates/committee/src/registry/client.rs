@@ -36,8 +36,8 @@ const HOLDING_EVENT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A member's interface to the committee and its [`Registry`]. It is a [`Layer`] and does no I/O.
 ///
-/// The application has two duties. It writes each [`Write`] to disk and reports the outcome. And it polls the events,
-/// [`ClientNews`]. The client renews the lease of its claims by itself.
+/// The application must persist each [`Write`], report the outcome, and poll the [`ClientNews`] events. The client
+/// renews the lease for its claims automatically.
 #[derive(Debug)]
 pub struct Client {
     pub(super) committee: Committee<Registry>,
@@ -145,8 +145,8 @@ pub enum ClientNews {
     },
     /// The height and time of one decision, and the changes that it made to the registry.
     Decided(Moment, Vec<Change>),
-    /// This member holds a lock. The event comes each second, so that the application can check whether the machine was
-    /// suspended, and call [`Client::suspended`].
+    /// Emitted every second while this member holds a lock, so that the application can check whether the machine was
+    /// suspended and call [`Client::suspended`].
     Holding,
     /// The registry, the seats, the committee's ability to decide, or the lease has changed.
     Changed,
@@ -155,8 +155,8 @@ pub enum ClientNews {
 }
 
 impl Client {
-    /// Creates the client from the member's log, of which at least `synced` bytes are known to be synced. A member
-    /// whose log is damaged starts without a vote, and [`Self::troubles`] says so.
+    /// Creates the client from the member's log, of which at least `synced` bytes are known to be synced. A member with
+    /// a corrupt log starts without a vote, which [`Self::troubles`] reports.
     pub fn open<P: Peer>(
         node: &Node<P>,
         now: Instant,
@@ -207,20 +207,20 @@ impl Client {
         &mut self.committee
     }
 
-    /// Submits a command to the committee. [`ClientNews::Answer`] brings the result.
+    /// Submits a command to the committee. The result is delivered as [`ClientNews::Answer`].
     ///
     /// # Errors
-    /// As [`Committee::ask_for`].
+    /// The same as [`Committee::ask_for`].
     pub fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, command: &Command) -> Result<Ticket, Refused> {
         let committee_ticket = self.committee.ask_for(node, now, &command.to_bytes())?;
         Ok(self.track_call(node, now, committee_ticket))
     }
 
-    /// Reads an agreed key as [`Command::Read`] does, but usually without a decision. The result need not reflect
-    /// this member's commands that are still in flight.
+    /// Reads an agreed key as [`Command::Read`] does, but usually without a decision. The result need not reflect this
+    /// member's commands that are still in flight.
     ///
     /// # Errors
-    /// As [`Committee::ask_for`].
+    /// The same as [`Committee::ask_for`].
     pub fn read<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, key: &str) -> Result<Ticket, Refused> {
         let committee_ticket = self.committee.read(node, now, &Command::Read { key: key.into() }.to_bytes())?;
         Ok(self.track_call(node, now, committee_ticket))
@@ -243,7 +243,7 @@ impl Client {
     /// lock's queue. `note` is free text for operators.
     ///
     /// # Errors
-    /// As [`Committee::ask_for`].
+    /// The same as [`Committee::ask_for`].
     pub fn claim<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -264,7 +264,8 @@ impl Client {
         Ok((number, ticket))
     }
 
-    /// Releases a claim. Call it also for a claim that has ended. The next claim in the queue may get the lock at once.
+    /// Releases a claim. This is also required for a claim that has ended. The next claim in the queue may acquire the
+    /// lock immediately.
     pub fn release<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
         if let Some(ticket) = self.claims.release(now, number) {
             self.events.push_back(ClientNews::Answer { ticket, answer: None });
@@ -272,8 +273,8 @@ impl Client {
         self.advance(node, now);
     }
 
-    /// Takes all waiting claims out of their queues, because this member is about to stop. Neither they nor later
-    /// claims are granted, and their tickets may never get a result. Holders keep their locks.
+    /// Withdraws all waiting claims, because this member is shutting down. Neither they nor later claims are granted,
+    /// and their tickets may never resolve. Holders keep their locks.
     pub fn withdraw_waiters<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.claims.withdraw_waiters(now);
         self.advance(node, now);
@@ -299,13 +300,13 @@ impl Client {
         self.claims.registry_id(number)
     }
 
-    /// The end of the lease. Before that, nobody else gets a lock that is [granted](Held::Granted) here. A holder has
-    /// to stop its work early enough.
+    /// Returns when the lease expires. Until then, no other member can acquire a lock that is [granted](Held::Granted)
+    /// here. The holder must stop its work before that time.
     pub fn valid_until(&self) -> Option<Instant> {
         self.claims.valid_until()
     }
 
-    /// Reports that the node's clock stood still for some time, as during a suspend. That time counts against the
+    /// Reports that the node's clock was paused for `time`, for example during a suspend. That time counts against the
     /// lease.
     pub fn suspended(&mut self, now: Instant, time: Duration) {
         self.claims.on_suspended(now, time);
@@ -342,8 +343,8 @@ impl Client {
         }
     }
 
-    /// Reports that a write failed. [`Self::take_write`] returns it again after a pause. Until it succeeds the
-    /// member does not vote. The other seats still decide its commands.
+    /// Reports that a write failed. [`Self::take_write`] returns it again after a delay. The member does not vote until
+    /// the write succeeds, but the other seats still decide its commands.
     pub fn write_failed(&mut self, now: Instant, number: u64) {
         if let Some(pending) = self.pending_write.as_mut().filter(|pending| pending.write.number == number) {
             pending.state = WriteState::RetryAt(now + WRITE_RETRY_DELAY);
@@ -371,7 +372,7 @@ impl Client {
         let previous_lease_end = self.claims.valid_until();
         self.claims.extra_latency = self.committee.extra_latency();
 
-        // A command can be decided at once, as in a committee of one seat. So each submission may bring new events.
+        // A command can be decided immediately, as in a committee of one seat, so each submission may bring new events.
         loop {
             while let Some(event) = self.committee.take_news() {
                 self.on_committee_event(now, event);

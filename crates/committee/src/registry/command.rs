@@ -30,7 +30,7 @@ pub enum Command {
         /// The generation of the member's session. The registry rejects an older one than it knows.
         life: u64,
     },
-    /// Claims a lock or a role, and waits for it in order.
+    /// Requests a lock or a role. Waiting claims are granted in FIFO order.
     Claim {
         /// The generation of the member's session. Its claims from earlier generations end.
         life: u64,
@@ -38,7 +38,7 @@ pub enum Command {
         number: u64,
         /// The lock or role.
         name: Name,
-        /// A note for people, such as the command that runs under the lock.
+        /// A human-readable note, such as the command that runs under the lock.
         note: String,
     },
     /// Releases a lock or a role, or leaves its queue.
@@ -50,11 +50,11 @@ pub enum Command {
         /// The lock or role.
         name: Name,
     },
-    /// Puts a text to the vote.
+    /// Submits a proposal for a vote.
     Propose {
         /// The text.
         text: String,
-        /// The share of voters that has to agree, from 1 to 100.
+        /// The percentage of voters that must agree, from 1 to 100.
         percent: u8,
         /// Milliseconds until the proposal fails.
         time: u64,
@@ -67,7 +67,7 @@ pub enum Command {
         id: u64,
         /// The vote.
         yes: bool,
-        /// The reason, for people.
+        /// A human-readable reason.
         reason: String,
     },
     /// Writes an agreed key.
@@ -76,15 +76,15 @@ pub enum Command {
         key: String,
         /// The new value. `None` deletes the key.
         value: Option<Vec<u8>>,
-        /// When the write is made.
+        /// The precondition for the write.
         condition: Condition,
     },
 }
 
-/// When an agreed key is written.
+/// The precondition for writing an agreed key (compare-and-swap).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// In any case.
+    /// Write unconditionally.
     Always,
     /// Only if the key has this version. A key that does not exist has version 0.
     Version(u64),

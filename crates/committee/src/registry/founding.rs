@@ -1,4 +1,4 @@
-//! The client's calls that choose the members of the committee, the group that votes.
+//! The registry client's methods for bootstrapping (*founding*) the committee and changing its membership.
 //!
 //! Once a committee is [founded](crate::registry), a key in the gossiped key-value store announces it.
 
@@ -19,11 +19,11 @@ use crate::state::Answer;
 const FOUNDING_ACK_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// Changes the members of the committee, or founds it. An existing committee keeps the faults that it tolerates.
+    /// Changes the committee's members, or founds it if there is none. An existing committee keeps its fault model.
     ///
-    /// A founding waits for the consent of all named members. It succeeds if the same committee is founded elsewhere,
-    /// and ends with [`Refused::Exists`] if another one is. The answer waits up to two seconds until all live members
-    /// know the committee, so that they can use it at once.
+    /// Founding waits for the consent of all listed members. It succeeds if the same committee is founded elsewhere,
+    /// and fails with [`Refused::Exists`] if a different one is. The result is delayed by up to two seconds until all
+    /// live members know of the committee, so that they can use it immediately.
     ///
     /// # Errors
     /// [`Refused::Members`], [`Refused::NoKey`], [`Refused::Busy`].
@@ -41,10 +41,10 @@ impl Client {
         self.found(node, now, members, faults)
     }
 
-    /// As [`Self::set_members`], but it never founds a committee.
+    /// Like [`Self::set_members`], but it never founds a committee.
     ///
     /// # Errors
-    /// As [`Committee::set_members`](crate::Committee::set_members).
+    /// The same as [`Committee::set_members`](crate::Committee::set_members).
     pub fn change_members<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -55,7 +55,7 @@ impl Client {
         Ok(self.track_call(node, now, committee_ticket))
     }
 
-    /// As [`Self::set_members`], but it never changes a committee.
+    /// Like [`Self::set_members`], but it never changes a committee.
     ///
     /// # Errors
     /// [`Refused::Members`], [`Refused::NoKey`].

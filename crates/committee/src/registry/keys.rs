@@ -1,4 +1,4 @@
-//! Keys that only the committee writes, one write after the other.
+//! *Agreed keys*: a linearizable key-value store in the committee's replicated state.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,11 +13,11 @@ use crate::wire::bytes::{Put, Reader};
 const MAX_KEY: usize = 256;
 /// Maximum length of a value.
 const MAX_VALUE: usize = 8192;
-/// Maximum length of all keys and values, and after the extension.
+/// Maximum total size of keys and values, before and after the extension.
 const MAX_BYTES: (usize, usize) = (4 << 20, 256 << 20);
 /// Maximum number of keys after the extension.
 const MAX_KEYS: usize = 1_000_000;
-/// Length of a key's other fields in the state, at most.
+/// Upper bound on the encoded size of a key's metadata.
 const FIELDS: usize = 28;
 
 /// The value of an agreed key.
@@ -25,7 +25,7 @@ const FIELDS: usize = 28;
 pub struct Agreed {
     /// The value.
     pub value: Vec<u8>,
-    /// Grows with each write, also over deletions.
+    /// Increases with every write, even across deletions.
     pub version: u64,
     /// The member that wrote it.
     pub by: NodeId,
@@ -50,7 +50,7 @@ impl Keys {
         self.keys.iter().map(|(key, agreed)| (key.as_str(), agreed))
     }
 
-    /// The keys from this one on, in order.
+    /// Iterates in order over the keys starting at `first`.
     pub fn iter_from(&self, first: &str) -> impl Iterator<Item = (&str, &Agreed)> + use<'_> {
         let keys = self.keys.range::<str, _>((Bound::Included(first), Bound::Unbounded));
         keys.map(|(key, agreed)| (key.as_str(), agreed))
@@ -61,7 +61,8 @@ impl Keys {
         (self.keys.len(), MAX_KEYS)
     }
 
-    /// The length of all keys and values, and its limit. The limit is lower while a member of version 0.1.1 takes part.
+    /// Returns the total size of all keys and values, and its limit. The effective limit is lower while a member runs
+    /// version 0.1.1.
     pub fn byte_usage(&self) -> (usize, usize) {
         (self.bytes, MAX_BYTES.1)
     }
@@ -77,12 +78,12 @@ impl Keys {
         fits.then_some(Self { keys, bytes, is_extended: false })
     }
 
-    /// About the length of the keys in the state.
+    /// Returns the approximate encoded size of the keys.
     pub(super) fn size(&self) -> usize {
         self.bytes + FIELDS * self.keys.len()
     }
 
-    /// Whether this many more bytes exceed the limit before the extension.
+    /// Returns whether `len` more bytes would exceed the limit that applies before the extension.
     pub(super) fn needs_extension(&self, len: usize) -> bool {
         self.bytes + len > MAX_BYTES.0
     }

@@ -97,7 +97,7 @@ struct Session {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EndReason {
     Released,
-    /// The session's lease ran out, or a newer generation replaced the session.
+    /// The session's lease expired, or a newer generation replaced the session.
     SessionEnded,
 }
 

@@ -1,15 +1,16 @@
-//! The registry: a replicated state machine with locks, elections, proposals with votes, and agreed keys.
+//! The registry: a replicated state machine with locks, leader election, voting on proposals, and linearizable
+//! (*agreed*) keys.
 //!
-//! The committee puts [`Command`]s into one order, and each replica applies them to its [`Registry`]. A command gives
-//! its sender a [`Reply`], and tells all replicas what it did by [`Change`]s. A member uses the registry through a
-//! [`Client`]. The *height* of a decision is its position in that order.
+//! The committee totally orders [`Command`]s, and each replica applies them to its [`Registry`]. A command returns a
+//! [`Reply`] to its sender, and reports its effects to all replicas as [`Change`]s. Members use the registry through a
+//! [`Client`]. The *height* of a decision is its position in the log.
 //!
 //! - A *role* is a lock whose holder is the leader of an election.
 //! - A *claim* is a member's request for a lock or a role. Each lock has a queue of claims, and the first one holds it.
 //! - Each new holder gets a *fencing token*, a number that is higher than all earlier ones.
-//! - All claims of a member belong to one *session*, which has a time limit, its *lease*. Each accepted claim, release
-//!   or renewal extends the lease. If it runs out, all claims of the session end.
-//! - To *found* a committee is to create the cluster's first one.
+//! - All claims of a member belong to one *session*, which has a *lease*. Each accepted claim, release or renewal
+//!   extends the lease. If it expires, all claims of the session end.
+//! - To *found* a committee is to bootstrap the cluster's first one.
 
 mod checks;
 mod claims;
@@ -35,10 +36,10 @@ pub use polls::{Ballot, MAX_VOTERS, Outcome, Poll, Polls};
 use crate::machine::{Machine, Moment};
 use crate::wire::bytes::{Put, Reader};
 
-/// Keeps the tokens within the counters of an encoded state, whatever the founder's date.
+/// Keeps tokens within the range of an encoded counter, regardless of the founder's wall clock.
 const MAX_FIRST_TOKEN: u64 = 1 << 59;
 
-/// The state that the committee's decisions change.
+/// The replicated state machine that holds locks, proposals and agreed keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Registry {
     /// Locks and elections.
@@ -55,7 +56,7 @@ pub struct Registry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
-    /// A claim holds a lock or a role now.
+    /// A claim has acquired a lock or a role.
     Granted {
         /// The lock or role.
         name: Name,
@@ -70,8 +71,7 @@ pub enum Change {
         name: Name,
         /// The claim.
         claim: ClaimId,
-        /// Whether its member's lease ran out, or the member started a new session. If not, the member released the
-        /// claim.
+        /// True if the member's lease expired or it started a new session. False if it released the claim.
         expired: bool,
     },
     /// A proposal is new, or has an outcome.
@@ -98,11 +98,11 @@ pub enum Reply {
     Done(u64),
     /// The value of an agreed key.
     Value(Agreed),
-    /// The key has another version than the command expects.
+    /// The key's version differs from the expected one.
     Conflict(u64),
-    /// There is nothing of this name or number.
+    /// The key, claim or proposal does not exist.
     Unknown,
-    /// The proposal has an outcome already, or the member is not one of its voters.
+    /// The proposal is already closed, or the member is not one of its voters.
     Closed,
     /// A limit is reached.
     Full,
@@ -110,7 +110,7 @@ pub enum Reply {
     Invalid,
 }
 
-/// Hands out fencing tokens and key versions. Each is higher than the last, and at least the height of its decision.
+/// Issues fencing tokens and key versions. Each is higher than the last, and at least the height of its decision.
 struct Tokens<'a> {
     height: u64,
     last: &'a mut u64,
@@ -133,7 +133,8 @@ impl Machine for Registry {
     type Answer = Reply;
     type Event = Change;
 
-    /// Tokens begin at the date in microseconds. No former committee has given out a million of them a second.
+    /// Starts tokens at the Unix time in microseconds. This exceeds the tokens of any previous committee, because none
+    /// issues a million per second.
     fn handle_founding(&mut self, unix_ms: u64) {
         self.token = unix_ms.saturating_mul(1000).min(MAX_FIRST_TOKEN);
     }

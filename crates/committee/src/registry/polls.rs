@@ -1,4 +1,4 @@
-//! Proposals: a text, the members that may vote about it, and an outcome.
+//! Application-level voting: each proposal has a text, a list of eligible voters and an outcome.
 
 use std::collections::BTreeMap;
 
@@ -15,19 +15,19 @@ const MAX_REASON: usize = 512;
 pub const MAX_VOTERS: usize = 64;
 /// Maximum number of proposals without an outcome.
 const MAX_OPEN: usize = 64;
-/// Number of proposals with an outcome that are remembered.
+/// Number of closed proposals that are retained.
 const REMEMBERED: usize = 64;
 
 /// The outcome of a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It can still be accepted and rejected.
+    /// Voting is still open.
     Open,
     /// Enough voters agreed.
     Accepted,
-    /// Too many voters disagreed: the others cannot reach the threshold.
+    /// So many voters disagreed that the threshold can no longer be reached.
     Rejected,
-    /// The time was over before enough voters agreed.
+    /// The deadline passed before enough voters agreed.
     Expired,
 }
 
@@ -47,9 +47,9 @@ pub struct Poll {
     pub by: NodeId,
     /// The text.
     pub text: String,
-    /// The share of voters that has to agree, from 1 to 100.
+    /// The percentage of voters that must agree, from 1 to 100.
     pub percent: u8,
-    /// The decided time at which it fails, in milliseconds.
+    /// The deadline, in milliseconds of the committee's clock.
     pub until: u64,
     /// The members that may vote, and their votes.
     pub votes: BTreeMap<NodeId, Option<Ballot>>,
@@ -57,7 +57,7 @@ pub struct Poll {
     pub outcome: Outcome,
 }
 
-/// All proposals that are remembered.
+/// All open and recently closed proposals.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Polls {
     polls: BTreeMap<u64, Poll>,

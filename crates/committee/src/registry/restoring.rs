@@ -1,4 +1,4 @@
-//! A registry that begins with saved keys.
+//! Restores the registry from a backup of its agreed keys.
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
@@ -8,7 +8,7 @@ use crate::requests::pending::Ticket;
 use crate::signing::Faults;
 
 impl Registry {
-    /// The highest token or version that was given out.
+    /// Returns the highest fencing token or key version issued so far.
     pub fn last_token(&self) -> u64 {
         self.token
     }
@@ -17,7 +17,7 @@ impl Registry {
     pub fn with_keys(keys: impl IntoIterator<Item = (String, Agreed)>, last_token: u64) -> Option<Self> {
         let keys = Keys::collect(keys)?;
         let token = keys.iter().map(|(_, agreed)| agreed.version).fold(last_token, u64::max);
-        // Counters in a state have a limit.
+        // Counters in an encoded state have an upper limit.
         (token < 1 << 60).then(|| Self { keys, token, ..Self::default() })
     }
 }

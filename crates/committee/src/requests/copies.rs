@@ -1,11 +1,13 @@
-//! Which seats have been sent which of this member's undecided commands. The node repeats them, so each goes once.
+//! Tracks which of this member's undecided commands were sent to which seats.
+//!
+//! The node retransmits direct messages, so each command is normally sent to a seat only once.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use gossip_core::{Instant, NodeId};
 
-/// By the number of the command and the seat: when it was sent.
+/// The send time, by command number and seat.
 #[derive(Debug, Default)]
 pub(crate) struct Copies(BTreeMap<(u64, NodeId), Instant>);
 
@@ -24,7 +26,7 @@ impl Copies {
         }
     }
 
-    /// Forgets the copies for a seat, because some were lost.
+    /// Clears the records for a seat after a message to it was lost.
     pub(crate) fn forget(&mut self, seat: NodeId) {
         self.0.retain(|(_, other), _| *other != seat);
     }

@@ -34,7 +34,7 @@ const FIRST_RETRANSMIT_DELAY: Duration = Duration::from_millis(130);
 const COALESCE_DELAY: Duration = Duration::from_millis(10);
 /// Time between further retransmissions of undecided commands.
 const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(500);
-/// A command crosses this member's link so often: to the leader, and back as a proposal and as a decision.
+/// Number of times a command crosses this member's link: once to the leader, and back in a proposal and a decision.
 const CROSSINGS: u32 = 3;
 
 /// This member's undecided commands, and the timers that send them.
@@ -80,7 +80,7 @@ impl Requests {
         self.waiting_since
     }
 
-    /// Forgets what was sent, because the commands get new numbers.
+    /// Resets the transmission state, because the commands are being renumbered.
     fn forget_flights(&mut self) {
         self.window = Window::default();
         self.copies = Copies::default();
@@ -92,8 +92,8 @@ impl Requests {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Submits a command for the state machine. [`News::Answer`] brings the result, but only once a majority of the
-    /// seats is reachable. The command is decided at most once.
+    /// Submits a command to the state machine. It is committed at most once. The result is delivered as
+    /// [`News::Answer`], which requires a reachable quorum.
     ///
     /// # Errors
     /// [`Refused::NoCommittee`], [`Refused::TooLong`], [`Refused::Busy`].
@@ -172,7 +172,7 @@ impl<M: Machine> Committee<M> {
         ticket
     }
 
-    /// Sends the unsent commands at once if none is in flight. Otherwise they wait briefly, to share a message.
+    /// Sends the unsent commands immediately if none is in flight. Otherwise they wait briefly, to share a message.
     pub(crate) fn schedule_commands(&mut self, now: Instant) {
         if !self.is_ready_to_send() {
             return;
@@ -257,8 +257,8 @@ impl<M: Machine> Committee<M> {
         self.requests.retransmit_at = Some(retransmit_at);
     }
 
-    /// Until when only the leader gets long commands: it has to acknowledge them, and then to decide.
-    /// Each of its decisions is progress, unless it may lie.
+    /// Returns the deadline until which large commands go only to the leader, which must acknowledge and then decide
+    /// them. Each of its decisions counts as progress, except in Byzantine mode.
     fn leader_deadline<P: Peer>(&self, node: &Node<P>) -> Option<Instant> {
         let leader = self.leader().filter(|leader| !self.links.is_down(*leader))?;
         let link = node.link(if leader == self.me { *self.other_seats().first()? } else { leader });
@@ -269,7 +269,8 @@ impl<M: Machine> Committee<M> {
         Some(self.requests.waiting_since?.max(progress_at) + wait.max(FIRST_RETRANSMIT_DELAY))
     }
 
-    /// Sends a seat the oldest commands that it was not sent. It may also have dropped those that it got a beat ago.
+    /// Sends a seat the oldest commands that it has not been sent. Those sent over a heartbeat ago are included,
+    /// because it may have dropped them.
     fn send_missing_copies<P: Peer>(&mut self, node: &Node<P>, now: Instant, seat: NodeId) {
         self.write_off_blocked_frames(node, now, seat);
         if !self.in_flight.has_room(node, seat) {
@@ -287,11 +288,11 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Moves the commands to a higher generation, if the committee rejects them because it knows a later one of this
-    /// member.
+    /// Renumbers the commands under a higher generation if the committee rejects them because it knows a later
+    /// generation of this member.
     ///
-    /// That happens if an earlier run had its clock in the future. But if this run has had commands decided, the later
-    /// generation has really replaced it. The commands then keep their numbers, unless the node's `generation` is
+    /// That happens if an earlier run's clock was set in the future. However, if this run has already had commands
+    /// decided, it really has been replaced. The commands then keep their numbers, unless the node's `generation` is
     /// higher still.
     fn renumber_commands(&mut self, generation: u64) {
         let pending = &mut self.requests.pending;
@@ -302,14 +303,14 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Whether the state has dropped the number of this member's last command, to make room for other members.
+    /// Returns whether the state has evicted this member's last command number in favour of other members.
     fn is_forgotten(&self) -> bool {
         self.requests.pending.has_any_decided()
             && self.state.as_ref().is_some_and(|state| state.generation(self.me).is_none())
     }
 
-    /// Numbers the commands from 1 again, as the committee expects of a member that it has forgotten. A higher
-    /// generation keeps copies with the old numbers from being decided.
+    /// Restarts numbering from 1, as the committee expects from a member that it has evicted. A higher generation keeps
+    /// duplicates with the old numbers from being decided.
     pub(crate) fn renumber_if_forgotten(&mut self) {
         if self.is_forgotten() {
             self.requests.pending.renumber(self.requests.generation().saturating_add(1));
@@ -346,7 +347,7 @@ impl<M: Machine> Committee<M> {
     /// Reports the commands up to the number `last` as decided with an unknown result, because this member missed those
     /// decisions.
     pub(crate) fn skip_commands(&mut self, now: Instant, last: u64) {
-        // A state that has forgotten this member cannot tell which of its commands in flight were decided.
+        // A state that has evicted this member cannot tell which of its commands in flight were decided.
         let last = if self.is_forgotten() { self.requests.pending.last_sent_number() } else { last };
         let tickets: Vec<Ticket> = self.requests.pending.remove_decided(last).collect();
         for ticket in tickets {

@@ -1,8 +1,8 @@
-//! The queue of this member's commands that are not decided yet.
+//! The queue of this member's commands that the committee has not decided yet.
 //!
 //! Commands are numbered from 1 within a [generation](crate::committee). The committee applies them in that order, and
-//! each at most once, so they can be retransmitted safely. The queue begins with the commands in flight. The rest are
-//! unsent: they wait for room in the [window](super).
+//! each at most once, so they can be retransmitted safely. The queue starts with the commands in flight, followed by
+//! unsent ones that are waiting for the [congestion window](super).
 
 use std::collections::VecDeque;
 use std::ops::Range;

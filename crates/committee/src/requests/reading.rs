@@ -1,11 +1,12 @@
-//! Linearizable reads without a decision.
+//! Linearizable quorum reads that need no consensus round.
 //!
-//! The reader asks seats for their *bound*: the highest height at which they may have voted. It reads its own state once a
-//! quorum of that state's seats has named bounds up to the state's height. The next height cannot have been decided
-//! before the question then, because any two quorums of its seats share an honest one. Only the seats of the reader's
-//! present state count, so this also holds while the seats change. A liar's high bound is never needed.
+//! The reader asks the seats for their *bound*: the highest height at which they may have voted. It reads its local
+//! state once a quorum of that state's seats has reported bounds no higher than the state's height. The next height
+//! cannot have been decided before the query, because any two quorums share an honest seat. Only the seats in the
+//! reader's current state count, so this also holds during a reconfiguration. An inflated bound from a faulty seat is
+//! never needed for the quorum.
 //!
-//! A read that gets too few bounds becomes a command, which needs only one link to the committee.
+//! A read that receives too few bounds falls back to a command, which needs only one working link to the committee.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,30 +24,30 @@ use crate::voter::roll_call::{RETIRING, is_roll_call};
 use crate::wire::bytes::Put;
 use crate::wire::message::Message;
 
-/// Time after which all seats are asked, and asked again.
+/// Time after which the query is sent to all seats, and the interval at which it is repeated.
 const ASK_ALL: Duration = Duration::from_millis(100);
-/// Time after which a read becomes a command.
+/// Time after which a read falls back to a command.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Number of items that wait for the log from which on a read becomes a command. Commands have a limit.
+/// If this many items are waiting for the log, reads are submitted as commands, whose queue is bounded.
 const MAX_HELD: usize = 4096;
 
-/// Names a question for bounds: the reader's generation, and a counter.
+/// Identifies a query for bounds by the reader's generation and a counter.
 pub(crate) type Question = (u64, u64);
 
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
-    /// Reads that wait for the next question. The answers to an earlier one may be older than they are.
+    /// Reads that wait for the next query, because responses to an earlier one may predate them.
     queued: Vec<(Ticket, Vec<u8>)>,
     open: Option<Open>,
     questions: u64,
 }
 
-/// A question in flight, and the reads that share it.
+/// A query in flight, and the reads that share it.
 #[derive(Debug)]
 struct Open {
     question: Question,
     reads: Vec<(Ticket, Vec<u8>)>,
-    /// By member: the generation in which its log began, and its bound.
+    /// For each member, the generation in which its log was created, and its bound.
     bounds: BTreeMap<NodeId, (u64, u64)>,
     began: Instant,
     ask_at: Instant,
@@ -61,32 +62,34 @@ impl Reads {
         self.open.as_ref().map(|open| open.ask_at)
     }
 
-    /// Asks the seats at once, because the member has a state now.
+    /// Queries the seats immediately, now that this member has a state.
     pub(crate) fn hurry(&mut self, now: Instant) {
         if let Some(open) = &mut self.open {
             open.ask_at = now;
         }
     }
 
-    /// Gives up all reads, and returns them.
+    /// Cancels all reads and returns them.
     pub(crate) fn abandon(&mut self) -> Vec<(Ticket, Vec<u8>)> {
         self.open.take().into_iter().flat_map(|open| open.reads).chain(self.queued.drain(..)).collect()
     }
 }
 
 impl<M: Machine> Committee<M> {
-    /// Asks for the answer to a command that changes nothing: see [`Machine::query`]. [`News::Answer`] has it. It reflects
-    /// every command that had its answer anywhere before this call. It usually takes no decision and no write.
+    /// Runs a read-only command (see [`Machine::query`]), and delivers the result as [`News::Answer`].
+    ///
+    /// The read is linearizable: it reflects every command that completed on any member before this call. It usually
+    /// needs neither a consensus round nor a disk write.
     ///
     /// # Errors
-    /// As [`Self::ask_for`].
+    /// The same as [`Self::ask_for`].
     pub fn read<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, command: &[u8]) -> Result<Ticket, Refused> {
         let ticket = self.read_once(node, now, command)?;
         self.follow(now, true);
         Ok(ticket)
     }
 
-    /// As [`Self::read`], but this member follows the committee only until it has the answer.
+    /// Like [`Self::read`], but this member follows the committee only until it has the answer.
     pub(crate) fn read_once<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -116,9 +119,9 @@ impl<M: Machine> Committee<M> {
         Some((self.log_generation?, self.state.as_ref()?.now.height + u64::from(may_have_voted)))
     }
 
-    /// Answers a reader. Every vote that has left is in the log, so the answer need not wait for it.
+    /// Responds to a reader. Every vote sent so far is already in the log, so the response need not wait for a write.
     pub(crate) fn tell_bound(&mut self, to: NodeId, question: Question) {
-        // Released members would count any answer to a roll call as a vote.
+        // Released versions would treat any response to a roll call as the ability to vote.
         if self.log.stall.has_failed() && is_roll_call(question) && !self.voter.is_retiring() {
             return;
         }
@@ -140,7 +143,7 @@ impl<M: Machine> Committee<M> {
             && self.signing().is_signed(by.id, &bound_bytes(self.me, question, by.born, height), signed);
         let next = self.next_height();
         let Some(open) = self.reads.open.as_mut().filter(|_| is_awaited) else { return };
-        // Every answer came after the question, so the lowest one of a log holds.
+        // Every response postdates the query, so the lowest bound reported for a log is valid.
         let known = open.bounds.entry(by.id).or_insert((by.born, height));
         *known = (by.born, if known.0 == by.born { known.1.min(height) } else { height });
         // The next decision is usually on its way.
@@ -149,8 +152,8 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Answers the reads that have their quorum, and asks the questions that are due. Returns whether reads have become
-    /// commands.
+    /// Completes the reads that have a quorum, and sends the queries that are due. Returns whether any read fell back
+    /// to a command.
     pub(crate) fn advance_reads(&mut self, now: Instant) -> bool {
         let commands = self.requests.pending.len();
         while self.reads.len() > 0 {
@@ -168,7 +171,7 @@ impl<M: Machine> Committee<M> {
             if missing == 0 && !self.is_outvoted() {
                 open.reads.into_iter().for_each(|(ticket, command)| self.answer_read(now, ticket, &command));
             } else if now.since(open.began) >= PATIENCE || self.state.is_some() && candidates.len() < missing {
-                // A seat that was upgraded meanwhile shows that by its answer.
+                // A seat that has since been upgraded reveals that by responding.
                 let old: Vec<NodeId> = self.other_seats().into_iter().filter(|id| self.versions.is_old(*id)).collect();
                 self.ask_for_bounds(open.question, old.into_iter());
                 let reads = open.reads.into_iter().chain(std::mem::take(&mut self.reads.queued));
@@ -186,7 +189,7 @@ impl<M: Machine> Committee<M> {
         self.requests.pending.len() > commands
     }
 
-    /// Number of bounds that a quorum lacks, and the seats that may give them, the most promising first.
+    /// Returns the number of bounds still needed for a quorum, and the seats that could supply them, best first.
     fn missing_bounds(&self, open: &Open) -> (usize, Vec<NodeId>) {
         let Some(state) = &self.state else { return (1, Vec::new()) };
         let counts = |seat: &Seat| {
@@ -203,14 +206,14 @@ impl<M: Machine> Committee<M> {
         let me = self.me;
         for seat in seats.filter(|seat| *seat != me) {
             if self.versions.get(seat).is_none() && !self.source.is(seat) {
-                // Version 0.1.1 ignores the question. Its answer to this shows that there will be no bound.
+                // Version 0.1.1 ignores the query. Its response to this message reveals that no bound will come.
                 self.send([seat], &Message::Need(NOTHING));
             }
             self.outbox.send_without_sync(seat, Message::NeedBound(question));
         }
     }
 
-    /// The state may rest on a vote of this member that is not on disk yet, so the answer waits for that.
+    /// Completes a read. The state may depend on a local vote that is not on disk yet, so the result waits for the log.
     fn answer_read(&mut self, now: Instant, ticket: Ticket, command: &[u8]) {
         match self.machine().and_then(|machine| machine.query(command)) {
             Some(answer) => {

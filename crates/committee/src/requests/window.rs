@@ -1,23 +1,26 @@
-//! Limits the commands in flight to what the links carry in about a second. A renewal of a lease waits behind them.
+//! Congestion window for a member's commands.
+//!
+//! It limits the bytes in flight to what the links carry in about a second, because a lease renewal has to wait behind
+//! them.
 
 use std::time::Duration;
 
 use gossip_core::Instant;
 
-/// The length of the commands in flight: at least, and at most. The last is two large batches.
+/// Minimum and maximum window size. The maximum is two large batches.
 const SMALLEST: usize = 4 << 10;
 const LARGEST: usize = 128 << 10;
-/// Time for an answer below which a full window grows by a third, and above which it halves. Commands in flight
-/// cannot be taken back, so a faster growth would overshoot a narrow link by seconds.
+/// A full window grows by a third if the latency is below the first threshold, and any window halves above the second.
+/// Commands in flight cannot be recalled, so faster growth would overshoot a low-bandwidth link by seconds.
 const FAST: Duration = Duration::from_millis(250);
 const SLOW: Duration = Duration::from_millis(700);
 
 #[derive(Debug)]
 pub(super) struct Window {
     bytes: usize,
-    /// The number of the command whose time is measured, and when it was sent.
+    /// The number of the command whose latency is being measured, and when it was sent.
     timed: Option<(u64, Instant)>,
-    /// The last such time.
+    /// The most recent latency sample.
     latency: Duration,
 }
 
@@ -36,12 +39,13 @@ impl Window {
         self.latency
     }
 
-    /// Notes that the commands up to this number are sent.
+    /// Records that the commands up to number `last` were sent.
     pub(super) fn sent(&mut self, now: Instant, last: u64) {
         self.timed.get_or_insert((last, now));
     }
 
-    /// Notes that the commands up to this number are decided, and whether more wait for room.
+    /// Records that the commands up to number `last` were decided. `is_full` means that more are waiting for the
+    /// window.
     pub(super) fn decided(&mut self, now: Instant, last: u64, is_full: bool) {
         let Some((_, sent_at)) = self.timed.take_if(|(number, _)| *number <= last) else { return };
         self.latency = now.since(sent_at);

@@ -35,7 +35,8 @@ use crate::wire::message::{Message, proposal_bytes, vote_bytes};
 
 /// Interval at which this seat retransmits the votes of an undecided round, and its proposal if that is short or lost.
 const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(200);
-/// A seat passes on another one's long proposal only from this round on. Before, that proposal is most likely in flight.
+/// A seat passes on another one's long proposal only from this round on. Before, that proposal is most likely in
+/// flight.
 const FORWARD_LONG_FROM_ROUND: i64 = 2;
 /// Time for which a seat holds back a spare vote. The vote is then sent if the height is still undecided.
 const SPARE_VOTE_DELAY: Duration = Duration::from_millis(100);
@@ -86,7 +87,7 @@ pub(crate) struct Consensus {
     pub(crate) round_started_at: Instant,
     /// Extra time for the timeouts, which the caller derives from the measured delays of disks and links.
     pub(crate) timeout_margin: Duration,
-    /// Extra time that a proposal may take, which the caller derives from earlier proposals and syncs.
+    /// Extra time allowed for a proposal, which the caller derives from earlier proposals and fsyncs.
     pub(crate) proposal_margin: Duration,
     timers: Vec<Timer>,
     /// The proposals that this seat has made, kept for retransmission.
@@ -258,7 +259,7 @@ impl Consensus {
         if let Some(decision) = self.start(now, build_value) {
             return Some(decision);
         }
-        // A second proposal is a lie, and tells nothing about the leader's speed.
+        // A second proposal is an equivocation, and says nothing about the leader's speed.
         if proposal.round == Round::ZERO && self.driver.proposals_and_validities_for_round(Round::ZERO).is_empty() {
             self.proposal_delay = self.started_at.map(|at| now.since(at));
         }
@@ -378,7 +379,7 @@ impl Consensus {
         None
     }
 
-    /// Starts a timer for the driver. The wait for a proposal ends at once if the proposer is down.
+    /// Starts a timer for the driver. The wait for a proposal ends immediately if the proposer is down.
     fn start_timer(&mut self, now: Instant, timeout: Timeout) {
         let is_proposer_down = timeout.kind == TimeoutKind::Propose && self.is_down(self.proposer(timeout.round));
         let duration = if is_proposer_down { Duration::ZERO } else { base_duration(timeout) + self.margin(timeout) };
@@ -437,12 +438,12 @@ impl Consensus {
         (self.down_seats_mask >> seat_index(place)) & 1 == 1
     }
 
-    /// Whether this seat must send its vote for a value in round 0 at once. If not, the vote is a spare one.
+    /// Whether this seat must send its vote for a value in round 0 immediately. If not, the vote is a spare one.
     ///
-    /// To save traffic, only a majority sends precommits at once: the proposer and the live seats in the next places.
-    /// One more seat sends its prevote at once, because all precommits wait for the prevotes.
+    /// To save traffic, only a majority sends precommits immediately: the proposer and the live seats in the next
+    /// places. One more seat sends its prevote immediately, because all precommits wait for the prevotes.
     ///
-    /// All seats send at once in two cases:
+    /// All seats send immediately in two cases:
     ///
     /// - In Byzantine mode, which needs all votes.
     /// - With three seats, where a seat's prevote and precommit share one datagram and one disk write anyway.
@@ -462,7 +463,7 @@ impl Consensus {
             .any(|place| place == self.own_place)
     }
 
-    /// Whether the seat at `place` should send its prevote at once in round 0. If so, the caller counts a missing
+    /// Whether the seat at `place` should send its prevote immediately in round 0. If so, the caller counts a missing
     /// prevote as a vote that that seat has missed.
     ///
     /// False for a live seat that may hold its vote back, because the quorum does not need it.
@@ -527,7 +528,8 @@ fn seat_index(Place(index): Place) -> usize {
     usize::from(index)
 }
 
-/// The duration of a timeout without a margin. It grows with each round, so that some round is long enough for slow links.
+/// The duration of a timeout without a margin. It grows with each round, so that some round is long enough for slow
+/// links.
 fn base_duration(timeout: Timeout) -> Duration {
     let base_ms = if timeout.kind == TimeoutKind::Propose { PROPOSE_TIMEOUT_MS } else { VOTE_TIMEOUT_MS };
     let round = u64::from(timeout.round.as_u32().unwrap_or(0));

@@ -1,7 +1,8 @@
-//! Watches a leader that may lie. A proposer keeps the lead while it succeeds, so it could withhold commands or time.
+//! Censorship protection in Byzantine mode. A proposer remains leader while it succeeds, so it could withhold commands
+//! or slow down the committee's clock.
 //!
-//! Each seat ignores the first proposal of a height if the leader has done that. The round then runs out, and the next
-//! seat takes over. This needs no message, and a wrong suspicion costs one round.
+//! A seat that observes this ignores the first proposal of the height. The round then times out, and the next seat
+//! takes over. This needs no extra message, and a false suspicion costs one round.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,37 +15,37 @@ use crate::machine::{Machine, Moment};
 use crate::signing::Faults;
 use crate::wire::batch::Batch;
 
-/// Time for which a leader may pass a command over.
+/// Maximum time for which a leader may omit a command.
 const PASSED_OVER: Duration = Duration::from_secs(1);
-/// Time by which decided time may fall behind in one span.
+/// Maximum amount by which decided time may fall behind in one measurement period.
 const LOST_TIME: Duration = Duration::from_secs(2);
 const SPAN: Duration = Duration::from_secs(10);
-/// The speeds of two clocks differ by less than one part of so many.
+/// Two clocks are assumed to drift by less than one part in this many.
 const DRIFT: u32 = 50;
 
-/// The present leader's conduct since it took over, as this seat has seen it.
+/// The current leader's behaviour since it took over, as observed by this seat.
 #[derive(Debug)]
 pub(super) struct Tenure {
     leader: NodeId,
-    /// When the present span began, and the last decision then.
+    /// The start of the current measurement period, and the last decision at that time.
     span: (Instant, Moment),
-    /// The commands that proposals have left out: since when, and since which height.
+    /// The commands omitted from proposals, with the time and height of the first omission.
     passed_over: BTreeMap<CommandId, (Instant, u64)>,
 }
 
 impl Tenure {
-    /// Notes a proposal after the height `decided`. Returns whether it leaves out a command whose turn is over.
+    /// Records a proposal that follows the height `decided`. Returns whether it omits an overdue command.
     fn skips_command(&mut self, now: Instant, decided: u64, waiting: &[CommandId], batch: &Batch) -> bool {
         let since = |id: &CommandId| (*id, self.passed_over.get(id).copied().unwrap_or((now, decided)));
         self.passed_over = waiting.iter().map(since).collect();
-        // An honest leader serves the members in turn, and at least one in each batch.
+        // An honest leader serves members round-robin, and at least one per batch.
         let is_overdue = |(at, height): (Instant, u64)| {
             now.since(at) >= PASSED_OVER && decided.saturating_sub(height) >= waiting.len() as u64
         };
         self.passed_over.iter().any(|(id, since)| is_overdue(*since) && !contains(batch, *id))
     }
 
-    /// Notes a proposal that adds `elapsed` milliseconds. Returns whether decided time has fallen behind.
+    /// Records a proposal that adds `elapsed` milliseconds. Returns whether decided time has fallen behind.
     fn loses_time(&mut self, now: Instant, decided: Moment, elapsed: u64, allowance: Duration) -> bool {
         let proposed = Moment { clock: decided.clock.saturating_add(elapsed), ..decided };
         let (began, first) = self.span;

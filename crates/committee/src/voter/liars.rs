@@ -1,4 +1,5 @@
-//! Members that lie, in simulated committees: they tell one half of the others one thing, and another thing to the rest.
+//! Simulation tests with Byzantine seats, which send one value to half of their peers and a conflicting one to the
+//! rest.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -17,16 +18,16 @@ use crate::wire::batch::Batch;
 use crate::wire::context::{Id, Value};
 use crate::wire::message::{Message, proposal_bytes, vote_bytes};
 
-/// The values that a liar has heard of. Each has a twin that differs in its time by a millisecond.
+/// The values that a Byzantine seat has seen. Each has a conflicting twin whose time differs by one millisecond.
 #[derive(Debug, Default)]
 pub(crate) struct Lies {
-    /// By the hash of either one, the hashes for the two halves of the others.
+    /// Maps either twin's hash to the hashes sent to each half of the peers.
     twins: BTreeMap<Id, [Id; 2]>,
     last: Option<[Id; 2]>,
 }
 
 impl Lies {
-    /// Notes a proposal.
+    /// Records a proposed value.
     pub(crate) fn hear(&mut self, value: &Value) {
         let Some(twins) = twins(value) else { return };
         let ids = twins.map(|value| value.id);
@@ -35,7 +36,7 @@ impl Lies {
     }
 }
 
-/// Notes a message that a liar has received.
+/// Records a message that a Byzantine seat has received.
 pub(crate) fn overhear<M: Machine>(committee: &mut Committee<M>, message: &Message) {
     if let (Some(lies), Message::Propose(proposal, _)) = (&mut committee.voter.lies, message) {
         lies.hear(&proposal.value);
@@ -48,7 +49,7 @@ fn twins(value: &Value) -> Option<[Value; 2]> {
     Some([0, 1].map(|half| Batch { elapsed: batch.elapsed & !1 | half, ..batch.clone() }.encode()))
 }
 
-/// A message as a liar tells it to this member, if it lies about it.
+/// Returns the forged message that a Byzantine seat sends to `to` instead, if any.
 pub(crate) fn lie<M: Machine>(committee: &mut Committee<M>, to: NodeId, message: &Message) -> Option<Arc<[u8]>> {
     let signing = committee.signing();
     let place = committee.own_place();
@@ -79,13 +80,13 @@ pub(crate) fn lie<M: Machine>(committee: &mut Committee<M>, to: NodeId, message:
     Some(bytes.into())
 }
 
-/// A bound as a liar tells it to this member: far too low, or far too high.
+/// Returns the read bound to report to `to`. A Byzantine seat's is far too low or far too high.
 pub(crate) fn bound<M: Machine>(committee: &Committee<M>, to: NodeId, height: u64) -> u64 {
     committee.voter.lies.as_ref().map_or(height, |_| u64::from(to.as_bytes()[0] % 2) << 40)
 }
 
-/// Injects lies, broken links and packet loss. Then the network heals, and new commands have to reach all honest members.
-/// Returns the number of members that are proved to have lied.
+/// Injects equivocation, link failures and packet loss, then heals the network and checks that new commands reach all
+/// honest members. Returns the number of members proven to have equivocated.
 fn trial(seed: u64, seats: usize, liars: usize) -> usize {
     const ASK: u64 = 1;
     let mut cluster = Cluster::with_faults(seed, seats, seats, Faults::Lies);

@@ -1,13 +1,13 @@
-//! The voter: the role of a member that has a seat. See [`crate::committee`] for seats, decisions and heights.
+//! The voter role, run by members that have a seat. See [`crate::committee`] for seats, decisions and heights.
 //!
-//! The seats agree on one *batch* of commands after the other. Each decision takes one or more rounds. The voter
-//! collects commands in a *pool*, starts a height when there is work, and checks proposals. It runs one [`Consensus`]
-//! for each height, and passes its output to the log and the network.
+//! The seats agree on one *batch* of commands at a time, in one or more rounds each. The voter collects commands in a
+//! *pool*, starts a height when there is work, and validates proposals. It runs one [`Consensus`] per height, and
+//! passes its output to the log and the network.
 //!
 //! - A seat's *place* is its index in the list of seats.
-//! - *Decided time* is the committee's own clock. Each batch advances it by the time that its proposer has measured.
-//! - `Faults::Lies` is the Byzantine mode, in which seats check each other. `Faults::Crashes` tolerates only crashes.
-//! - The *extension* is a one-time switch to higher limits on the size of the state. Version 0.1.1 does not know it.
+//! - *Decided time* is the committee's own clock. Each batch advances it by the time that its proposer measured.
+//! - `Faults::Lies` is Byzantine mode, in which seats verify each other. `Faults::Crashes` tolerates only crashes.
+//! - The *extension* is a one-time switch to higher limits on the size of the state. Version 0.1.1 does not support it.
 
 mod consensus;
 mod fairness;
@@ -188,7 +188,7 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn on_proposal(&mut self, now: Instant, proposal: SignedProposal, polka_votes: Votes) {
         let Some(batch) = Batch::decode(&proposal.value) else { return };
 
-        // A leader that keeps leaving out commands or time is ignored, but only in round 0. So the next proposer takes
+        // A leader that keeps leaving out commands or time is ignored, but only in round 0, so the next proposer takes
         // over, and the height is still decided.
         let is_unfair = proposal.round == Round::ZERO && self.leader_withholds(now, &batch);
         if is_unfair || !self.is_valid_proposal(now, &proposal, &batch) {

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-/// Number of syncs for which a seat may have to wait until a proposal is on its way.
+/// Number of fsyncs that a seat may have to wait for before a proposal is sent.
 const SYNCS_PER_PROPOSAL: u32 = 3;
 /// The part of any delay that the usual timeouts cover.
 const DELAY_COVERED_BY_TIMEOUTS: Duration = Duration::from_millis(100);
@@ -15,7 +15,7 @@ const MAX_SYNC_SAMPLE: Duration = Duration::from_secs(5);
 /// Upper limit of the measured wait for a proposal. It is low, because a faulty leader can be late on purpose.
 const MAX_PROPOSAL_SAMPLE: Duration = Duration::from_millis(500);
 
-/// The last two measurements. The shorter one counts, so a single stall changes nothing, and a recovery counts at once.
+/// The last two measurements. Using the shorter one ignores a single stall, and reflects a recovery immediately.
 #[derive(Clone, Copy, Debug, Default)]
 struct Samples([Duration; 2]);
 
@@ -33,8 +33,8 @@ impl Samples {
 pub(super) struct Pace {
     rounds: Samples,
     syncs: Samples,
-    /// How long the leader's proposals take, which stands for its syncs. It rises at once, and halves with each faster
-    /// proposal.
+    /// The latency of the leader's proposals, as a proxy for its fsync latency. It rises immediately, and halves with
+    /// each faster proposal.
     proposal_delay: Duration,
 }
 

@@ -1,8 +1,8 @@
-//! Finds out which seats will go on voting. The member table cannot tell: a live member may have lost its log, and the
-//! news of a stop takes time.
+//! Roll call: asks which seats will keep voting. The member table is not sufficient, because a live member may have
+//! lost its log, and a shutdown takes time to propagate.
 //!
-//! A roll call is a question for bounds with a marked counter, so version 0.1.2 answers it too. It only guides the choice
-//! of seats. No decision and no read rests on it.
+//! A roll call is a read query with a flag in its counter, so version 0.1.2 responds to it too. It only guides the
+//! selection of seats, and neither decisions nor reads depend on it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,14 +15,14 @@ use crate::requests::reading::Question;
 use crate::state::Seat;
 use crate::wire::message::Message;
 
-/// Shortest time between two questions to a member.
+/// Minimum interval between two queries to a member.
 const REPEAT: Duration = Duration::from_millis(50);
-/// The bit of a question's counter that marks a roll call.
+/// The bit in a query's counter that marks a roll call.
 const MARK: u64 = 1 << 48;
-/// The generation of the log that a retiring member names.
+/// Sentinel log generation that a retiring member reports.
 pub(crate) const RETIRING: u64 = u64::MAX;
 
-/// The answer of a member to [`Committee::call_roll`].
+/// A member's response to [`Committee::call_roll`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Presence {
@@ -30,7 +30,7 @@ pub enum Presence {
     Voting,
     /// It is about to stop.
     Retiring,
-    /// It has not answered, or has no vote.
+    /// It has not responded, or cannot vote.
     Absent,
 }
 
@@ -38,7 +38,7 @@ pub enum Presence {
 pub(crate) struct RollCall {
     number: u64,
     repeat_at: Instant,
-    /// By member: the generation in which its log began.
+    /// The generation in which each responder's log was created.
     answers: BTreeMap<NodeId, u64>,
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn is_roll_call((_, counter): Question) -> bool {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Asks the seats and the wanted members for their [`Self::presence`], and forgets their earlier answers.
+    /// Asks the current and designated seats for their [`Self::presence`], and discards their earlier responses.
     pub fn call_roll<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.voter.roll_call.number += 1;
         self.voter.roll_call.answers.clear();
@@ -55,7 +55,8 @@ impl<M: Machine> Committee<M> {
         self.repeat_roll_call(node, now);
     }
 
-    /// Asks those again that have not answered, if that is due. They may not have known this member yet.
+    /// Repeats the query to members that have not responded, if that is due. They may not have known of this member
+    /// yet.
     pub fn repeat_roll_call<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         if now < self.voter.roll_call.repeat_at {
             return;
@@ -70,7 +71,8 @@ impl<M: Machine> Committee<M> {
         self.make_progress(node, now);
     }
 
-    /// The answer of a member to the last roll call. Version 0.1.1 cannot answer, and votes unless it seems to be down.
+    /// Returns a member's response to the last roll call. Version 0.1.1 cannot respond, so it is assumed to vote unless
+    /// it appears to be down.
     pub fn presence(&self, id: NodeId) -> Presence {
         let born = match (id == self.me, self.voter.is_retiring) {
             (true, true) => Some(RETIRING),

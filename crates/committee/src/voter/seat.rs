@@ -1,7 +1,7 @@
-//! How a member gets its [seat](crate::committee), and how it learns of a change of the seats.
+//! How a member becomes a voter ([seat](crate::committee)), and how reconfigurations are propagated.
 //!
-//! A member is *wanted* once the committee has decided that it shall have a seat. It then starts a log, and submits a
-//! command that takes the seat.
+//! A member is *wanted* once the committee has added it to the target membership. It then creates a log and submits a
+//! command to take its seat.
 
 use gossip_core::{Instant, Node, Peer};
 
@@ -12,7 +12,7 @@ use crate::wire::decision::Decision;
 use crate::wire::message::Message;
 
 impl<M: Machine> Committee<M> {
-    /// Asks for a seat if this member is wanted and has none. From then on it has a log.
+    /// Requests a seat and creates a log, if this member is in the target membership and has no seat yet.
     pub(crate) fn claim_seat(&mut self, now: Instant) {
         let Some(state) = &self.state else { return };
         if self.voter.is_retiring || self.own_place().is_some() || !state.wanted.contains(&self.me) {
@@ -49,7 +49,7 @@ impl<M: Machine> Committee<M> {
         self.send(self.others_and_wanted(), &Message::Decided(self.moment().height, decision.clone()));
     }
 
-    /// Prepares this member's stop. It goes on voting, but founds nothing and asks for no new seat.
+    /// Prepares this member for shutdown. It keeps voting, but no longer founds a committee or requests a seat.
     pub fn retire<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.voter.is_retiring = true;
         self.withdraw(node, now);

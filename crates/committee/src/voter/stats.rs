@@ -1,4 +1,4 @@
-//! Counters of the decisions that a seat has taken part in.
+//! Consensus metrics: decision counts and latencies, each seat's participation, and the remaining fault tolerance.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,15 +10,15 @@ use crate::machine::Machine;
 use crate::wire::context::Place;
 use crate::wire::decision::Decision;
 
-/// Counters since the start of this member, from [`Committee::stats`]. They stand still while it has no seat.
+/// Counters since this member started, from [`Committee::stats`]. They only advance while it has a seat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
     /// Number of decisions.
     pub decisions: u64,
-    /// Number of their rounds. A decision takes one, unless a proposer or a link fails.
+    /// Total number of rounds. A decision takes one, unless a proposer or a link fails.
     pub rounds: u64,
-    /// The sum of their times, from this seat's first news of a height to its decision.
+    /// Total latency, measured from when this seat first learns of a height until its decision.
     pub time: Duration,
     /// Number of decisions that took at most each of [`Self::LIMITS`].
     pub within: [u64; 6],
@@ -29,12 +29,12 @@ impl Stats {
     pub const LIMITS: [u64; 6] = [2, 10, 50, 250, 1000, 5000];
 }
 
-/// For each seat, the last heights at which its vote was due, and those at which it came. Bit 0 is the next height.
+/// For each seat, bitmaps of the recent heights at which its vote was expected and received. Bit 0 is the next height.
 #[derive(Debug, Default)]
 pub(crate) struct Turnout(BTreeMap<NodeId, (u64, u64)>);
 
 impl Turnout {
-    /// Notes a vote for the height that is this far before the next one.
+    /// Records a vote for the height that is `age` before the next one.
     pub(crate) fn voted(&mut self, seat: NodeId, age: u64) {
         if let Some((_, came)) = self.0.get_mut(&seat).filter(|_| age < 64) {
             *came |= 1 << age;
@@ -48,17 +48,19 @@ impl<M: Machine> Committee<M> {
         &self.voter.stats
     }
 
-    /// The share of the last 63 decisions for which a seat's vote has arrived here. Decisions that did not need its vote
-    /// do not count. `None` if there are no others, or if this member has no seat.
+    /// Returns the fraction of the last 63 decisions for which this member received a seat's vote, excluding those that
+    /// did not need it. Returns `None` if no decision remains, or if this member has no seat.
     pub fn participation(&self, seat: NodeId) -> Option<f64> {
         let (due, came) = self.voter.turnout.0.get(&seat).filter(|_| self.has_vote())?;
         let (due, came) = (((due | came) >> 1).count_ones(), (came >> 1).count_ones());
         (due > 0).then(|| f64::from(came) / f64::from(due))
     }
 
-    /// Number of seats that may still fail before the committee is read-only. `None` if it is, or if there is none.
-    /// A seat that has lost its log counts as failed. A seat whose disk fails, or that does not catch up, lowers the
-    /// number too. But it may vote again at any moment, so it does not make the committee read-only.
+    /// Returns how many more seats can fail before the committee becomes read-only, or `None` if it already is or does
+    /// not exist.
+    ///
+    /// A seat that has lost its log counts as failed. A seat with a failing disk, or one that is not catching up, also
+    /// lowers the number, but does not make the committee read-only because it may resume voting at any moment.
     pub fn spare<P: Peer>(&self, node: &Node<P>) -> Option<usize> {
         let seats = self.seats();
         let takes_part = |id: NodeId| self.reaches(node, id) && !self.history.differs(id) && !self.has_lost_vote(id);

@@ -1,4 +1,4 @@
-//! Commands of members, and the batches of them that are decided together.
+//! Encoding of a batch: the commands that the committee commits together in one decision.
 
 use gossip_core::NodeId;
 
@@ -8,7 +8,7 @@ use crate::wire::context::Value;
 /// Successive commands of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Commands {
-    /// The member that asks for them.
+    /// The member that submitted them.
     pub(crate) from: NodeId,
     /// The generation under which it numbers them.
     pub(crate) generation: u64,
@@ -18,7 +18,7 @@ pub(crate) struct Commands {
 }
 
 impl Commands {
-    /// Whether no command is longer than its sender may make it, with its signature.
+    /// Returns whether every command, including its signature, is within the size limit.
     pub(crate) fn are_within_limit(&self) -> bool {
         self.list.iter().all(|command| command.len() <= crate::MAX_COMMAND + crate::signing::LEN)
     }
@@ -44,10 +44,11 @@ impl Commands {
 pub(crate) struct Batch {
     /// The member that proposed it first. It also proposes the next one.
     pub(crate) by: NodeId,
-    /// Milliseconds from the proposal of the decision before to this one, by the proposer's clock.
+    /// Milliseconds since the previous decision was proposed, by the proposer's clock.
     pub(crate) elapsed: u64,
     pub(crate) commands: Vec<Commands>,
-    /// Whether it begins the extension. One more byte says so, with which version 0.1.1 cannot decode the batch.
+    /// Whether this batch enables the extension. It is encoded as a trailing byte, which makes version 0.1.1 reject the
+    /// batch.
     pub(crate) extends: bool,
 }
 

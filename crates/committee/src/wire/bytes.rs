@@ -1,9 +1,9 @@
-//! Reading and writing of fields. Messages, the log and snapshots share these forms.
+//! Primitive field encodings, shared by the committee's messages, log and snapshots.
 
 use gossip_collections::{Cursor, varint};
 use gossip_core::NodeId;
 
-/// Reads fields from bytes of another member or of the disk. Each method returns `None` if they are not valid.
+/// Decodes fields from network or disk input. Each method returns `None` if the input is invalid.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader<'a>(Cursor<'a>);
 
@@ -38,12 +38,12 @@ impl<'a> Reader<'a> {
         self.0.varint().ok()
     }
 
-    /// An integer that is counted up later, so it must not be at its end.
+    /// An integer that will be incremented later. Values close to overflow are rejected.
     pub fn counter(&mut self) -> Option<u64> {
         self.integer().filter(|value| *value < 1 << 62)
     }
 
-    /// A number of items, each of at least `size` bytes. More than the rest can hold is invalid.
+    /// A count of items of at least `size` bytes each. It is rejected if the remaining input cannot hold that many.
     pub fn count(&mut self, size: usize) -> Option<usize> {
         let count = usize::try_from(self.integer()?).ok()?;
         (count.checked_mul(size)? <= self.len()).then_some(count)
@@ -59,13 +59,13 @@ impl<'a> Reader<'a> {
         self.0.array().map(NodeId::from_bytes)
     }
 
-    /// Bytes after their length.
+    /// Length-prefixed bytes.
     pub fn block(&mut self) -> Option<&'a [u8]> {
         let len = usize::try_from(self.integer()?).ok()?;
         self.bytes(len)
     }
 
-    /// Text after its length.
+    /// Length-prefixed UTF-8 text.
     pub fn text(&mut self) -> Option<&'a str> {
         std::str::from_utf8(self.block()?).ok()
     }
@@ -84,7 +84,7 @@ pub trait Put {
     fn put_fixed(&mut self, value: u64);
     /// The id of a member.
     fn put_node(&mut self, id: NodeId);
-    /// Bytes after their length.
+    /// Length-prefixed bytes.
     fn put_block(&mut self, bytes: &[u8]);
 }
 

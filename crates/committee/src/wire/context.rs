@@ -1,4 +1,5 @@
-//! The types that Malachite asks for.
+//! Implements the traits that Malachite, the Tendermint consensus library, requires for heights, values, votes and
+//! validators.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -25,7 +26,7 @@ macro_rules! number {
 }
 
 number!(
-    /// The place of a seat in the validator set of a height.
+    /// A seat's index in the validator set of a height.
     Place(u8)
 );
 number!(
@@ -52,7 +53,7 @@ impl types::Height for Height {
     }
 }
 
-/// The SHA-256 of a value. Nobody can make another value with the same one.
+/// The SHA-256 hash that uniquely identifies a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Id(pub(crate) [u8; 32]);
 
@@ -173,7 +174,7 @@ impl types::Vote<Cx> for Vote {
     }
 }
 
-/// The driver only carries signatures. [`crate::signing`] makes and checks them.
+/// The driver treats signatures as opaque. [`crate::signing`] creates and verifies them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Scheme;
 
@@ -202,7 +203,7 @@ impl types::SigningScheme for Scheme {
     }
 }
 
-/// Proposals come whole, so they have one part.
+/// Proposals are never streamed, so each has a single part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Whole;
 

@@ -1,4 +1,4 @@
-//! A decided value, and the votes that prove it to members that were not there.
+//! A decided value with its commit certificate, the votes that prove it to members that did not take part.
 
 use arc_malachitebft_core_types::{NilOrVal, Round, VoteType};
 use gossip_core::NodeId;

@@ -1,4 +1,4 @@
-//! Messages between members. One datagram holds several.
+//! The consensus, catch-up and read messages that committee members exchange. A datagram can hold several.
 
 use arc_malachitebft_core_types::{NilOrVal, Round, SignedMessage, VoteType};
 
@@ -9,37 +9,38 @@ use crate::wire::bytes::{Put, Reader};
 use crate::wire::context::{Height, Id, Place, Proposal, SignedProposal, SignedVote, Value, Vote};
 use crate::wire::decision::{Decision, Votes, read_votes, write_votes};
 
-/// The highest round that is accepted. The numbers of later ones cannot overflow.
+/// The highest accepted round, which ensures that later round numbers cannot overflow.
 const MAX_ROUND: u64 = 1 << 30;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Message {
     /// Commands that the committee has not decided yet, as far as the sender knows.
     Ask(Commands),
-    /// A proposal, possibly passed on, and the votes for its value in its polka round.
+    /// A proposal, possibly forwarded, and the votes for its value in its polka round.
     Propose(SignedProposal, Votes),
-    /// A vote, possibly passed on.
+    /// A vote, possibly forwarded.
     Vote(SignedVote),
-    /// The sender needs the decision of this height next. At zero it needs the whole state.
+    /// Requests the decisions starting at this height. Zero requests a snapshot.
     Need(u64),
-    /// The sender needs no decision below this height.
+    /// Reports the sender's next height: it has all earlier decisions.
     At(u64),
     /// A decision.
     Decided(u64, Decision),
-    /// The sender needs the state at a height, from this part on.
+    /// Requests the snapshot at a height, starting at this part.
     NeedPart { height: u64, part: u64 },
-    /// Parts of the state at a height, from this one on. Version 0.1.1 takes only one.
+    /// Consecutive parts of the snapshot at a height. Version 0.1.1 accepts only one per message.
     Part { height: u64, len: u64, part: u64, bytes: Vec<u8> },
-    /// The hash of the state at a height, and whether the sender asks if it is right. There is an answer only if it is.
+    /// The hash of the snapshot at a height, and whether the sender requests confirmation. Only a match gets a
+    /// response.
     Sum { height: u64, sum: Id, asks: bool },
-    /// The sender is later than version 0.1.1, and whether a member of that version follows it. That version stops
-    /// reading at this and the following kinds, so it comes last.
+    /// Indicates a version later than 0.1.1, and whether the sender has a follower on that version. Version 0.1.1 stops
+    /// parsing at this and all later kinds, so it is sent last.
     Version { has_old_follower: bool },
-    /// The sender needs a bound for its reads.
+    /// Requests a bound for a linearizable read.
     NeedBound(Question),
     /// The sender has not voted above this height, with the log that began in this generation.
     Bound { question: Question, born: u64, height: u64, signature: Signature },
-    /// A piece of messages that fit no datagram, with the checksum and the length of them all.
+    /// A fragment of messages that do not fit in a datagram, with their checksum and total length.
     Piece { sum: u64, len: u64, index: u64, bytes: Vec<u8> },
     /// The digest of the sender's history up to a height, or 0 if that differs from the receiver's. Version 0.1.2 stops
     /// reading at this kind, so it follows [`Self::Version`].
@@ -255,7 +256,7 @@ pub(crate) mod tests {
         Signature::read(&mut Reader::new(&[1; 97])).unwrap()
     }
 
-    /// Heights near the beginning are more likely, since a member acts on those only.
+    /// Favours low heights, because the member under test only acts on those.
     fn height() -> impl Strategy<Value = u64> {
         prop_oneof![3 => 0..6_u64, 1 => any::<u64>()]
     }

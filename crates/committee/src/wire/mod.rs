@@ -1,4 +1,4 @@
-//! The bytes that members exchange.
+//! The committee's wire format.
 
 pub(crate) mod batch;
 pub(crate) mod bytes;

@@ -1,4 +1,7 @@
-//! Messages between members that share no committee. Their datagrams begin with 0 instead of a committee's number.
+//! Messages for bootstrapping a committee and reporting a second one, exchanged by members that do not share a
+//! committee.
+//!
+//! Their datagrams start with 0 instead of a committee id.
 
 use gossip_core::NodeId;
 
@@ -7,7 +10,7 @@ use crate::machine::Machine;
 use crate::wire::bytes::{Put, Reader};
 use crate::wire::message::Message;
 
-/// One try to found a committee.
+/// One attempt to found a committee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Attempt {
     pub(crate) founder: NodeId,
@@ -24,7 +27,7 @@ pub(crate) enum Note {
     Consent(Attempt, Option<NodeId>),
     /// The attempt will never succeed.
     Release(Attempt),
-    /// The answer of version 0.1.1 to an invitation, if it knows no committee.
+    /// Version 0.1.1's response to an invitation, if it knows of no committee.
     Unable,
     /// The sender has a seat in another committee than the one in the key-value store.
     Rival(u64),
@@ -43,11 +46,12 @@ impl Attempt {
 }
 
 impl Note {
-    /// The kinds from 16 on are unknown to [`Message`], so version 0.1.1 stops reading there.
+    /// Encodes the note. [`Message`] does not use kinds from 16 up, so version 0.1.1 stops parsing there.
     pub(crate) fn write(self, out: &mut Vec<u8>) {
         match self {
             Self::Invite(attempt) => {
-                // Version 0.1.1 answers this with `Need(0)`, which tells it apart from a member that is just slow.
+                // Version 0.1.1 responds to this with `Need(0)`, which distinguishes it from a member that is merely
+                // slow.
                 Message::At(1).write(out);
                 out.push(16);
                 attempt.write(out);

@@ -1,4 +1,7 @@
-//! Golden packets. The files have an item in each line, and all but the census are from 0.1.2. Their lines never change.
+//! Golden packets that pin the committee's wire format.
+//!
+//! Each file has one item per line, and existing lines must never change. All except the census were recorded with
+//! 0.1.2.
 
 use std::fmt::Debug;
 
