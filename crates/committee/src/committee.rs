@@ -15,8 +15,8 @@ use std::sync::Arc;
 use gossip_core::{Instant, KeyPair, Node, NodeId, Peer};
 
 use crate::catch_up::feed::Feeds;
-use crate::catch_up::helper::Helper;
-use crate::catch_up::learner::Learner;
+use crate::catch_up::receiver::CatchUpReceiver;
+use crate::catch_up::server::CatchUpServer;
 use crate::catch_up::source::Source;
 use crate::census::table::Census;
 use crate::clock::Clock;
@@ -36,7 +36,7 @@ use crate::proof::Proof;
 use crate::refused::Refused;
 use crate::requests::Requests;
 use crate::requests::pending::Ticket;
-use crate::requests::reading::Reads;
+use crate::requests::reads::Reads;
 use crate::signing::{Faults, Signing};
 use crate::state::{self, Answer, MAX_SEATS, State};
 use crate::voter::Voter;
@@ -73,11 +73,11 @@ pub struct Committee<M: Machine> {
     /// Keeps the state current, if this member has no seat.
     pub(crate) follower: Follower,
     /// Fetches missed decisions, or a snapshot, from other members.
-    pub(crate) learner: Learner,
+    pub(crate) receiver: CatchUpReceiver,
     /// Selects the member to fetch them from.
     pub(crate) source: Source,
     /// Serves recent decisions, or a snapshot, to lagging members.
-    pub(crate) helper: Helper,
+    pub(crate) server: CatchUpServer,
     /// Sends them as fast as the link to each member allows.
     pub(crate) feeds: Feeds,
     /// This member's own commands, from their submission to their result.
@@ -160,9 +160,9 @@ impl<M: Machine> Committee<M> {
             news: VecDeque::new(),
             voter: Voter::default(),
             follower: Follower::default(),
-            learner: Learner::default(),
+            receiver: CatchUpReceiver::default(),
             source: Source::default(),
-            helper: Helper::default(),
+            server: CatchUpServer::default(),
             feeds: Feeds::default(),
             requests: Requests::new(me.generation),
             reads: Reads::default(),
@@ -195,7 +195,7 @@ impl<M: Machine> Committee<M> {
         members: &[NodeId],
     ) -> Result<Ticket, Refused> {
         check_members(members)?;
-        self.submit(node, now, state::want(members))
+        self.submit(node, now, state::reconfigure_command(members))
     }
 
     /// Takes the next write to the log, if one is due.

@@ -28,14 +28,14 @@ impl<M: Machine> Committee<M> {
     /// Handles one message. A proposal, vote or decision for a later height is kept until this member gets there.
     pub(crate) fn handle_message(&mut self, now: Instant, from: NodeId, message: Message) {
         #[cfg(test)]
-        crate::voter::liars::overhear(self, &message);
+        crate::voter::byzantine::observe_message(self, &message);
         let Some(height) = message.height() else { return self.handle_auxiliary_message(now, from, message) };
         let next_height = self.next_height();
         if matches!(message, Message::Vote(_)) {
             self.voter.count_vote(from, next_height.wrapping_sub(height));
         }
         if height > next_height {
-            return self.keep_early(now, from, height, message);
+            return self.buffer_future_message(now, from, height, message);
         }
 
         match message {
@@ -46,7 +46,7 @@ impl<M: Machine> Committee<M> {
             }
             Message::Propose(proposal, votes) if height == next_height => self.on_proposal(now, proposal, votes),
             Message::Vote(vote) if height == next_height => self.on_vote(now, vote),
-            Message::Vote(_) => self.help_late_voter(now, from, height),
+            Message::Vote(_) => self.handle_late_vote(now, from, height),
             _ => {}
         }
     }
@@ -57,22 +57,22 @@ impl<M: Machine> Committee<M> {
             Message::Ask(commands) if commands.from == from && commands.are_within_limit() => {
                 self.add_to_pool(commands);
             }
-            Message::Need(height) => self.needed(now, from, height),
+            Message::Need(height) => self.handle_decision_request(now, from, height),
             Message::At(height) => {
                 self.confirm_decisions(from, height);
-                self.at(now, from, height);
+                self.handle_height_report(now, from, height);
             }
-            Message::NeedPart { height, part } => self.part_needed(now, from, height, part),
-            Message::Part { height, len, part, bytes } => self.part(now, from, height, len, part, bytes),
-            Message::Sum { height, sum, asks: true } => self.check_sum(from, height, sum),
-            Message::Sum { height, sum, asks: false } => self.vouched(now, from, height, sum),
-            Message::NeedBound(CENSUS) => self.tell_condition(from),
-            Message::Bound { question: CENSUS, born, height, .. } => {
-                self.hear_condition(now, Seat { id: from, born }, height);
+            Message::NeedPart { height, part } => self.handle_part_request(now, from, height, part),
+            Message::Part { height, len, part, bytes } => self.handle_part(now, from, height, len, part, bytes),
+            Message::Sum { height, sum, asks: true } => self.handle_attestation_request(from, height, sum),
+            Message::Sum { height, sum, asks: false } => self.handle_attestation(now, from, height, sum),
+            Message::NeedBound(CENSUS) => self.send_vote_status(from),
+            Message::Bound { query: CENSUS, born, height, .. } => {
+                self.handle_vote_status(now, Seat { id: from, born }, height);
             }
-            Message::NeedBound(question) => self.tell_bound(from, question),
-            Message::Bound { question, born, height, signature } => {
-                self.hear_bound(now, Seat { id: from, born }, question, height, &signature);
+            Message::NeedBound(query) => self.send_bound(from, query),
+            Message::Bound { query, born, height, signature } => {
+                self.handle_bound(now, Seat { id: from, born }, query, height, &signature);
             }
             _ => {}
         }
@@ -82,13 +82,13 @@ impl<M: Machine> Committee<M> {
     #[inline(never)]
     pub(crate) fn advance_consensus(&mut self, now: Instant) {
         loop {
-            if let Some((from, message)) = self.learner.take_due(self.next_height()) {
+            if let Some((from, message)) = self.receiver.take_due(self.next_height()) {
                 self.handle_message(now, from, message);
             } else if !self.start_if_due(now) {
                 break;
             }
         }
-        self.learner.drop_outdated(now, self.next_height());
+        self.receiver.drop_outdated(now, self.next_height());
     }
 
     /// Applies the decision of the next height, logs it, reports its results, and prepares the height after it.
@@ -102,26 +102,26 @@ impl<M: Machine> Committee<M> {
         let has_new_seats = state.changed == moment.height;
 
         self.clock.advance(now, decision.value.id, moment.clock);
-        self.learner.note_progress(now);
+        self.receiver.record_progress(now);
         self.voter.discard_replay_inputs();
         self.voter.drop_decided(now, &batch, &applied);
         self.versions.decided(now, decision);
         self.log_decision(decision);
-        self.keep_for_catch_up(decision.clone());
+        self.retain_for_catch_up(decision.clone());
 
         self.answer_commands(now, applied);
-        self.renumber_if_forgotten();
+        self.renumber_if_evicted();
         if !events.is_empty() {
             self.hold_news(News::Events(moment, events));
         }
-        self.note_progress(now, decision.value.bytes().len());
+        self.record_progress(now, decision.value.bytes().len());
         self.feed_decision();
         if has_new_seats {
             self.discovery.announce();
             self.send_seat_change(decision);
             self.feeds.unfollow(&self.seats());
             self.in_flight.forget_proposals();
-            if self.has_vote() && self.own_place().is_none() {
+            if self.has_vote() && self.own_index().is_none() {
                 // This member has just lost its seat. From now on it gets decisions only by polling for them.
                 self.heartbeat.schedule(now);
             }

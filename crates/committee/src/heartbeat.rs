@@ -9,7 +9,7 @@ use crate::machine::Machine;
 use crate::wire::message::Message;
 
 /// Heartbeat interval of an idle committee.
-pub(crate) const BEAT: Duration = Duration::from_secs(2);
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct Heartbeat {
@@ -45,15 +45,15 @@ impl Heartbeat {
 
 impl<M: Machine> Committee<M> {
     /// Runs periodic maintenance if it is due. A seat also reports its height to one other seat.
-    pub(crate) fn beat(&mut self, now: Instant) {
+    pub(crate) fn handle_heartbeat(&mut self, now: Instant) {
         if self.heartbeat.at.is_none_or(|at| at > now) {
             return;
         }
-        self.heartbeat.schedule(now + BEAT);
-        self.forget_idle_learners(now);
+        self.heartbeat.schedule(now + HEARTBEAT_INTERVAL);
+        self.remove_idle_feeds(now);
         self.review_versions(now);
         self.claim_seat(now);
-        self.watch_rival(now);
+        self.detect_rival(now);
         if self.has_vote() {
             // The whole cluster may have restarted with an empty key-value store.
             self.discovery.announce();
@@ -61,9 +61,9 @@ impl<M: Machine> Committee<M> {
         self.drop_outdated();
 
         let others = self.sources();
-        if self.is_outdated() && !self.learner.is_receiving() {
-            self.heartbeat.schedule(now + BEAT / 4);
-            self.send(others, &self.missing());
+        if self.is_outdated() && !self.receiver.is_receiving() {
+            self.heartbeat.schedule(now + HEARTBEAT_INTERVAL / 4);
+            self.send(others, &self.next_request());
         } else if !self.has_vote() {
             self.poll_source();
         } else if !others.is_empty() {

@@ -17,14 +17,14 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
         self.start_clock(now);
         match event {
             Event::Direct(direct) if direct.port == PORT => {
-                self.note_link(node, now, direct.from.id, Ok(()));
+                self.record_link_result(node, now, direct.from.id, Ok(()));
                 self.review_history(node);
                 let mut reader = Reader::new(&direct.data);
                 match (reader.fixed(), direct.from.id) {
                     (Some(committee), from) if Some(committee) == self.id() => self.receive(now, from, reader),
                     (Some(0), from) => match Note::read(&mut reader) {
                         Some(Note::Rival(other)) if other != self.wire_id() && self.has_vote() => {
-                            self.meet_rival(now, from);
+                            self.record_rival(now, from);
                         }
                         Some(note) => self.handle_note(node, now, from, note),
                         None => {}
@@ -37,8 +37,8 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
             Event::Sent { id, result } if self.in_flight.contains(*id) => {
                 self.on_send_result(*id, result.is_ok());
                 self.run_feeds(node, now);
-                self.note_link(node, now, id.to, *result);
-                self.note_mode(node, now);
+                self.record_link_result(node, now, id.to, *result);
+                self.update_mode(node, now);
                 true
             }
             // A member that does not follow the committee sends it nothing, so it must probe to learn which seats are
@@ -72,13 +72,13 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
         self.poll_during_stall(now);
         self.handle_round_timeout(now);
         self.handle_command_timeouts(node, now);
-        self.beat(now);
+        self.handle_heartbeat(now);
         self.flush_if_due(now);
         if self.links.poll_timeout().is_some_and(|at| at <= now) {
             self.probe(node, now);
         }
         if self.discovery.poll_timeout().is_some_and(|due| due <= now) {
-            self.found_next(node, now);
+            self.advance_founding(node, now);
         }
         self.make_progress(node, now);
     }
@@ -87,7 +87,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
         let deadlines = [
             self.heartbeat.poll_timeout(),
             self.voter_timeout(),
-            self.learner.poll_timeout(),
+            self.receiver.poll_timeout(),
             self.source.poll_timeout(),
             self.requests.poll_timeout(),
             self.reads.poll_timeout(),
@@ -112,7 +112,7 @@ impl<M: Machine> Committee<M> {
         self.yield_to_restored(now);
         self.review_history(node);
         self.review_census(node, now);
-        self.note_mode(node, now);
+        self.update_mode(node, now);
         self.find_down_seats(node, now);
         self.advance_consensus(now);
         if self.advance_reads(now) {

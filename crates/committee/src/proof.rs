@@ -24,10 +24,10 @@ impl Proof {
     /// Whether the member has signed both votes.
     pub(crate) fn is_valid(&self, signing: &Signing) -> bool {
         let [one, other] = &self.votes;
-        let place = |vote: &SignedVote| (vote.kind, vote.height, vote.round, vote.by);
+        let index = |vote: &SignedVote| (vote.kind, vote.height, vote.round, vote.by);
         let is_signed = |vote: &SignedVote| signing.is_signed(self.by, &vote_bytes(&vote.message), &vote.signature);
         signing.faults == Faults::Lies
-            && place(one) == place(other)
+            && index(one) == index(other)
             && one.value != other.value
             && self.votes.iter().all(is_signed)
     }

@@ -40,7 +40,7 @@ impl Faults {
     }
 
     /// Returns the smallest number of seats that must include an honest one.
-    pub(crate) fn believable(self, seats: usize) -> usize {
+    pub(crate) fn honest_threshold(self, seats: usize) -> usize {
         self.thresholds().honest.min_expected(seats as u64) as usize
     }
 
@@ -89,18 +89,19 @@ pub(crate) struct Signing {
 impl Signing {
     pub(crate) fn sign(&self, message: &[u8]) -> Signature {
         let key = self.key.as_ref().filter(|_| self.faults == Faults::Lies);
-        Signature(key.map(|key| Arc::new(key.sign_for(PROTOCOL, &self.named(message)))))
+        Signature(key.map(|key| Arc::new(key.sign_for(PROTOCOL, &self.with_committee_id(message)))))
     }
 
     /// Verifies that `by` signed `message`. Always true outside Byzantine mode.
     pub(crate) fn is_signed(&self, by: NodeId, message: &[u8], signature: &Signature) -> bool {
-        let has_signed = |bytes: &Arc<[u8; LEN]>| KeyPair::has_signed(by, PROTOCOL, &self.named(message), bytes);
+        let has_signed =
+            |bytes: &Arc<[u8; LEN]>| KeyPair::has_signed(by, PROTOCOL, &self.with_committee_id(message), bytes);
         self.faults == Faults::Crashes || signature.0.as_ref().is_some_and(has_signed)
     }
 
     /// Appends this member's signature to a command.
     pub(crate) fn sign_command(&self, generation: u64, number: u64, mut command: Vec<u8>) -> Vec<u8> {
-        if let Signature(Some(signature)) = self.sign(&of_command(generation, number, &command)) {
+        if let Signature(Some(signature)) = self.sign(&command_bytes(generation, number, &command)) {
             command.extend_from_slice(&signature[..]);
         }
         command
@@ -110,7 +111,7 @@ impl Signing {
     pub(crate) fn is_command_signed(&self, from: NodeId, generation: u64, number: u64, signed: &[u8]) -> bool {
         let Some(command) = strip_signature(self.faults, signed) else { return false };
         let signature = signed[command.len()..].try_into().ok().map(|bytes: [u8; LEN]| Arc::new(bytes));
-        self.is_signed(from, &of_command(generation, number, command), &Signature(signature))
+        self.is_signed(from, &command_bytes(generation, number, command), &Signature(signature))
     }
 
     pub(crate) fn are_commands_signed(&self, commands: &Commands) -> bool {
@@ -119,7 +120,7 @@ impl Signing {
     }
 
     /// Prefixes the committee id, so that a signature is valid in this committee only.
-    fn named(&self, message: &[u8]) -> Vec<u8> {
+    fn with_committee_id(&self, message: &[u8]) -> Vec<u8> {
         [&self.committee.to_le_bytes(), message].concat()
     }
 }
@@ -132,7 +133,7 @@ pub(crate) fn strip_signature(faults: Faults, signed: &[u8]) -> Option<&[u8]> {
     }
 }
 
-fn of_command(generation: u64, number: u64, command: &[u8]) -> Vec<u8> {
+fn command_bytes(generation: u64, number: u64, command: &[u8]) -> Vec<u8> {
     let mut message = b"command".to_vec();
     message.put_integer(generation);
     message.put_integer(number);
@@ -162,8 +163,8 @@ mod tests {
 
     #[test]
     fn a_decision_needs_more_than_the_liars_and_the_crashed() {
-        for (seats, quorum, believable) in [(1, 1, 1), (3, 3, 2), (4, 3, 2), (7, 5, 3), (13, 9, 5)] {
-            assert_eq!((Faults::Lies.quorum(seats), Faults::Lies.believable(seats)), (quorum, believable));
+        for (seats, quorum, honest_threshold) in [(1, 1, 1), (3, 3, 2), (4, 3, 2), (7, 5, 3), (13, 9, 5)] {
+            assert_eq!((Faults::Lies.quorum(seats), Faults::Lies.honest_threshold(seats)), (quorum, honest_threshold));
         }
         assert_eq!([1, 2, 3, 4, 5].map(|seats| Faults::Crashes.quorum(seats)), [1, 2, 2, 3, 3]);
     }

@@ -11,7 +11,7 @@ use crate::proof::Proof;
 use crate::signing::{Faults, Signing, strip_signature};
 use crate::wire::batch::Batch;
 use crate::wire::bytes::{Put, Reader};
-use crate::wire::context::Place;
+use crate::wire::context::SeatIndex;
 
 /// Maximum number of seats that a committee is meant to have.
 pub const MAX_SEATS: usize = 13;
@@ -19,17 +19,17 @@ pub const MAX_SEATS: usize = 13;
 const MAX_CLIENTS: usize = 4096;
 
 /// Tags that identify a command's kind in its first byte.
-const FOR_MACHINE: u8 = 0;
-const WANT: u8 = 1;
-const SIT: u8 = 2;
-const ACCUSE: u8 = 3;
-const ENLARGE: u8 = 4;
+const TAG_MACHINE: u8 = 0;
+const TAG_RECONFIGURE: u8 = 1;
+const TAG_SEAT_REQUEST: u8 = 2;
+const TAG_EVIDENCE: u8 = 3;
+const TAG_LARGE_BATCHES: u8 = 4;
 /// Marks support for the extension at the end of a seat request, and follows the machine in an extended state.
 const EXTENDED: u8 = 1;
 /// Interval in heights between common snapshots, before the extension.
-pub(crate) const COMMON: u64 = 64;
+pub(crate) const COMMON_SNAPSHOT_INTERVAL: u64 = 64;
 /// Fixed weight of a decision, in addition to the size of its commands.
-const WEIGHT: usize = 1024;
+const DECISION_WEIGHT: usize = 1024;
 /// Maximum number of proofs that are kept.
 const MAX_PROOFS: usize = 64;
 
@@ -45,7 +45,7 @@ pub struct Seat {
 
 /// Deduplication state for one member's decided commands.
 #[derive(Clone, Copy, Debug, Default)]
-struct Client {
+struct ClientSession {
     generation: u64,
     /// The number of the last decided command.
     last: u64,
@@ -53,7 +53,7 @@ struct Client {
     clock: u64,
 }
 
-impl Client {
+impl ClientSession {
     fn hash(self, id: NodeId) -> u64 {
         hash(id, [self.generation, self.last, self.clock])
     }
@@ -96,7 +96,7 @@ pub(crate) struct State<M> {
     pub(crate) seats: Vec<Seat>,
     /// The height at which the validator set changed last.
     pub(crate) changed: u64,
-    clients: BTreeMap<NodeId, Client>,
+    clients: BTreeMap<NodeId, ClientSession>,
     /// The sum of the hashes of `clients`, for [`Self::digest`].
     clients_sum: u64,
     /// Proofs of equivocation, at most one per member.
@@ -141,7 +141,8 @@ impl<M: Machine> State<M> {
     /// Returns whether all seats snapshot this state in Byzantine mode. Only snapshots at the same height can be
     /// compared.
     pub(crate) fn is_common(&self) -> bool {
-        self.changed == self.now.height || self.extension.map_or(self.now.height.is_multiple_of(COMMON), |it| it == 0)
+        self.changed == self.now.height
+            || self.extension.map_or(self.now.height.is_multiple_of(COMMON_SNAPSHOT_INTERVAL), |it| it == 0)
     }
 
     /// Returns the next command number accepted from a member, or `None` if it has a newer generation.
@@ -159,13 +160,13 @@ impl<M: Machine> State<M> {
     }
 
     /// Returns a seat's index.
-    pub(crate) fn place(&self, seat: Seat) -> Option<Place> {
-        self.seats.iter().position(|other| *other == seat).map(|place| Place(place as u8))
+    pub(crate) fn seat_index(&self, seat: Seat) -> Option<SeatIndex> {
+        self.seats.iter().position(|other| *other == seat).map(|index| SeatIndex(index as u8))
     }
 
     /// The proposer of the next decision.
-    pub(crate) fn first_proposer(&self) -> Place {
-        Place(self.seats.iter().position(|seat| seat.id == self.leader).unwrap_or(0) as u8)
+    pub(crate) fn first_proposer(&self) -> SeatIndex {
+        SeatIndex(self.seats.iter().position(|seat| seat.id == self.leader).unwrap_or(0) as u8)
     }
 
     /// Applies a decision. Commands that are decided already are skipped.
@@ -174,8 +175,8 @@ impl<M: Machine> State<M> {
         self.now.clock = self.now.clock.saturating_add(batch.elapsed);
         self.leader = batch.by;
         if let Some(weight) = &mut self.extension {
-            *weight += (batch.len() + WEIGHT) as u64;
-            if *weight >= (self.machine.size() as u64).max(COMMON * WEIGHT as u64) {
+            *weight += (batch.len() + DECISION_WEIGHT) as u64;
+            if *weight >= (self.machine.size() as u64).max(COMMON_SNAPSHOT_INTERVAL * DECISION_WEIGHT as u64) {
                 *weight = 0;
             }
         } else if batch.extends {
@@ -190,8 +191,8 @@ impl<M: Machine> State<M> {
                 if self.next_command_number(from, generation) != Some(number) {
                     continue;
                 }
-                self.make_room(from);
-                self.set_client(from, Some(Client { generation, last: number, clock: self.now.clock }));
+                self.evict_idle_client(from);
+                self.set_client(from, Some(ClientSession { generation, last: number, clock: self.now.clock }));
                 let answer = self.command(from, command, events);
                 applied.push(Applied { from, generation, number, answer });
             }
@@ -199,12 +200,12 @@ impl<M: Machine> State<M> {
         applied
     }
 
-    fn set_client(&mut self, id: NodeId, client: Option<Client>) {
+    fn set_client(&mut self, id: NodeId, client: Option<ClientSession>) {
         let old = match client {
             Some(client) => self.clients.insert(id, client),
             None => self.clients.remove(&id),
         };
-        let hash = |client: Option<Client>| client.map_or(0, |client| client.hash(id));
+        let hash = |client: Option<ClientSession>| client.map_or(0, |client| client.hash(id));
         self.clients_sum = self.clients_sum.wrapping_sub(hash(old)).wrapping_add(hash(client));
     }
 
@@ -220,10 +221,10 @@ impl<M: Machine> State<M> {
     /// Returns whether this state could be a successor of `earlier`: its clock is not behind, and it includes all of
     /// the earlier commands.
     pub(crate) fn may_follow(&self, earlier: &Self) -> bool {
-        let place = |client: &Client| (client.generation, client.last);
-        let has_all = |(id, old)| self.clients.get(id).is_some_and(|new| place(new) >= place(old));
-        let may_have_forgotten = self.clients.len() >= MAX_CLIENTS;
-        self.now.clock >= earlier.now.clock && (may_have_forgotten || earlier.clients.iter().all(has_all))
+        let position = |client: &ClientSession| (client.generation, client.last);
+        let has_all = |(id, old)| self.clients.get(id).is_some_and(|new| position(new) >= position(old));
+        let may_have_evicted = self.clients.len() >= MAX_CLIENTS;
+        self.now.clock >= earlier.now.clock && (may_have_evicted || earlier.clients.iter().all(has_all))
     }
 
     /// Whether no command was decided since the founding.
@@ -242,7 +243,7 @@ impl<M: Machine> State<M> {
         }
     }
 
-    fn make_room(&mut self, from: NodeId) {
+    fn evict_idle_client(&mut self, from: NodeId) {
         if self.clients.len() >= MAX_CLIENTS && !self.clients.contains_key(&from) {
             let idle = self.clients.iter().min_by_key(|(id, client)| (client.clock, **id)).map(|(id, _)| *id);
             idle.into_iter().for_each(|id| self.set_client(id, None));
@@ -253,12 +254,12 @@ impl<M: Machine> State<M> {
         let Some(command) = strip_signature(self.faults, signed) else { return Answer::Invalid };
         let mut reader = Reader::new(command);
         match reader.byte() {
-            Some(FOR_MACHINE) => return Answer::Machine(self.machine.apply(self.now, from, &command[1..], events)),
-            Some(WANT) => {
+            Some(TAG_MACHINE) => return Answer::Machine(self.machine.apply(self.now, from, &command[1..], events)),
+            Some(TAG_RECONFIGURE) => {
                 let Some(wanted) = read_wanted(&mut reader) else { return Answer::Invalid };
                 self.wanted = wanted;
             }
-            Some(SIT) if self.wanted.contains(&from) => {
+            Some(TAG_SEAT_REQUEST) if self.wanted.contains(&from) => {
                 let Some(born) = reader.integer() else { return Answer::Invalid };
                 // A member running 0.1.1 may have asked before the extension, but would never be able to vote.
                 if self.is_extended() && reader.byte() != Some(EXTENDED) {
@@ -273,15 +274,15 @@ impl<M: Machine> State<M> {
                     }
                 }
             }
-            Some(SIT) => return Answer::Roster,
-            Some(ACCUSE) => {
+            Some(TAG_SEAT_REQUEST) => return Answer::Roster,
+            Some(TAG_EVIDENCE) => {
                 let signing = Signing { faults: self.faults, committee: self.committee, key: None };
                 let proof = Proof::read(&mut reader)
                     .filter(|proof| proof.is_valid(&signing) && self.needs_proof_against(proof.by));
                 self.proofs.extend(proof);
                 return Answer::Roster;
             }
-            Some(ENLARGE) => {
+            Some(TAG_LARGE_BATCHES) => {
                 self.has_large_batches |= reader.integer() == Some(self.changed);
                 return Answer::Roster;
             }
@@ -302,7 +303,7 @@ impl<M: Machine> State<M> {
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(self.machine.size() + WEIGHT);
+        let mut bytes = Vec::with_capacity(self.machine.size() + DECISION_WEIGHT);
         self.write(&mut bytes);
         bytes
     }
@@ -343,7 +344,10 @@ impl<M: Machine> State<M> {
         let count = reader.count(19)?;
         let clients = (0..count).map(|_| {
             let id = reader.node()?;
-            Some((id, Client { generation: reader.integer()?, last: reader.counter()?, clock: reader.integer()? }))
+            Some((
+                id,
+                ClientSession { generation: reader.integer()?, last: reader.counter()?, clock: reader.integer()? },
+            ))
         });
         let clients = clients.collect::<Option<BTreeMap<_, _>>>()?;
         let proofs = (0..reader.count(16)?).map(|_| Proof::read(reader)).collect::<Option<Vec<_>>>()?;
@@ -375,35 +379,35 @@ impl<M: Machine> State<M> {
 }
 
 /// Encodes a command for the state machine.
-pub(crate) fn for_machine(command: &[u8]) -> Vec<u8> {
-    [&[FOR_MACHINE], command].concat()
+pub(crate) fn machine_command(command: &[u8]) -> Vec<u8> {
+    [&[TAG_MACHINE], command].concat()
 }
 
 /// Encodes a command that sets the target membership.
-pub(crate) fn want(wanted: &[NodeId]) -> Vec<u8> {
-    let mut command = vec![WANT];
+pub(crate) fn reconfigure_command(wanted: &[NodeId]) -> Vec<u8> {
+    let mut command = vec![TAG_RECONFIGURE];
     write_wanted(wanted, &mut command);
     command
 }
 
 /// Encodes a request for a seat from a member whose log was created in generation `born`.
-pub(crate) fn sit(born: u64) -> Vec<u8> {
-    let mut command = vec![SIT];
+pub(crate) fn seat_request_command(born: u64) -> Vec<u8> {
+    let mut command = vec![TAG_SEAT_REQUEST];
     command.put_integer(born);
     command.push(EXTENDED);
     command
 }
 
 /// Encodes a command that enables large batches for the configuration that began at height `changed`.
-pub(crate) fn enlarge(changed: u64) -> Vec<u8> {
-    let mut command = vec![ENLARGE];
+pub(crate) fn large_batches_command(changed: u64) -> Vec<u8> {
+    let mut command = vec![TAG_LARGE_BATCHES];
     command.put_integer(changed);
     command
 }
 
 /// Encodes a command that submits a proof of equivocation.
-pub(crate) fn accuse(proof: &Proof) -> Vec<u8> {
-    let mut command = vec![ACCUSE];
+pub(crate) fn evidence_command(proof: &Proof) -> Vec<u8> {
+    let mut command = vec![TAG_EVIDENCE];
     proof.write(&mut command);
     command
 }

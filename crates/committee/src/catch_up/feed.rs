@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use super::source::ASK_AGAIN;
+use super::source::MIN_REQUEST_INTERVAL;
 use crate::committee::{Committee, HeldOutput};
-use crate::heartbeat::BEAT;
+use crate::heartbeat::HEARTBEAT_INTERVAL;
 use crate::links::in_flight::Content;
 use crate::machine::Machine;
 use crate::state::MAX_SEATS;
@@ -48,18 +48,18 @@ struct Feed {
     requested: u64,
     /// A position that was requested again after its ack. The request may predate the ack, so the feed only rewinds on
     /// a second one.
-    doubted: Option<u64>,
+    requested_again: Option<u64>,
     /// The highest height that may be sent. Later ones are not yet on disk, or were not requested.
     released: u64,
     is_follower: bool,
-    asked_at: Instant,
+    requested_at: Instant,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Feeds {
     feeds: BTreeMap<NodeId, Feed>,
     /// The members whose feeds may have something to send.
-    awake: BTreeSet<NodeId>,
+    ready: BTreeSet<NodeId>,
 }
 
 impl Feeds {
@@ -73,7 +73,7 @@ impl Feeds {
     }
 
     /// Returns the height of the snapshot that is being sent to a member.
-    pub(super) fn state_for(&self, id: NodeId) -> Option<u64> {
+    pub(super) fn snapshot_height_for(&self, id: NodeId) -> Option<u64> {
         let Subject::State(height) = self.feeds.get(&id)?.subject else { return None };
         Some(height)
     }
@@ -88,19 +88,19 @@ impl Feeds {
     }
 
     pub(crate) fn remove_idle(&mut self, now: Instant) {
-        self.feeds.retain(|_, feed| now.since(feed.asked_at) < 4 * BEAT);
+        self.feeds.retain(|_, feed| now.since(feed.requested_at) < 4 * HEARTBEAT_INTERVAL);
     }
 
     pub(crate) fn wake(&mut self, id: NodeId) {
         if self.feeds.contains_key(&id) {
-            self.awake.insert(id);
+            self.ready.insert(id);
         }
     }
 
     pub(crate) fn release(&mut self, id: NodeId, height: u64) {
         if let Some(feed) = self.feeds.get_mut(&id) {
             feed.released = height;
-            self.awake.insert(id);
+            self.ready.insert(id);
         }
     }
 
@@ -127,22 +127,22 @@ impl<M: Machine> Committee<M> {
             subject,
             next: position,
             requested: position,
-            doubted: None,
+            requested_again: None,
             released: 0,
             is_follower,
-            asked_at: now,
+            requested_at: now,
         };
         let feed = feeds.entry(to).or_insert(new);
 
         let is_in_flight = self.in_flight.contents(to).any(|content| subject.is_in(content, position));
-        let is_dropped = !is_in_flight && feed.doubted.replace(position) == Some(position);
+        let is_dropped = !is_in_flight && feed.requested_again.replace(position) == Some(position);
         if feed.subject != subject || position >= feed.next || is_dropped {
             *feed = Feed { released: feed.released, ..new };
         } else {
-            *feed = Feed { requested: feed.requested.max(position), is_follower, asked_at: now, ..*feed };
+            *feed = Feed { requested: feed.requested.max(position), is_follower, requested_at: now, ..*feed };
         }
         if is_follower {
-            self.versions.note_follower(to);
+            self.versions.record_follower(to);
         }
         self.hold_for_network(HeldOutput::Feed(to, self.moment().height));
     }
@@ -150,16 +150,16 @@ impl<M: Machine> Committee<M> {
     /// Releases the decision that was just applied to followers, and to seats that are still catching up.
     pub(crate) fn feed_decision(&mut self) {
         let feeds = self.feeds.feeds.iter().filter(|(_, feed)| feed.subject == Subject::Decisions);
-        let hungry = feeds.filter(|(_, feed)| feed.is_follower || feed.next <= feed.released);
-        for to in hungry.map(|(id, _)| *id).collect::<Vec<_>>() {
+        let receivers = feeds.filter(|(_, feed)| feed.is_follower || feed.next <= feed.released);
+        for to in receivers.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.hold_for_network(HeldOutput::Feed(to, self.moment().height));
         }
     }
 
     pub(crate) fn run_feeds<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        while let Some(to) = self.feeds.awake.pop_first() {
-            self.write_off_blocked_frames(node, now, to);
-            while self.in_flight.has_room(node, to) && self.feed_next(node, now, to).is_some() {}
+        while let Some(to) = self.feeds.ready.pop_first() {
+            self.fail_blocked_frames(node, now, to);
+            while self.in_flight.has_capacity(node, to) && self.feed_next(node, now, to).is_some() {}
         }
     }
 
@@ -174,14 +174,17 @@ impl<M: Machine> Committee<M> {
         let (messages, len, content) = match subject {
             Subject::Decisions => self.pack_decisions(next..=released)?,
             Subject::State(height) if height > released => return None,
-            Subject::State(height) => {
-                self.helper.copy_at(height)?.pack(next, requested, link.max_in_flight(), self.versions.is_new(to))?
-            }
+            Subject::State(height) => self.server.snapshot_at(height)?.pack(
+                next,
+                requested,
+                link.max_in_flight(),
+                self.versions.is_new(to),
+            )?,
         };
         let (Content::Decisions(range) | Content::Parts(range)) = &content else { return None };
         self.feeds.feeds.get_mut(&to)?.next = range.end;
 
-        if len > node.directs().max_len() && link.send_time(len) > ASK_AGAIN {
+        if len > node.directs().max_len() && link.send_time(len) > MIN_REQUEST_INTERVAL {
             // Announce the slow transfer, so that the member does not switch to another seat.
             self.send_now(node, now, to, &[Message::At(released + 1)], &Content::Other);
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use gossip_core::{Instant, NodeId};
 
 /// Time for which an offer remains valid.
-const VALID: Duration = Duration::from_secs(10);
+const OFFER_TTL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct Offers {
@@ -22,14 +22,14 @@ pub(super) struct Offers {
 impl Offers {
     /// Records an offer, and returns the number of seats that have made one.
     pub(super) fn add(&mut self, now: Instant, seat: NodeId) -> usize {
-        self.offered.retain(|_, at| now.since(*at) < VALID);
+        self.offered.retain(|_, at| now.since(*at) < OFFER_TTL);
         self.offered.insert(seat, now);
         self.offered.len()
     }
 
-    /// Gives a seat its turn, unless it has already had one. Any `believable` seats include an honest one.
-    pub(super) fn take_turn(&mut self, seat: NodeId, believable: usize) -> bool {
-        if self.tried.len() >= believable {
+    /// Gives a seat its turn, unless it has already had one. Any `honest_threshold` seats include an honest one.
+    pub(super) fn take_turn(&mut self, seat: NodeId, honest_threshold: usize) -> bool {
+        if self.tried.len() >= honest_threshold {
             self.tried.clear();
         }
         self.tried.insert(seat)
@@ -45,7 +45,7 @@ mod tests {
         let [liar, honest] = ["liar", "honest"].map(NodeId::from_name);
         let mut offers = Offers::default();
         assert_eq!([liar, liar, honest].map(|seat| offers.add(Instant::ZERO, seat)), [1, 1, 2]);
-        assert_eq!(offers.add(Instant::ZERO + VALID, liar), 1);
+        assert_eq!(offers.add(Instant::ZERO + OFFER_TTL, liar), 1);
         assert_eq!([liar, liar, honest, liar].map(|seat| offers.take_turn(seat, 2)), [true, false, true, true]);
     }
 }

@@ -12,16 +12,16 @@ use gossip_core::config::TransportConfig;
 use gossip_core::{Instant, Link, Node, NodeId, Peer};
 
 use crate::committee::Committee;
-use crate::heartbeat::BEAT;
+use crate::heartbeat::HEARTBEAT_INTERVAL;
 use crate::machine::Machine;
 use crate::signing::Faults;
 use crate::state::MAX_SEATS;
 use crate::wire::message::Message;
 
 /// Minimum interval between two identical requests.
-pub(super) const ASK_AGAIN: Duration = Duration::from_millis(100);
+pub(super) const MIN_REQUEST_INTERVAL: Duration = Duration::from_millis(100);
 /// A height that is never reached. Requesting it closes the feed, but still gets a response.
-pub(crate) const NOTHING: u64 = u64::MAX;
+pub(crate) const STOP_FEED: u64 = u64::MAX;
 /// Seats up to version 0.1.4 do not stream. They respond to each request with this many decisions.
 const DECISIONS_PER_REQUEST: u64 = 16;
 /// Granularity in milliseconds at which round-trip times are compared.
@@ -34,7 +34,7 @@ const TIME_PER_BYTE: Duration = Duration::from_micros(80);
 pub(crate) struct Source {
     member: Option<NodeId>,
     /// The height that the source last advertised.
-    promised: u64,
+    advertised: u64,
     heard_at: Instant,
     /// The members that are ahead of this one, with the next height of each.
     ahead: BTreeMap<NodeId, u64>,
@@ -44,8 +44,8 @@ pub(crate) struct Source {
     /// Whether a request should be sent immediately.
     is_urgent: bool,
     /// The time and the height of the last request.
-    asked_at: Instant,
-    asked_for: u64,
+    requested_at: Instant,
+    requested_height: u64,
     /// Number of source changes since the last progress.
     changes: usize,
     timer: Option<Instant>,
@@ -79,7 +79,7 @@ impl Source {
     }
 
     /// Records that a member has reached at least this height.
-    pub(crate) fn note_ahead(&mut self, member: NodeId, height: u64) {
+    pub(crate) fn record_ahead(&mut self, member: NodeId, height: u64) {
         if self.ahead.len() >= 2 * MAX_SEATS {
             self.ahead.pop_first();
         }
@@ -88,11 +88,11 @@ impl Source {
     }
 
     /// Records the height that a member reported for itself.
-    pub(super) fn note_height(&mut self, now: Instant, member: NodeId, height: u64) {
+    pub(super) fn record_height(&mut self, now: Instant, member: NodeId, height: u64) {
         self.ahead.remove(&member);
-        self.note_ahead(member, height);
+        self.record_ahead(member, height);
         if self.is(member) {
-            self.promised = height;
+            self.advertised = height;
             self.heard_at = now;
         }
     }
@@ -103,11 +103,11 @@ impl<M: Machine> Committee<M> {
     /// is catching up. It is based on unverified reports from other members.
     pub fn known_height(&self) -> u64 {
         let reported = self.source.ahead.values().map(|next| next.saturating_sub(1));
-        reported.chain(self.learner.incoming_height()).fold(self.moment().height, u64::max)
+        reported.chain(self.receiver.incoming_height()).fold(self.moment().height, u64::max)
     }
 
     /// Resets the source's timeout after a decision or snapshot part of `len` bytes has arrived.
-    pub(crate) fn note_progress(&mut self, now: Instant, len: usize) {
+    pub(crate) fn record_progress(&mut self, now: Instant, len: usize) {
         if self.is_missing_something() {
             self.source.progress_at = now;
         }
@@ -123,10 +123,10 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Requests decisions that `from` is known to have, unless a request was just sent.
-    pub(crate) fn need(&mut self, now: Instant, from: NodeId, height: u64) {
-        self.source.note_ahead(from, height);
-        let is_coming = self.learner.is_receiving() || self.source.promised > self.next_height();
-        if is_coming || self.source.is_urgent || now < self.source.asked_at + ASK_AGAIN {
+    pub(crate) fn request_decisions(&mut self, now: Instant, from: NodeId, height: u64) {
+        self.source.record_ahead(from, height);
+        let is_coming = self.receiver.is_receiving() || self.source.advertised > self.next_height();
+        if is_coming || self.source.is_urgent || now < self.source.requested_at + MIN_REQUEST_INTERVAL {
             return;
         }
         self.source.ask();
@@ -138,10 +138,10 @@ impl<M: Machine> Committee<M> {
 
     /// Makes `member` the source, and tells the previous one to stop sending.
     pub(super) fn set_source(&mut self, now: Instant, member: NodeId) {
-        if let Some(former) = self.source.member.replace(member).filter(|former| *former != member) {
-            self.send([former], &Message::Need(NOTHING));
+        if let Some(previous) = self.source.member.replace(member).filter(|previous| *previous != member) {
+            self.send([previous], &Message::Need(STOP_FEED));
         }
-        self.source.promised = 0;
+        self.source.advertised = 0;
         self.source.heard_at = now;
         self.source.wait = None;
     }
@@ -166,24 +166,25 @@ impl<M: Machine> Committee<M> {
         let Some(member) = self.source.member.or_else(|| self.choose_source(node)) else { return };
         let link = node.link(member);
         self.update_wait(now);
-        let has_answer_ended = self.source.promised > next && next >= self.source.asked_for + DECISIONS_PER_REQUEST;
+        let has_answer_ended =
+            self.source.advertised > next && next >= self.source.requested_height + DECISIONS_PER_REQUEST;
         let is_due = has_answer_ended || self.next_request_at(&link).is_some_and(|at| at <= now);
         if std::mem::take(&mut self.source.is_urgent) || is_due {
             if self.source.member.is_none() {
                 self.set_source(now, member);
                 self.update_wait(now);
             }
-            self.source.asked_at = now;
-            self.source.asked_for = next;
+            self.source.requested_at = now;
+            self.source.requested_height = next;
             self.source.wait.iter_mut().for_each(|wait| wait.requests = wait.requests.saturating_add(1));
-            self.send([member], &self.missing());
+            self.send([member], &self.next_request());
         }
         let fails_at = self.source.member.and_then(|_| self.source_deadline(&link));
         self.source.timer = fails_at.into_iter().chain(self.next_request_at(&link)).min();
     }
 
     fn is_missing_something(&self) -> bool {
-        self.learner.is_receiving() || !self.source.ahead.is_empty()
+        self.receiver.is_receiving() || !self.source.ahead.is_empty()
     }
 
     fn is_waiting_for_source(&self) -> bool {
@@ -202,34 +203,36 @@ impl<M: Machine> Committee<M> {
     /// flight.
     fn next_request_at(&self, link: &Link) -> Option<Instant> {
         let wait = self.source.wait?;
-        let pause = backoff(link.response_timeout().max(ASK_AGAIN), wait.requests.saturating_sub(1), 4_u32);
-        Some(wait.missing_since?.max(self.source.asked_at) + pause.min(BEAT))
+        let pause = backoff(link.response_timeout().max(MIN_REQUEST_INTERVAL), wait.requests.saturating_sub(1), 4_u32);
+        Some(wait.missing_since?.max(self.source.requested_at) + pause.min(HEARTBEAT_INTERVAL))
     }
 
     /// Returns when the source times out.
     fn source_deadline(&self, link: &Link) -> Option<Instant> {
         let wait = self.source.wait?;
         let transfer = link.receive_timeout(TransportConfig::FRAME);
-        let response = (2 * link.response_timeout()).clamp(ASK_AGAIN, 2 * BEAT);
-        let has_promised = self.source.promised > self.next_height();
-        let may_lie = self.faults() == Faults::Lies && self.state.is_some();
+        let response = (2 * link.response_timeout()).clamp(MIN_REQUEST_INTERVAL, 2 * HEARTBEAT_INTERVAL);
+        let has_advertised = self.source.advertised > self.next_height();
+        let is_byzantine = self.faults() == Faults::Lies && self.state.is_some();
         Some(match wait.missing_since {
-            _ if self.learner.is_receiving() || has_promised && !may_lie => wait.since + transfer,
-            _ if has_promised && !self.has_vote() => wait.since + transfer.min(BEAT),
+            _ if self.receiver.is_receiving() || has_advertised && !is_byzantine => wait.since + transfer,
+            _ if has_advertised && !self.has_vote() => wait.since + transfer.min(HEARTBEAT_INTERVAL),
             // The source was asked for something that only another member is known to have.
             Some(since) if self.source.member.is_some_and(|it| !self.source.ahead.contains_key(&it)) => {
                 since + response
             }
-            Some(since) => since + response.max(BEAT / 4),
+            Some(since) => since + response.max(HEARTBEAT_INTERVAL / 4),
             // Allow time for the committee to decide.
-            None => wait.since + response.max(BEAT / 4),
+            None => wait.since + response.max(HEARTBEAT_INTERVAL / 4),
         })
     }
 
     fn has_source_failed(&self, link: &Link, now: Instant, member: NodeId) -> bool {
-        let is_mute = self.source.wait.is_none() && self.source.asked_at.since(self.source.heard_at) > BEAT * 3 / 2;
-        let is_fit = self.learner.is_receiving() && !self.links.is_down(member) || self.candidates().contains(&member);
-        is_mute || !is_fit || self.source_deadline(link).is_some_and(|deadline| deadline <= now)
+        let is_unresponsive = self.source.wait.is_none()
+            && self.source.requested_at.since(self.source.heard_at) > HEARTBEAT_INTERVAL * 3 / 2;
+        let is_eligible =
+            self.receiver.is_receiving() && !self.links.is_down(member) || self.candidates().contains(&member);
+        is_unresponsive || !is_eligible || self.source_deadline(link).is_some_and(|deadline| deadline <= now)
     }
 
     fn change_source<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
@@ -238,7 +241,7 @@ impl<M: Machine> Committee<M> {
         self.source.changes += 1;
         if self.source.changes > self.seats().len() {
             // No member has the rest of this snapshot.
-            self.learner.drop_transfer();
+            self.receiver.drop_transfer();
         }
         match self.choose_source(node) {
             Some(next) => self.set_source(now, next),

@@ -15,13 +15,13 @@ pub(crate) const FAILING_DISK: u64 = u64::MAX - 2;
 pub(crate) const VOTING: u64 = u64::MAX - 3;
 
 /// Delay before the first query. It doubles after each query, up to the maximum.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const MAX_PAUSE: Duration = Duration::from_secs(64);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(64);
 /// How long a seat must report that it cannot vote before its vote counts as lost. A majority usually gives it a new
 /// seat sooner.
-const DENIAL_TIME: Duration = Duration::from_secs(1);
+const VOTE_LOSS_DELAY: Duration = Duration::from_secs(1);
 /// Time after which a report of a failing disk expires, unless it is repeated.
-const DISK_REPORT_TIME: Duration = Duration::from_secs(5);
+const DISK_REPORT_TTL: Duration = Duration::from_secs(5);
 /// Maximum number of members that are tracked as having a failing disk.
 const MAX_FAILING_DISKS: usize = 256;
 
@@ -39,8 +39,8 @@ pub(crate) struct Census {
 struct Entry {
     generation: u64,
     vote: Vote,
-    ask_at: Instant,
-    pause: Duration,
+    query_at: Instant,
+    backoff: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,10 +54,10 @@ enum Vote {
 
 impl Entry {
     fn new(now: Instant, generation: u64, vote: Vote) -> Self {
-        Self { generation, vote, ask_at: now + FIRST_PAUSE, pause: FIRST_PAUSE }
+        Self { generation, vote, query_at: now + INITIAL_BACKOFF, backoff: INITIAL_BACKOFF }
     }
 
-    fn is_in_doubt(&self) -> bool {
+    fn is_unconfirmed(&self) -> bool {
         !matches!(self.vote, Vote::Present(_))
     }
 }
@@ -68,20 +68,21 @@ impl Census {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let questions = self.seats.values().filter(|entry| entry.is_in_doubt()).map(|entry| entry.ask_at);
-        questions.chain(self.failing_disks.values().copied()).min()
+        let queries = self.seats.values().filter(|entry| entry.is_unconfirmed()).map(|entry| entry.query_at);
+        queries.chain(self.failing_disks.values().copied()).min()
     }
 
     /// Removes former seats and expired reports. A reconfiguration may have restored lost votes.
     pub(super) fn prune(&mut self, now: Instant, seats: &[NodeId], changed: u64) {
         let has_changed = std::mem::replace(&mut self.changed, changed) != changed;
-        self.seats.retain(|id, entry| seats.contains(id) && !(has_changed && entry.is_in_doubt()));
+        self.seats.retain(|id, entry| seats.contains(id) && !(has_changed && entry.is_unconfirmed()));
         self.failing_disks.retain(|_, until| *until > now);
     }
 
     /// Records a seat's current generation, and whether its log was created in that generation.
-    pub(super) fn note_generation(&mut self, now: Instant, id: NodeId, generation: u64, began_log: bool) {
-        if self.seats.get(&id).is_none_or(|entry| entry.generation != generation || began_log && entry.is_in_doubt()) {
+    pub(super) fn record_generation(&mut self, now: Instant, id: NodeId, generation: u64, began_log: bool) {
+        if self.seats.get(&id).is_none_or(|entry| entry.generation != generation || began_log && entry.is_unconfirmed())
+        {
             let vote = if began_log { Vote::Present(None) } else { Vote::Unknown };
             self.seats.insert(id, Entry::new(now, generation, vote));
         }
@@ -89,26 +90,26 @@ impl Census {
 
     /// Returns a seat that is due to be queried, and schedules its next query.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<NodeId> {
-        let (id, entry) = self.seats.iter_mut().find(|(_, entry)| entry.is_in_doubt() && entry.ask_at <= now)?;
-        entry.pause = (2 * entry.pause).min(MAX_PAUSE);
-        entry.ask_at = now + entry.pause;
+        let (id, entry) = self.seats.iter_mut().find(|(_, entry)| entry.is_unconfirmed() && entry.query_at <= now)?;
+        entry.backoff = (2 * entry.backoff).min(MAX_BACKOFF);
+        entry.query_at = now + entry.backoff;
         Some(*id)
     }
 
-    pub(super) fn note_vote(&mut self, now: Instant, id: NodeId, has_vote: bool) {
+    pub(super) fn record_vote(&mut self, now: Instant, id: NodeId, has_vote: bool) {
         let Some(entry) = self.seats.get_mut(&id) else { return };
         match entry.vote {
             _ if has_vote => entry.vote = Vote::Present(Some(now)),
             Vote::Unknown | Vote::Present(_) => *entry = Entry::new(now, entry.generation, Vote::DeniedSince(now)),
-            Vote::DeniedSince(since) if now.since(since) >= DENIAL_TIME => entry.vote = Vote::Lost,
+            Vote::DeniedSince(since) if now.since(since) >= VOTE_LOSS_DELAY => entry.vote = Vote::Lost,
             Vote::DeniedSince(_) | Vote::Lost => {}
         }
     }
 
-    pub(super) fn note_disk(&mut self, now: Instant, id: NodeId, is_failing: bool) {
+    pub(super) fn record_disk_status(&mut self, now: Instant, id: NodeId, is_failing: bool) {
         self.failing_disks.remove(&id);
         if is_failing && self.failing_disks.len() < MAX_FAILING_DISKS {
-            self.failing_disks.insert(id, now + DISK_REPORT_TIME);
+            self.failing_disks.insert(id, now + DISK_REPORT_TTL);
         }
     }
 

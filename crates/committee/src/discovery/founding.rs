@@ -19,19 +19,19 @@ use crate::state::{self, Seat, State};
 use crate::wire::note::{Attempt, Note};
 
 /// Retransmission interval for invitations and consents.
-const REPEAT: Duration = Duration::from_millis(250);
+const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(250);
 /// Age at which an attempt yields to any other. Also the backoff before the next attempt.
-const PATIENCE: Duration = Duration::from_secs(3);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
 pub(crate) struct Founding {
     /// The committee that this member was asked to found.
-    wish: Option<(Vec<NodeId>, Faults)>,
+    request: Option<(Vec<NodeId>, Faults)>,
     /// This member's current attempt. It is not persisted, so a restart ends it.
-    open: Option<Open>,
+    open: Option<OpenAttempt>,
     attempts: u64,
     /// The earliest start of the next attempt.
-    paused: Instant,
+    backoff_until: Instant,
     /// The other founder's attempt to which this member has consented.
     consent: Option<Attempt>,
     pub(super) due: Option<Instant>,
@@ -39,7 +39,7 @@ pub(crate) struct Founding {
 }
 
 #[derive(Debug)]
-struct Open {
+struct OpenAttempt {
     attempt: Attempt,
     began: Instant,
     missing: Vec<NodeId>,
@@ -51,7 +51,7 @@ impl Founding {
         let members = match (&self.open, self.consent) {
             (Some(open), _) => open.missing.clone(),
             (None, Some(consent)) => vec![consent.founder],
-            (None, None) => self.wish.as_ref()?.0.clone(),
+            (None, None) => self.request.as_ref()?.0.clone(),
         };
         Some((self.since?, members))
     }
@@ -101,7 +101,7 @@ impl<M: Machine> Committee<M> {
 
     /// Starts a committee from its initial state. Returns the ticket of its first command.
     pub(super) fn begin(&mut self, now: Instant, state: State<M>) -> Ticket {
-        let first = state::want(&state.wanted);
+        let first = state::reconfigure_command(&state.wanted);
         self.log_generation = state.seats.first().map(|founder| founder.born);
         self.state = Some(state);
         self.clock.reset(now, 0);
@@ -112,7 +112,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Starts founding a committee by consent, replacing any earlier request on this member.
-    pub(crate) fn convene<P: Peer>(
+    pub(crate) fn start_founding<P: Peer>(
         &mut self,
         node: &mut Node<P>,
         now: Instant,
@@ -123,12 +123,12 @@ impl<M: Machine> Committee<M> {
         if faults == Faults::Lies && self.key.is_none() {
             return Err(Refused::NoKey);
         }
-        let wish = Some((members.to_vec(), faults));
-        if self.discovery.founding.wish != wish {
+        let request = Some((members.to_vec(), faults));
+        if self.discovery.founding.request != request {
             self.abandon(now);
-            (self.discovery.founding.wish, self.discovery.founding.since) = (wish, None);
+            (self.discovery.founding.request, self.discovery.founding.since) = (request, None);
         }
-        self.found_next(node, now);
+        self.advance_founding(node, now);
         self.make_progress(node, now);
         Ok(())
     }
@@ -137,33 +137,33 @@ impl<M: Machine> Committee<M> {
     pub fn withdraw<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.start_clock(now);
         self.abandon(now);
-        self.discovery.founding.wish = None;
+        self.discovery.founding.request = None;
         self.make_progress(node, now);
     }
 
     /// Retransmits unanswered messages, and starts an attempt if one is due.
-    pub(crate) fn found_next<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+    pub(crate) fn advance_founding<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         if self.validator_config().is_some()
-            || self.discovery.founding.wish.is_none() && self.discovery.founding.consent.is_none()
+            || self.discovery.founding.request.is_none() && self.discovery.founding.consent.is_none()
         {
             return self.end_founding();
         }
         let (is_vacant, founding) = (self.state.is_none(), &mut self.discovery.founding);
-        founding.due = Some(now + REPEAT);
+        founding.due = Some(now + RETRANSMIT_INTERVAL);
         founding.since.get_or_insert(now);
         if let Some(attempt) = founding.consent {
-            let rival = founding.wish.as_ref().map(|_| self.me);
-            return self.tell(attempt.founder, Note::Consent(attempt, rival));
+            let rival = founding.request.as_ref().map(|_| self.me);
+            return self.send_note(attempt.founder, Note::Consent(attempt, rival));
         }
-        if let Some((members, _)) = founding.wish.as_ref().filter(|_| is_vacant && founding.paused <= now) {
+        if let Some((members, _)) = founding.request.as_ref().filter(|_| is_vacant && founding.backoff_until <= now) {
             let open = founding.open.get_or_insert_with(|| {
                 founding.attempts += 1;
                 let attempt =
                     Attempt { founder: self.me, generation: self.requests.generation(), number: founding.attempts };
-                Open { attempt, began: now, missing: members.clone() }
+                OpenAttempt { attempt, began: now, missing: members.clone() }
             });
             let (attempt, invited, me) = (open.attempt, open.missing.clone(), self.me);
-            invited.into_iter().filter(|id| *id != me).for_each(|id| self.tell(id, Note::Invite(attempt)));
+            invited.into_iter().filter(|id| *id != me).for_each(|id| self.send_note(id, Note::Invite(attempt)));
             self.count_consent(node, now, me);
         }
     }
@@ -182,20 +182,20 @@ impl<M: Machine> Committee<M> {
         let open = self.discovery.founding.open.as_ref().map(|open| open.attempt);
         match note {
             Note::Invite(attempt) if attempt.founder == from => {
-                self.give_way(now, from);
+                self.yield_to(now, from);
                 if self.discovery.founding.open.is_none() && self.discovery.founding.consent.is_none() {
                     self.store_consent(Some(attempt));
-                    self.discovery.founding.due = Some(now + REPEAT);
+                    self.discovery.founding.due = Some(now + RETRANSMIT_INTERVAL);
                 }
                 if let Some(held) = self.discovery.founding.consent {
-                    self.tell(held.founder, Note::Consent(held, (held != attempt).then_some(from)));
+                    self.send_note(held.founder, Note::Consent(held, (held != attempt).then_some(from)));
                 }
             }
             Note::Consent(attempt, rival) if open == Some(attempt) => {
                 self.count_consent(node, now, from);
-                rival.filter(|rival| *rival != attempt.founder).into_iter().for_each(|rival| self.give_way(now, rival));
+                rival.filter(|rival| *rival != attempt.founder).into_iter().for_each(|rival| self.yield_to(now, rival));
             }
-            Note::Consent(attempt, _) if attempt.founder == self.me => self.tell(from, Note::Release(attempt)),
+            Note::Consent(attempt, _) if attempt.founder == self.me => self.send_note(from, Note::Release(attempt)),
             Note::Release(attempt) if attempt.founder == from && self.discovery.founding.consent == Some(attempt) => {
                 self.store_consent(None);
             }
@@ -220,7 +220,7 @@ impl<M: Machine> Committee<M> {
     fn count_consent<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, from: NodeId) {
         let Some(open) = &mut self.discovery.founding.open else { return };
         open.missing.retain(|id| *id != from);
-        if let Some((members, faults)) = self.discovery.founding.wish.clone().filter(|_| open.missing.is_empty()) {
+        if let Some((members, faults)) = self.discovery.founding.request.clone().filter(|_| open.missing.is_empty()) {
             // It fails only if another committee has just appeared in the key-value store.
             _ = self.found(node, now, &members, faults);
             self.end_founding();
@@ -228,28 +228,28 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Aborts this member's attempt if `rival` has priority.
-    fn give_way(&mut self, now: Instant, rival: NodeId) {
+    fn yield_to(&mut self, now: Instant, rival: NodeId) {
         if self
             .discovery
             .founding
             .open
             .as_ref()
-            .is_some_and(|open| rival < self.me || now.since(open.began) >= PATIENCE)
+            .is_some_and(|open| rival < self.me || now.since(open.began) >= ATTEMPT_TIMEOUT)
         {
             self.abandon(now);
-            self.discovery.founding.paused = now + PATIENCE;
+            self.discovery.founding.backoff_until = now + ATTEMPT_TIMEOUT;
         }
     }
 
     /// Aborts this member's attempt, and releases the members that consented.
     fn abandon(&mut self, now: Instant) {
-        self.discovery.founding.paused = now;
+        self.discovery.founding.backoff_until = now;
         let (Some(open), Some((mut members, _))) =
-            (self.discovery.founding.open.take(), self.discovery.founding.wish.clone())
+            (self.discovery.founding.open.take(), self.discovery.founding.request.clone())
         else {
             return;
         };
         members.retain(|id| *id != self.me);
-        members.into_iter().for_each(|id| self.tell(id, Note::Release(open.attempt)));
+        members.into_iter().for_each(|id| self.send_note(id, Note::Release(open.attempt)));
     }
 }

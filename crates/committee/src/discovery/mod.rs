@@ -5,12 +5,12 @@
 
 mod founding;
 pub(crate) mod notice;
-mod restoring;
+mod restore;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::committee::{Committee, HeldOutput, News};
-use crate::heartbeat::BEAT;
+use crate::heartbeat::HEARTBEAT_INTERVAL;
 use crate::history::History;
 use crate::machine::Machine;
 use crate::signing::Faults;
@@ -21,7 +21,7 @@ use self::founding::Founding;
 use self::notice::Notice;
 
 /// Number of unanswered requests to all seats after which a member drops an outdated state.
-const DOUBTS: u8 = 4;
+const MAX_UNANSWERED_HEARTBEATS: u8 = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct Discovery {
@@ -91,19 +91,19 @@ impl<M: Machine> Committee<M> {
         if before.is_some() && before != self.id() {
             self.leave();
         }
-        let mut is_ours = self.follower.follows() || self.state.is_some();
+        let mut is_involved = self.follower.follows() || self.state.is_some();
         if let Some(notice) = &self.discovery.notice {
-            is_ours |= notice.wanted.contains(&self.me) || notice.seats.contains(&self.me);
+            is_involved |= notice.wanted.contains(&self.me) || notice.seats.contains(&self.me);
             self.discovery.must_announce |= self.state.as_ref().is_some_and(|state| state.changed > notice.height);
             self.end_founding();
         }
-        if is_ours && !self.has_vote() {
+        if is_involved && !self.has_vote() {
             self.heartbeat.schedule(now);
         }
     }
 
     /// Returns the notice if it has a newer configuration of this member's committee than the local state.
-    pub(crate) fn later_notice(&self) -> Option<&Notice> {
+    pub(crate) fn newer_notice(&self) -> Option<&Notice> {
         let state = self.state.as_ref()?;
         self.discovery
             .notice
@@ -114,7 +114,7 @@ impl<M: Machine> Committee<M> {
     /// Returns the other members that may have decisions: the seats in the local state, and any added since.
     pub(crate) fn sources(&self) -> Vec<NodeId> {
         let mut sources = self.other_seats();
-        for id in self.later_notice().into_iter().flat_map(|notice| &notice.seats) {
+        for id in self.newer_notice().into_iter().flat_map(|notice| &notice.seats) {
             if *id != self.me && !sources.contains(id) {
                 sources.push(*id);
             }
@@ -129,7 +129,7 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn is_outdated(&self) -> bool {
         let Some(state) = self.state.as_ref().filter(|_| !self.is_bound()) else { return false };
         self.discovery.notice.as_ref().is_none_or(|notice| notice.committee != state.committee)
-            || state.faults == Faults::Lies && self.later_notice().is_some()
+            || state.faults == Faults::Lies && self.newer_notice().is_some()
     }
 
     /// Drops an outdated state once none of its seats responds. The notice alone is not sufficient, because any member
@@ -141,7 +141,7 @@ impl<M: Machine> Committee<M> {
         }
         self.discovery.unanswered = self.discovery.unanswered.saturating_add(1);
         // Messages that are waiting for the log must not be sent under another committee's id.
-        if self.discovery.unanswered <= DOUBTS || !self.journal.holds_nothing() {
+        if self.discovery.unanswered <= MAX_UNANSWERED_HEARTBEATS || !self.journal.holds_nothing() {
             return;
         }
         let before = self.wire_id();
@@ -158,7 +158,7 @@ impl<M: Machine> Committee<M> {
         self.revision += 1;
         self.history = History::default();
         self.log.stall.forget_reports();
-        self.helper.forget_history();
+        self.server.clear_history();
         self.feeds = Default::default();
         self.in_flight.forget_proposals();
         self.voter.abandon();
@@ -166,7 +166,7 @@ impl<M: Machine> Committee<M> {
 
     /// Abandons all work in flight for a committee that no longer exists.
     fn leave(&mut self) {
-        self.learner = Default::default();
+        self.receiver = Default::default();
         self.source = Default::default();
         self.outbox.abandon();
         self.census.clear();
@@ -178,7 +178,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Records a message from a member of this committee.
-    pub(crate) fn note_answer(&mut self, from: NodeId) {
+    pub(crate) fn record_response(&mut self, from: NodeId) {
         if self.discovery.unanswered > 0 && self.seats().contains(&from) {
             self.discovery.unanswered = 0;
         }
@@ -212,21 +212,21 @@ impl<M: Machine> Committee<M> {
 
     /// Detects a second committee in the key-value store, and notifies its seats, which cannot see the conflict in
     /// their own replica.
-    pub(crate) fn watch_rival(&mut self, now: Instant) {
-        if self.discovery.rival.take_if(|rival| now.since(rival.seen) > 3 * BEAT).is_some() {
+    pub(crate) fn detect_rival(&mut self, now: Instant) {
+        if self.discovery.rival.take_if(|rival| now.since(rival.seen) > 3 * HEARTBEAT_INTERVAL).is_some() {
             self.revision += 1;
         }
         let name = self.wire_id();
         let Some(other) = self.discovery.notice.as_ref().filter(|notice| notice.committee != name) else { return };
-        if self.is_bound() && !restoring::replaces(self.moment().height, other.height) {
+        if self.is_bound() && !restore::replaces(self.moment().height, other.height) {
             for seat in other.seats.clone() {
-                self.meet_rival(now, seat);
-                self.tell(seat, Note::Rival(name));
+                self.record_rival(now, seat);
+                self.send_note(seat, Note::Rival(name));
             }
         }
     }
 
-    pub(crate) fn meet_rival(&mut self, now: Instant, member: NodeId) {
+    pub(crate) fn record_rival(&mut self, now: Instant, member: NodeId) {
         let rival = self.discovery.rival.get_or_insert(Rival { since: now, seen: now, members: Vec::new() });
         rival.seen = now;
         if !rival.members.contains(&member) && rival.members.len() < 2 * MAX_SEATS {

@@ -7,7 +7,7 @@ use std::fmt;
 use gossip_core::kv::Scope;
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use super::restoring::replaces;
+use super::restore::replaces;
 use crate::machine::Machine;
 use crate::signing::Faults;
 use crate::state::State;
@@ -40,10 +40,10 @@ impl Notice {
     /// Writes the notice unless the stored one is current. Another committee's notice is only overwritten if this
     /// committee was restored later.
     pub(crate) fn publish<P: Peer>(&self, node: &mut Node<P>, now: Instant) {
-        let is_news = |old: Self| {
+        let is_newer_than = |old: Self| {
             if old.committee == self.committee { old.height < self.height } else { replaces(self.height, old.height) }
         };
-        if Self::find(node).is_none_or(is_news) {
+        if Self::find(node).is_none_or(is_newer_than) {
             // If the key-value store is full, the next change retries.
             _ = node.kv_mut(now).set(Scope::Shared, KEY, self.to_string().as_bytes());
         }

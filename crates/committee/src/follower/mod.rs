@@ -60,12 +60,12 @@ impl<M: Machine> Committee<M> {
         let is_wanted = self.wanted().contains(&self.me) || self.log_generation.is_some();
         let is_asking = !self.requests.is_empty() || self.reads.len() > 0;
         // A stale state would hide a newer list of seats, which may include this member.
-        is_wanted || self.follower.follows || is_asking || self.later_notice().is_some()
+        is_wanted || self.follower.follows || is_asking || self.newer_notice().is_some()
     }
 
     /// Polls again immediately, because the seat that sends this member the decisions may have stopped.
-    pub(crate) fn doubt_source(&mut self, now: Instant) {
-        if !self.has_vote() && !self.learner.is_receiving() && self.heartbeat.poll_timeout().is_some() {
+    pub(crate) fn recheck_source(&mut self, now: Instant) {
+        if !self.has_vote() && !self.receiver.is_receiving() && self.heartbeat.poll_timeout().is_some() {
             self.heartbeat.schedule(now);
         }
     }

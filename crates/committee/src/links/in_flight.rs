@@ -62,7 +62,7 @@ impl InFlight {
 
     /// Returns whether another message would be sent immediately. Half of the node's per-peer queue is reserved for
     /// votes and fragments.
-    pub(crate) fn has_room<P: Peer>(&self, node: &Node<P>, to: NodeId) -> bool {
+    pub(crate) fn has_capacity<P: Peer>(&self, node: &Node<P>, to: NodeId) -> bool {
         self.bytes(to) < node.link(to).max_in_flight()
             && self.contents(to).count() <= node.config().direct.max_pending_per_peer / 2
     }
@@ -73,7 +73,7 @@ impl InFlight {
 }
 
 /// Returns whether the stream transport to a member is currently stalled or failed.
-pub(crate) fn is_lane_blocked<P: Peer>(node: &Node<P>, now: Instant, to: NodeId) -> bool {
+pub(crate) fn is_stream_blocked<P: Peer>(node: &Node<P>, now: Instant, to: NodeId) -> bool {
     matches!(node.stream_health(now, to), StreamHealth::Stalled | StreamHealth::Failed)
 }
 
@@ -92,15 +92,15 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn on_lost(&mut self, to: NodeId, content: &Content) {
         match content {
             Content::Other | Content::Height(_) => {}
-            Content::Commands => self.requests.copies.forget(to),
+            Content::Commands => self.requests.sent_commands.forget(to),
             Content::Proposal(..) => _ = self.in_flight.proposals.remove(&to),
             Content::Decisions(_) | Content::Parts(_) => self.feeds.on_lost(to, content),
         }
     }
 
     /// Treats the frames queued on a blocked stream as lost, so that their content can be resent as fragments.
-    pub(crate) fn write_off_blocked_frames<P: Peer>(&mut self, node: &Node<P>, now: Instant, to: NodeId) {
-        if !is_lane_blocked(node, now, to) || !self.versions.is_new(to) {
+    pub(crate) fn fail_blocked_frames<P: Peer>(&mut self, node: &Node<P>, now: Instant, to: NodeId) {
+        if !is_stream_blocked(node, now, to) || !self.versions.is_new(to) {
             return;
         }
         let messages = self.in_flight.messages.range_mut(all_to(to)).map(|(_, message)| message);
@@ -116,8 +116,8 @@ impl<M: Machine> Committee<M> {
                 self.in_flight.contents(to).filter(|other| *other == content).count() < MAX_HEIGHT_COPIES
             }
             Content::Proposal(..) => {
-                self.write_off_blocked_frames(node, now, to);
-                self.in_flight.has_room(node, to)
+                self.fail_blocked_frames(node, now, to);
+                self.in_flight.has_capacity(node, to)
                     && self.in_flight.proposals.insert(to, content.clone()).as_ref() != Some(content)
             }
             _ => true,

@@ -1,8 +1,8 @@
 //! The committee's transport: tracks which seats are reachable, and whether they form a quorum.
 
+pub(crate) mod fragments;
 pub(crate) mod in_flight;
 pub(crate) mod outbox;
-pub(crate) mod pieces;
 pub(crate) mod versions;
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use gossip_core::direct::Undelivered;
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
 use crate::committee::{Committee, HeldOutput, News};
-use crate::heartbeat::BEAT;
+use crate::heartbeat::HEARTBEAT_INTERVAL;
 use crate::machine::Machine;
 use crate::wire::bytes::Put;
 
@@ -67,7 +67,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Records a message from another member, or the delivery result of a message to it.
-    pub(crate) fn note_link<P: Peer>(
+    pub(crate) fn record_link_result<P: Peer>(
         &mut self,
         node: &Node<P>,
         now: Instant,
@@ -97,7 +97,7 @@ impl<M: Machine> Committee<M> {
         let mut seats = self.other_seats();
         seats.retain(|id| is_live(node, *id));
         self.links.heard.retain(|id, _| seats.contains(id));
-        self.links.probe_at = self.links.heard.values().any(Option::is_none).then_some(now + BEAT / 2);
+        self.links.probe_at = self.links.heard.values().any(Option::is_none).then_some(now + HEARTBEAT_INTERVAL / 2);
         let mut bytes = Vec::new();
         bytes.put_fixed(self.wire_id());
         seats.into_iter().for_each(|id| self.hold_for_network(HeldOutput::Datagram(id, bytes.clone())));
@@ -118,7 +118,7 @@ impl<M: Machine> Committee<M> {
         let is_up = |id: &NodeId| node.members().get(*id).is_some_and(|member| member.status == Status::Alive);
         let down: Vec<NodeId> = self.sources().into_iter().filter(|id| !is_up(id)).collect();
         if down != self.links.down {
-            self.doubt_source(now);
+            self.recheck_source(now);
         }
         self.links.down = down;
         self.update_down_seats();
@@ -126,7 +126,7 @@ impl<M: Machine> Committee<M> {
 
     /// Reports a change of mode. A member that has just started knows few peers, so it reports nothing until it has
     /// seen a majority.
-    pub(crate) fn note_mode<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
+    pub(crate) fn update_mode<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         let mode = self.mode(node);
         self.revision += u64::from(self.links.read_only_since.is_some() != (mode == Mode::ReadOnly));
         self.links.read_only_since = (mode == Mode::ReadOnly).then(|| self.links.read_only_since.unwrap_or(now));

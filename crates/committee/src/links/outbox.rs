@@ -14,8 +14,8 @@ use crate::machine::Machine;
 use crate::wire::bytes::{Put, Reader};
 use crate::wire::message::Message;
 
-use super::in_flight::{Content, is_lane_blocked};
-use super::pieces::{self, Pieces};
+use super::fragments::{self, Fragments};
+use super::in_flight::{Content, is_stream_blocked};
 
 /// Messages to one member are packed together up to this length.
 pub(crate) const TARGET_DATAGRAM_BYTES: usize = 1000;
@@ -28,7 +28,7 @@ const VERSION_TRAILER_BYTES: usize = 2;
 pub(crate) struct Outbox {
     /// Messages that do not wait for the log. Each gets a datagram of its own.
     without_sync: Vec<(NodeId, Message)>,
-    pieces: Pieces,
+    fragments: Fragments,
 }
 
 impl Outbox {
@@ -55,7 +55,7 @@ impl<M: Machine> Committee<M> {
         let bytes = Arc::<[u8]>::from(bytes);
         for to in to {
             #[cfg(test)]
-            let bytes = crate::voter::liars::lie(self, to, message).unwrap_or_else(|| bytes.clone());
+            let bytes = crate::voter::byzantine::lie(self, to, message).unwrap_or_else(|| bytes.clone());
             self.hold_for_network(HeldOutput::Send(to, bytes.clone(), content.clone()));
         }
     }
@@ -73,7 +73,7 @@ impl<M: Machine> Committee<M> {
         bytes.put_fixed(self.wire_id());
         for message in messages {
             #[cfg(test)]
-            if let Some(lie) = crate::voter::liars::lie(self, to, message) {
+            if let Some(lie) = crate::voter::byzantine::lie(self, to, message) {
                 bytes.extend_from_slice(&lie);
                 continue;
             }
@@ -88,7 +88,7 @@ impl<M: Machine> Committee<M> {
         if let [Message::Piece { sum, len, index, bytes }] = &messages[..] {
             let total = usize::try_from(*len).unwrap_or(usize::MAX);
             let piece = gossip_collections::Piece { message: *sum, total, position: *index, bytes };
-            let Some(whole) = self.outbox.pieces.add(now, from, piece) else { return };
+            let Some(whole) = self.outbox.fragments.add(now, from, piece) else { return };
             let mut reader = Reader::new(&whole);
             let is_ours = reader.fixed() == self.id();
             messages = std::iter::from_fn(|| Message::read(&mut reader).filter(|_| is_ours)).collect();
@@ -100,11 +100,11 @@ impl<M: Machine> Committee<M> {
             Some(_) => Version::Old,
             None => return,
         };
-        self.note_version(from, version);
+        self.record_version(from, version);
         if self.refuses(now, from) {
             return;
         }
-        self.note_answer(from);
+        self.record_response(from);
 
         let compare = |committee: &mut Self| {
             if let Some(Message::Digest { height, digest }) = digest {
@@ -207,16 +207,16 @@ impl<M: Machine> Committee<M> {
             }
         }
         let is_long = bytes.len() > node.directs().max_len();
-        let is_blocked = is_long && is_lane_blocked(node, now, to);
+        let is_blocked = is_long && is_stream_blocked(node, now, to);
         // Version 0.1.1 does not accept fragments, so a frame is the only option for a member that may be running it.
         let tries_whole = !is_blocked || !self.versions.is_new(to);
         if tries_whole && self.transmit(node, now, to, &bytes, content) {
             return;
         }
         if self.versions.is_old(to) {
-            return self.note_version(to, Version::OldWithoutLane);
+            return self.record_version(to, Version::OldWithoutStream);
         }
-        for piece in pieces::cut(&bytes, node.directs().max_len()) {
+        for piece in fragments::split(&bytes, node.directs().max_len()) {
             let mut bytes = Vec::new();
             bytes.put_fixed(self.wire_id());
             piece.write(&mut bytes);

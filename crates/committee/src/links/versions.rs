@@ -14,7 +14,7 @@ use arc_malachitebft_core_types::Round;
 use gossip_core::{Instant, NodeId};
 
 use crate::committee::Committee;
-use crate::heartbeat::BEAT;
+use crate::heartbeat::HEARTBEAT_INTERVAL;
 use crate::machine::Machine;
 use crate::state::State;
 use crate::wire::decision::Decision;
@@ -22,9 +22,9 @@ use crate::wire::decision::Decision;
 /// Maximum length of a large batch. With its votes it fits a frame of 64 KiB.
 pub(crate) const LARGE_BATCH: usize = 60 << 10;
 /// Initial size of large batches.
-const FIRST_BATCH: usize = 8 << 10;
+const INITIAL_LARGE_BATCH: usize = 8 << 10;
 /// Time for which batches do not grow after a round has failed.
-const CAUTION: Duration = Duration::from_secs(5);
+const GROWTH_BACKOFF: Duration = Duration::from_secs(5);
 /// Maximum number of members whose version is remembered.
 const MAX_KNOWN: usize = 2048;
 
@@ -34,7 +34,7 @@ pub(crate) enum Version {
     /// Version 0.1.1.
     Old,
     /// Version 0.1.1, with no stream transport.
-    OldWithoutLane,
+    OldWithoutStream,
     /// A later version that has a follower running 0.1.1.
     Followed,
     /// A later version.
@@ -48,7 +48,7 @@ pub(crate) struct Versions {
     has_old_follower: bool,
     /// Remaining heartbeats during which followers from before a restart may reconnect. Until then they are assumed to
     /// run 0.1.1.
-    unsure: u8,
+    reconnect_heartbeats: u8,
     /// The last member rejected as too old for the extended state, with the times of its first and latest request.
     refused: Option<(NodeId, Instant, Instant)>,
     /// The target size of large batches. It doubles while batches are full and succeed, so it adapts to the bandwidth.
@@ -61,9 +61,9 @@ impl Default for Versions {
         Self {
             known: BTreeMap::new(),
             has_old_follower: false,
-            unsure: 0,
+            reconnect_heartbeats: 0,
             refused: None,
-            batch: FIRST_BATCH,
+            batch: INITIAL_LARGE_BATCH,
             grow_at: Instant::ZERO,
         }
     }
@@ -75,7 +75,7 @@ impl Versions {
     }
 
     pub(crate) fn is_old(&self, id: NodeId) -> bool {
-        matches!(self.get(id), Some(Version::Old | Version::OldWithoutLane))
+        matches!(self.get(id), Some(Version::Old | Version::OldWithoutStream))
     }
 
     pub(crate) fn is_new(&self, id: NodeId) -> bool {
@@ -86,14 +86,14 @@ impl Versions {
         self.has_old_follower
     }
 
-    pub(crate) fn note_follower(&mut self, id: NodeId) {
+    pub(crate) fn record_follower(&mut self, id: NodeId) {
         self.has_old_follower |= self.is_old(id);
     }
 
     /// After a restart, assumes that previous followers run 0.1.1 until they have had time to reconnect.
     pub(crate) fn expect_old_followers(&mut self) {
         self.has_old_follower = true;
-        self.unsure = 5;
+        self.reconnect_heartbeats = 5;
     }
 
     /// Returns a member that is too old for the state, and the time of its first request.
@@ -104,7 +104,7 @@ impl Versions {
     /// Adapts the size of large batches to the outcome of a height.
     pub(crate) fn decided(&mut self, now: Instant, decision: &Decision) {
         if decision.round > Round::ZERO {
-            (self.batch, self.grow_at) = ((self.batch / 4).max(512), now + CAUTION);
+            (self.batch, self.grow_at) = ((self.batch / 4).max(512), now + GROWTH_BACKOFF);
         } else if now >= self.grow_at && decision.value.bytes().len() > self.batch / 2 {
             self.batch = (2 * self.batch).min(LARGE_BATCH);
         }
@@ -115,12 +115,13 @@ impl<M: Machine> Committee<M> {
     /// Expires old members that have stopped sending requests. Called on every heartbeat.
     pub(crate) fn review_versions(&mut self, now: Instant) {
         let versions = &mut self.versions;
-        versions.unsure = versions.unsure.saturating_sub(1);
-        versions.has_old_follower = versions.unsure > 0 || self.feeds.followers().any(|id| versions.is_old(id));
-        versions.refused.take_if(|(.., asked)| now.since(*asked) >= 4 * BEAT);
+        versions.reconnect_heartbeats = versions.reconnect_heartbeats.saturating_sub(1);
+        versions.has_old_follower =
+            versions.reconnect_heartbeats > 0 || self.feeds.followers().any(|id| versions.is_old(id));
+        versions.refused.take_if(|(.., asked)| now.since(*asked) >= 4 * HEARTBEAT_INTERVAL);
     }
 
-    pub(crate) fn note_version(&mut self, id: NodeId, version: Version) {
+    pub(crate) fn record_version(&mut self, id: NodeId, version: Version) {
         if version == Version::Old && self.versions.is_old(id) {
             return;
         }
@@ -132,7 +133,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Returns whether every seat runs a version later than 0.1.1 and has no follower on that version.
-    pub(crate) fn are_all_upgraded(&self) -> bool {
+    pub(crate) fn all_upgraded(&self) -> bool {
         let is_current = |id| id == self.me || self.versions.get(id) == Some(Version::Current);
         self.state.as_ref().is_some_and(|state| state.seats.iter().all(|seat| is_current(seat.id)))
             && !self.versions.has_old_follower
@@ -154,6 +155,6 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn target_batch_len(&self) -> usize {
         let Some(state) = &self.state else { return 0 };
         let small = state.faults.target_batch_len(state.seats.len());
-        if state.has_large_batches && self.are_all_upgraded() { self.versions.batch.max(small) } else { small }
+        if state.has_large_batches && self.all_upgraded() { self.versions.batch.max(small) } else { small }
     }
 }

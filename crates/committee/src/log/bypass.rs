@@ -55,15 +55,15 @@ impl<M: Machine> Committee<M> {
         }
         self.log.stall.poll_at = Some(now + POLL_INTERVAL);
         if self.log.stall.has_failed() {
-            self.announce_condition();
+            self.broadcast_vote_status();
         }
-        if self.learner.is_receiving() || self.state.is_none() {
+        if self.receiver.is_receiving() || self.state.is_none() {
             return;
         }
 
         let mut seats = self.sources();
         seats.retain(|id| !self.links.is_down(*id));
-        for _ in 0..self.witnesses().min(seats.len()) {
+        for _ in 0..self.honest_threshold().min(seats.len()) {
             self.heartbeat.rotate();
             self.send([self.heartbeat.pick(&seats)], &Message::Need(self.next_height()));
         }
@@ -75,8 +75,8 @@ impl<M: Machine> Committee<M> {
             return;
         }
         let seats = self.other_seats();
-        self.log.stall.note_report(from, next_height.saturating_sub(1), &seats);
-        let Some(confirmed) = self.log.stall.confirmed_height(self.witnesses()) else { return };
+        self.log.stall.record_report(from, next_height.saturating_sub(1), &seats);
+        let Some(confirmed) = self.log.stall.confirmed_height(self.honest_threshold()) else { return };
 
         // Preserve the order of events, even if heights restart with another committee.
         let mut is_final = true;
@@ -93,7 +93,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Returns the smallest number of seats that must include an honest one.
-    fn witnesses(&self) -> usize {
-        self.faults().believable(self.seats().len())
+    fn honest_threshold(&self) -> usize {
+        self.faults().honest_threshold(self.seats().len())
     }
 }

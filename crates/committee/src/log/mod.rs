@@ -84,9 +84,9 @@ impl<M: Machine> Committee<M> {
         committee.log_generation = Some(born);
         committee.log.checkpoint_height = state.now.height;
         committee.state = Some(state);
-        committee.note_digest();
+        committee.record_digest();
         if is_byzantine {
-            committee.copy_state();
+            committee.take_snapshot();
         }
 
         // Rewrite the log, so that the remains of a torn last write disappear.
@@ -105,10 +105,13 @@ impl<M: Machine> Committee<M> {
                     state.apply(&batch, &mut Vec::new());
                     decisions_left -= 1;
                     // Only the last common snapshot is needed.
-                    if is_byzantine && state.is_common() && (decisions_left < state::COMMON || state.is_extended()) {
-                        committee.copy_state();
+                    if is_byzantine
+                        && state.is_common()
+                        && (decisions_left < state::COMMON_SNAPSHOT_INTERVAL || state.is_extended())
+                    {
+                        committee.take_snapshot();
                     }
-                    committee.keep_for_catch_up(decision);
+                    committee.retain_for_catch_up(decision);
                     inputs.clear();
                 }
                 Record::DriverInput(input) => inputs.push(input),
@@ -137,7 +140,7 @@ impl<M: Machine> Committee<M> {
         let LogSize { first_record_bytes, appended_bytes } = self.journal.log_size();
 
         // Stagger the threshold by seat, so that the others keep deciding while one writes its checkpoint.
-        let seat_index = self.own_place().map_or(0, |place| usize::from(place.0));
+        let seat_index = self.own_index().map_or(0, |index| usize::from(index.0));
         let threshold_bytes = first_record_bytes + first_record_bytes / state.seats.len() * seat_index;
         let is_checkpoint_due = appended_bytes >= threshold_bytes
             && state.now.height >= self.log.checkpoint_height + MIN_DECISIONS_PER_CHECKPOINT;
@@ -149,7 +152,7 @@ impl<M: Machine> Committee<M> {
             return self.checkpoint();
         }
         if is_byzantine && is_common {
-            self.copy_state();
+            self.take_snapshot();
         }
 
         // A decision may be lost in a crash, because a quorum has logged its votes and would reach it again. That does
@@ -165,14 +168,14 @@ impl<M: Machine> Committee<M> {
         self.log.checkpoint_height = state.now.height;
         self.journal.replace(&Record::Checkpoint { born, state: state.to_bytes() });
         if state.faults == Faults::Lies {
-            self.copy_state();
+            self.take_snapshot();
         }
     }
 
     /// Starts a new log with a checkpoint of the current state, because this member is about to get a seat.
     pub(crate) fn begin_log(&mut self, now: Instant) {
         self.follower.wake();
-        self.note_digest();
+        self.record_digest();
         self.checkpoint();
         self.begin_height();
         self.heartbeat.schedule(now);
@@ -200,7 +203,7 @@ impl<M: Machine> Committee<M> {
         self.start_clock(now);
         self.journal.on_written(number);
         if std::mem::take(&mut self.log.stall).has_failed() {
-            self.announce_condition();
+            self.broadcast_vote_status();
         }
         if let Some(since) = self.log.writing_since.take() {
             self.voter.on_log_synced(now.since(since));

@@ -7,7 +7,7 @@ use arc_malachitebft_core_types::{PolkaCertificate, PolkaSignature, Round, Timeo
 use siphasher::sip::SipHasher13;
 
 use crate::wire::bytes::{Put, Reader};
-use crate::wire::context::{Cx, Height, Id, Place, Value};
+use crate::wire::context::{Cx, Height, Id, SeatIndex, Value};
 use crate::wire::decision::{Decision, Votes, read_votes, write_votes};
 use crate::wire::message::{self, read_id, read_round, write_round};
 use crate::wire::note::Attempt;
@@ -149,7 +149,7 @@ fn write_input(input: &Input<Cx>, out: &mut Vec<u8>) {
 
 fn read_input(kind: u8, reader: &mut Reader<'_>) -> Option<Input<Cx>> {
     Some(match kind {
-        2 => Input::NewRound(Height(reader.integer()?), read_round(reader)?, Place(reader.byte()?)),
+        2 => Input::NewRound(Height(reader.integer()?), read_round(reader)?, SeatIndex(reader.byte()?)),
         3 => Input::ProposeValue(read_round(reader)?, Value::new(reader.block()?)),
         4 => Input::Proposal(message::read_proposal(reader)?, Validity::Valid),
         5 => Input::Vote(message::read_vote(reader)?),
@@ -170,7 +170,7 @@ fn read_input(kind: u8, reader: &mut Reader<'_>) -> Option<Input<Cx>> {
 /// Whether a logged input fits the undecided height and its number of seats. The consensus driver panics if it does
 /// not.
 pub(crate) fn belongs_to(input: &Input<Cx>, height: u64, seats: usize) -> bool {
-    let fits = |input_height: Height, proposer: Place| input_height.0 == height && usize::from(proposer.0) < seats;
+    let fits = |input_height: Height, proposer: SeatIndex| input_height.0 == height && usize::from(proposer.0) < seats;
     match input {
         Input::NewRound(input_height, _, proposer) => fits(*input_height, *proposer),
         Input::Proposal(proposal, _) => fits(proposal.height, proposal.by),
@@ -180,7 +180,7 @@ pub(crate) fn belongs_to(input: &Input<Cx>, height: u64, seats: usize) -> bool {
 
 /// Builds a polka certificate: the prevotes of a quorum for one value in one round.
 pub(crate) fn polka(height: Height, round: Round, value_id: Id, votes: Votes) -> PolkaCertificate<Cx> {
-    let polka_signatures = votes.into_iter().map(|(place, signature)| PolkaSignature::new(place, signature)).collect();
+    let polka_signatures = votes.into_iter().map(|(index, signature)| PolkaSignature::new(index, signature)).collect();
     PolkaCertificate { height, round, value_id, polka_signatures }
 }
 

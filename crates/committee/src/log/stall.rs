@@ -34,16 +34,16 @@ impl Stall {
     }
 
     /// Records a member's last decided height. Only reports from `seats` are kept.
-    pub(super) fn note_report(&mut self, from: NodeId, height: u64, seats: &[NodeId]) {
+    pub(super) fn record_report(&mut self, from: NodeId, height: u64, seats: &[NodeId]) {
         self.decided.insert(from, height);
         self.decided.retain(|id, _| seats.contains(id));
     }
 
     /// The highest height that this number of seats has decided.
-    pub(super) fn confirmed_height(&self, witnesses: usize) -> Option<u64> {
+    pub(super) fn confirmed_height(&self, honest_threshold: usize) -> Option<u64> {
         let mut heights: Vec<u64> = self.decided.values().copied().collect();
         heights.sort_unstable();
-        heights.into_iter().nth_back(witnesses.saturating_sub(1))
+        heights.into_iter().nth_back(honest_threshold.saturating_sub(1))
     }
 }
 
@@ -55,10 +55,10 @@ mod tests {
     fn neither_a_liar_nor_a_member_without_a_seat_confirms_a_height() {
         let [liar, honest, outsider] = ["a", "b", "c"].map(NodeId::from_name);
         let mut stall = Stall::default();
-        stall.note_report(liar, 99, &[liar, honest]);
-        stall.note_report(outsider, 99, &[liar, honest]);
+        stall.record_report(liar, 99, &[liar, honest]);
+        stall.record_report(outsider, 99, &[liar, honest]);
         assert_eq!(stall.confirmed_height(2), None);
-        stall.note_report(honest, 7, &[liar, honest]);
+        stall.record_report(honest, 7, &[liar, honest]);
         assert_eq!(stall.confirmed_height(2), Some(7));
     }
 }

@@ -20,7 +20,7 @@ pub struct Check(u64);
 #[derive(Debug, Default)]
 pub(super) struct Checks {
     /// The most recently requested check.
-    asked: Check,
+    requested: Check,
     /// The last check whose read was started or rejected.
     begun: Check,
     confirmed: Check,
@@ -39,10 +39,10 @@ impl Checks {
         node: &mut Node<P>,
         now: Instant,
     ) -> bool {
-        if self.read.is_some() || self.begun == self.asked {
+        if self.read.is_some() || self.begun == self.requested {
             return false;
         }
-        self.begun = self.asked;
+        self.begun = self.requested;
         self.read = committee.read_once(node, now, &Command::Read { key: String::new() }.to_bytes()).ok();
         self.deadline = self.read.map(|_| now + CHECK_TIMEOUT);
         true
@@ -67,9 +67,9 @@ impl Client {
     /// Brings this member's state up to date, without following the committee afterwards.
     /// [`Changed`](super::ClientNews::Changed) is emitted when [`Self::is_current`] has the result.
     pub fn check<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Check {
-        self.freshness_checks.asked.0 += 1;
+        self.freshness_checks.requested.0 += 1;
         self.advance(node, now);
-        self.freshness_checks.asked
+        self.freshness_checks.requested
     }
 
     /// Returns whether a majority has confirmed that the local state includes all decisions made before the check.
@@ -78,9 +78,9 @@ impl Client {
     /// the response arrives.
     pub fn is_current(&self, check: Check) -> Option<bool> {
         let is_confirmed = check <= self.freshness_checks.confirmed;
-        let is_hopeless =
+        let has_given_up =
             self.freshness_checks.deadline.is_none() || self.committee().links.read_only_since().is_some();
-        (is_confirmed || is_hopeless).then_some(is_confirmed)
+        (is_confirmed || has_given_up).then_some(is_confirmed)
     }
 
     /// Starts following the committee. A non-voting member catches up first.

@@ -66,7 +66,7 @@ impl Client {
         members: &[NodeId],
         faults: Faults,
     ) -> Result<Ticket, Refused> {
-        self.committee.convene(node, now, members, faults)?;
+        self.committee.start_founding(node, now, members, faults)?;
         if self.pending_foundings.len() >= MAX_PENDING_COMMANDS
             && let Some(oldest) = self.pending_foundings.pop_front()
         {

@@ -18,7 +18,7 @@ const MAX_BYTES: (usize, usize) = (4 << 20, 256 << 20);
 /// Maximum number of keys after the extension.
 const MAX_KEYS: usize = 1_000_000;
 /// Upper bound on the encoded size of a key's metadata.
-const FIELDS: usize = 28;
+const KEY_OVERHEAD_BYTES: usize = 28;
 
 /// The value of an agreed key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ impl Keys {
 
     /// Returns the approximate encoded size of the keys.
     pub(super) fn size(&self) -> usize {
-        self.bytes + FIELDS * self.keys.len()
+        self.bytes + KEY_OVERHEAD_BYTES * self.keys.len()
     }
 
     /// Returns whether `len` more bytes would exceed the limit that applies before the extension.

@@ -21,7 +21,7 @@ mod health;
 mod keys;
 mod locks;
 mod polls;
-mod restoring;
+mod restore;
 
 use gossip_core::NodeId;
 

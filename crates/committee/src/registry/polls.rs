@@ -16,7 +16,7 @@ pub const MAX_VOTERS: usize = 64;
 /// Maximum number of proposals without an outcome.
 const MAX_OPEN: usize = 64;
 /// Number of closed proposals that are retained.
-const REMEMBERED: usize = 64;
+const MAX_CLOSED: usize = 64;
 
 /// The outcome of a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,7 +124,7 @@ impl Polls {
             return Reply::Full;
         }
         let closed = self.polls.iter().find(|(_, poll)| poll.outcome != Outcome::Open).map(|(id, _)| *id);
-        closed.filter(|_| self.polls.len() - open >= REMEMBERED).map(|id| self.polls.remove(&id));
+        closed.filter(|_| self.polls.len() - open >= MAX_CLOSED).map(|id| self.polls.remove(&id));
         self.last += 1;
         let until = clock.saturating_add(time);
         self.polls.insert(self.last, Poll { by, text, percent, until, votes, outcome: Outcome::Open });

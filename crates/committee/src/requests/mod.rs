@@ -4,9 +4,9 @@
 //! all seats. A *window* limits the bytes in flight. The caller gets a *ticket*, which the result carries too. Commands
 //! are numbered within a generation. See [`crate::committee`] for seats and generations.
 
-mod copies;
 pub(crate) mod pending;
-pub(crate) mod reading;
+pub(crate) mod reads;
+mod sent_commands;
 mod window;
 
 use std::ops::Range;
@@ -15,7 +15,7 @@ use std::time::Duration;
 use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::committee::{Committee, MAX_COMMAND, News};
-use crate::heartbeat::BEAT;
+use crate::heartbeat::HEARTBEAT_INTERVAL;
 use crate::links::in_flight::Content;
 use crate::machine::Machine;
 use crate::refused::Refused;
@@ -23,8 +23,8 @@ use crate::signing::Faults;
 use crate::state::{self};
 use crate::wire::message::Message;
 
-use self::copies::Copies;
 use self::pending::{PendingCommands, Ticket};
+use self::sent_commands::SentCommands;
 use self::window::Window;
 use crate::state::Applied;
 
@@ -42,7 +42,7 @@ const CROSSINGS: u32 = 3;
 pub(crate) struct Requests {
     pending: PendingCommands,
     window: Window,
-    pub(crate) copies: Copies,
+    pub(crate) sent_commands: SentCommands,
     /// When to send the new commands that were held back to share a message.
     send_at: Option<Instant>,
     /// When to send the oldest commands to all seats, unless one is decided before.
@@ -56,7 +56,7 @@ impl Requests {
         Self {
             pending: PendingCommands::new(generation),
             window: Window::default(),
-            copies: Copies::default(),
+            sent_commands: SentCommands::default(),
             send_at: None,
             retransmit_at: None,
             waiting_since: None,
@@ -81,9 +81,9 @@ impl Requests {
     }
 
     /// Resets the transmission state, because the commands are being renumbered.
-    fn forget_flights(&mut self) {
+    fn reset_transmission(&mut self) {
         self.window = Window::default();
-        self.copies = Copies::default();
+        self.sent_commands = SentCommands::default();
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -98,7 +98,7 @@ impl<M: Machine> Committee<M> {
     /// # Errors
     /// [`Refused::NoCommittee`], [`Refused::TooLong`], [`Refused::Busy`].
     pub fn ask_for<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, command: &[u8]) -> Result<Ticket, Refused> {
-        self.submit(node, now, state::for_machine(command))
+        self.submit(node, now, state::machine_command(command))
     }
 
     /// Queues and sends an encoded command, either for the state machine or about the seats.
@@ -128,7 +128,7 @@ impl<M: Machine> Committee<M> {
             Ok(()) | Err(Refused::Busy) => {}
             Err(refused) => return Err(refused),
         }
-        let ticket = self.enqueue_urgent_command(now, state::for_machine(command));
+        let ticket = self.enqueue_urgent_command(now, state::machine_command(command));
         self.make_progress(node, now);
         Ok(ticket)
     }
@@ -155,7 +155,7 @@ impl<M: Machine> Committee<M> {
         if len > MAX_COMMAND {
             return Err(Refused::TooLong);
         }
-        if self.requests.pending.has_room() { Ok(()) } else { Err(Refused::Busy) }
+        if self.requests.pending.has_capacity() { Ok(()) } else { Err(Refused::Busy) }
     }
 
     /// Queues a command and schedules its sending, without checking the limit of the queue.
@@ -220,10 +220,10 @@ impl<M: Machine> Committee<M> {
     /// Sends the commands at these indices of the queue to `seats`, and adds them to this member's own pool of commands
     /// to propose.
     fn send_commands(&mut self, now: Instant, seats: &[NodeId], indices: Range<usize>, target_len: usize) {
-        let Requests { pending, copies, .. } = &mut self.requests;
-        copies.remove_below(pending.number_at(0));
+        let Requests { pending, sent_commands, .. } = &mut self.requests;
+        sent_commands.remove_below(pending.number_at(0));
         for seat in seats {
-            copies.insert(now, *seat, pending.number_at(indices.start)..pending.number_at(indices.end));
+            sent_commands.insert(now, *seat, pending.number_at(indices.start)..pending.number_at(indices.end));
         }
         for commands in self.requests.pending.pack_messages(self.me, indices, target_len, &self.signing()) {
             self.add_to_pool(commands.clone());
@@ -250,7 +250,7 @@ impl<M: Machine> Committee<M> {
         let leader_deadline = self.leader_deadline(node).filter(|deadline| *deadline > now);
         for seat in self.other_seats() {
             if leader_deadline.is_none() || self.leader() == Some(seat) {
-                self.send_missing_copies(node, now, seat);
+                self.send_missing_commands(node, now, seat);
             }
         }
         let retransmit_at = leader_deadline.unwrap_or(Instant::FAR_FUTURE).min(now + RETRANSMIT_INTERVAL);
@@ -271,15 +271,17 @@ impl<M: Machine> Committee<M> {
 
     /// Sends a seat the oldest commands that it has not been sent. Those sent over a heartbeat ago are included,
     /// because it may have dropped them.
-    fn send_missing_copies<P: Peer>(&mut self, node: &Node<P>, now: Instant, seat: NodeId) {
-        self.write_off_blocked_frames(node, now, seat);
-        if !self.in_flight.has_room(node, seat) {
+    fn send_missing_commands<P: Peer>(&mut self, node: &Node<P>, now: Instant, seat: NodeId) {
+        self.fail_blocked_frames(node, now, seat);
+        if !self.in_flight.has_capacity(node, seat) {
             return;
         }
         let are_arriving = self.in_flight.contents(seat).any(|content| *content == Content::Commands);
-        let Requests { pending, copies, .. } = &self.requests;
+        let Requests { pending, sent_commands, .. } = &self.requests;
         let is_missing = |index: &usize| {
-            copies.sent_at(seat, pending.number_at(*index)).is_none_or(|at| !are_arriving && now >= at + BEAT)
+            sent_commands
+                .sent_at(seat, pending.number_at(*index))
+                .is_none_or(|at| !are_arriving && now >= at + HEARTBEAT_INTERVAL)
         };
         let oldest = pending.indices_to_retransmit();
         if let Some(first) = oldest.clone().find(is_missing) {
@@ -299,22 +301,22 @@ impl<M: Machine> Committee<M> {
         let Some(known_generation) = self.state.as_ref().and_then(|state| state.generation(self.me)) else { return };
         if known_generation > pending.generation && (generation > known_generation || !pending.has_any_decided()) {
             pending.renumber(generation.max(known_generation.saturating_add(1)));
-            self.requests.forget_flights();
+            self.requests.reset_transmission();
         }
     }
 
     /// Returns whether the state has evicted this member's last command number in favour of other members.
-    fn is_forgotten(&self) -> bool {
+    fn is_evicted(&self) -> bool {
         self.requests.pending.has_any_decided()
             && self.state.as_ref().is_some_and(|state| state.generation(self.me).is_none())
     }
 
     /// Restarts numbering from 1, as the committee expects from a member that it has evicted. A higher generation keeps
     /// duplicates with the old numbers from being decided.
-    pub(crate) fn renumber_if_forgotten(&mut self) {
-        if self.is_forgotten() {
+    pub(crate) fn renumber_if_evicted(&mut self) {
+        if self.is_evicted() {
             self.requests.pending.renumber(self.requests.generation().saturating_add(1));
-            self.requests.forget_flights();
+            self.requests.reset_transmission();
         }
     }
 
@@ -348,12 +350,12 @@ impl<M: Machine> Committee<M> {
     /// decisions.
     pub(crate) fn skip_commands(&mut self, now: Instant, last: u64) {
         // A state that has evicted this member cannot tell which of its commands in flight were decided.
-        let last = if self.is_forgotten() { self.requests.pending.last_sent_number() } else { last };
+        let last = if self.is_evicted() { self.requests.pending.last_sent_number() } else { last };
         let tickets: Vec<Ticket> = self.requests.pending.remove_decided(last).collect();
         for ticket in tickets {
             self.hold_news(News::Answer { ticket, answer: None });
         }
-        self.renumber_if_forgotten();
+        self.renumber_if_evicted();
         if !self.requests.pending.is_empty() {
             self.schedule_commands(now);
         }
@@ -361,7 +363,7 @@ impl<M: Machine> Committee<M> {
 
     /// Ends all commands and reads with an unknown result, because their committee is gone.
     pub(crate) fn abandon_requests(&mut self) {
-        self.requests.forget_flights();
+        self.requests.reset_transmission();
         let mut tickets: Vec<Ticket> = self.requests.pending.abandon().collect();
         tickets.extend(self.reads.abandon().into_iter().map(|(ticket, _)| ticket));
         for ticket in tickets {

@@ -61,7 +61,7 @@ impl PendingCommands {
         self.queue.len()
     }
 
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_capacity(&self) -> bool {
         self.queue.len() < MAX_PENDING_COMMANDS
     }
 

@@ -8,12 +8,12 @@ use std::time::Duration;
 use gossip_core::Instant;
 
 /// Minimum and maximum window size. The maximum is two large batches.
-const SMALLEST: usize = 4 << 10;
-const LARGEST: usize = 128 << 10;
+const MIN_BYTES: usize = 4 << 10;
+const MAX_BYTES: usize = 128 << 10;
 /// A full window grows by a third if the latency is below the first threshold, and any window halves above the second.
 /// Commands in flight cannot be recalled, so faster growth would overshoot a low-bandwidth link by seconds.
-const FAST: Duration = Duration::from_millis(250);
-const SLOW: Duration = Duration::from_millis(700);
+const GROW_BELOW_LATENCY: Duration = Duration::from_millis(250);
+const SHRINK_ABOVE_LATENCY: Duration = Duration::from_millis(700);
 
 #[derive(Debug)]
 pub(super) struct Window {
@@ -26,7 +26,7 @@ pub(super) struct Window {
 
 impl Default for Window {
     fn default() -> Self {
-        Self { bytes: SMALLEST, timed: None, latency: Duration::ZERO }
+        Self { bytes: MIN_BYTES, timed: None, latency: Duration::ZERO }
     }
 }
 
@@ -50,8 +50,8 @@ impl Window {
         let Some((_, sent_at)) = self.timed.take_if(|(number, _)| *number <= last) else { return };
         self.latency = now.since(sent_at);
         match self.latency {
-            time if time > SLOW => self.bytes = (self.bytes / 2).max(SMALLEST),
-            time if time < FAST && is_full => self.bytes = (self.bytes * 4 / 3).min(LARGEST),
+            time if time > SHRINK_ABOVE_LATENCY => self.bytes = (self.bytes / 2).max(MIN_BYTES),
+            time if time < GROW_BELOW_LATENCY && is_full => self.bytes = (self.bytes * 4 / 3).min(MAX_BYTES),
             _ => {}
         }
     }

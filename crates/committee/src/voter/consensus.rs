@@ -4,7 +4,7 @@
 //! This file gives it timers, signatures and retransmission, and collects its inputs for the write-ahead log. It does
 //! no I/O: the caller drains `records` and `messages`.
 //!
-//! See [`crate::committee`] for seats (validators), and [`crate::voter`] for places and the modes of `Faults`.
+//! See [`crate::committee`] for seats (validators), and [`crate::voter`] for the modes of `Faults`.
 //!
 //! - A height takes one or more *rounds*. In each, one seat proposes a value. The seats then *prevote* and *precommit*,
 //!   either for that value or for *nil*. A quorum of precommits for a value decides it.
@@ -29,7 +29,7 @@ use crate::links::outbox::TARGET_DATAGRAM_BYTES;
 use crate::log::record::{Record, polka, votes_of};
 use crate::signing::{Faults, Signing};
 use crate::wire::batch::Batch;
-use crate::wire::context::{Cx, Height, Place, Places, Proposal, SignedProposal, SignedVote, Value, Vote};
+use crate::wire::context::{Cx, Height, Proposal, SeatIndex, SignedProposal, SignedVote, Validators, Value, Vote};
 use crate::wire::decision::{Decision, Votes, is_quorum};
 use crate::wire::message::{Message, proposal_bytes, vote_bytes};
 
@@ -72,14 +72,14 @@ struct Timer {
 /// This seat's state in the consensus on one height.
 pub(crate) struct Consensus {
     height: Height,
-    own_place: Place,
-    /// The member in each seat, indexed by place.
+    own_index: SeatIndex,
+    /// The member in each seat, by seat index.
     seats: Vec<NodeId>,
     pub(crate) signing: Signing,
-    /// The seats that the failure detector does not report as alive. Bit `n` stands for place `n`.
+    /// The seats that the failure detector does not report as alive. Bit `n` stands for seat `n`.
     pub(crate) down_seats_mask: u32,
-    /// The proposer of round 0. In each further round, the seat in the next place proposes.
-    first_proposer: Place,
+    /// The proposer of round 0. In each further round, the next seat proposes.
+    first_proposer: SeatIndex,
     driver: Driver<Cx>,
     /// When this seat entered round 0, or resumed after a restart. `None` while the height is idle.
     pub(crate) started_at: Option<Instant>,
@@ -93,7 +93,7 @@ pub(crate) struct Consensus {
     /// The proposals that this seat has made, kept for retransmission.
     own_proposals: BTreeMap<Round, Message>,
     retransmit_at: Instant,
-    /// Number of votes that each seat has sent for a round that this seat had not reached, indexed by place.
+    /// Number of votes that each seat has sent for a round that this seat had not reached, by seat index.
     future_vote_counts: Vec<u32>,
 
     // Output, which the caller drains after each call.
@@ -113,18 +113,18 @@ pub(crate) struct Consensus {
 impl Consensus {
     pub(crate) fn new(
         height: u64,
-        own_place: Place,
+        own_index: SeatIndex,
         seats: Vec<NodeId>,
-        first_proposer: Place,
+        first_proposer: SeatIndex,
         signing: Signing,
     ) -> Self {
         let height = Height(height);
         Self {
             height,
-            own_place,
+            own_index,
             down_seats_mask: 0,
             first_proposer,
-            driver: Driver::new(Cx, height, Places::new(seats.len()), own_place, signing.faults.thresholds()),
+            driver: Driver::new(Cx, height, Validators::new(seats.len()), own_index, signing.faults.thresholds()),
             future_vote_counts: vec![0; seats.len()],
             equivocations: Vec::new(),
             seats,
@@ -434,14 +434,14 @@ impl Consensus {
         self.retransmit_at = now + RETRANSMIT_INTERVAL.max(self.timeout_margin);
     }
 
-    fn is_down(&self, place: Place) -> bool {
-        (self.down_seats_mask >> seat_index(place)) & 1 == 1
+    fn is_down(&self, index: SeatIndex) -> bool {
+        (self.down_seats_mask >> seat_index(index)) & 1 == 1
     }
 
     /// Whether this seat must send its vote for a value in round 0 immediately. If not, the vote is a spare one.
     ///
-    /// To save traffic, only a majority sends precommits immediately: the proposer and the live seats in the next
-    /// places. One more seat sends its prevote immediately, because all precommits wait for the prevotes.
+    /// To save traffic, only a majority sends precommits immediately: the proposer and the live seats that follow
+    /// it. One more seat sends its prevote immediately, because all precommits wait for the prevotes.
     ///
     /// All seats send immediately in two cases:
     ///
@@ -457,21 +457,21 @@ impl Consensus {
         let sender_count = majority + usize::from(vote.kind == VoteType::Prevote);
         let proposer_index = seat_index(self.proposer(vote.round));
         (0..seat_count)
-            .map(|offset| Place(((proposer_index + offset) % seat_count) as u8))
-            .filter(|place| *place == self.own_place || !self.is_down(*place))
+            .map(|offset| SeatIndex(((proposer_index + offset) % seat_count) as u8))
+            .filter(|index| *index == self.own_index || !self.is_down(*index))
             .take(sender_count)
-            .any(|place| place == self.own_place)
+            .any(|index| index == self.own_index)
     }
 
-    /// Whether the seat at `place` should send its prevote immediately in round 0. If so, the caller counts a missing
+    /// Whether the seat at `index` should send its prevote immediately in round 0. If so, the caller counts a missing
     /// prevote as a vote that that seat has missed.
     ///
     /// False for a live seat that may hold its vote back, because the quorum does not need it.
-    pub(crate) fn expects_prevote_from(&self, place: Place) -> bool {
+    pub(crate) fn expects_prevote_from(&self, index: SeatIndex) -> bool {
         let seat_count = self.seats.len();
-        let places_after_proposer = (seat_index(place) + seat_count - seat_index(self.first_proposer)) % seat_count;
+        let offset_from_proposer = (seat_index(index) + seat_count - seat_index(self.first_proposer)) % seat_count;
         let prevote_sender_count = seat_count / 2 + 2;
-        self.signing.faults == Faults::Lies || places_after_proposer < prevote_sender_count || self.is_down(place)
+        self.signing.faults == Faults::Lies || offset_from_proposer < prevote_sender_count || self.is_down(index)
     }
 
     /// Queues this seat's proposal for the current round again, or else the proposal that it last prevoted for. Also
@@ -517,14 +517,14 @@ impl Consensus {
         self.seats[seat_index(self.proposer(round))]
     }
 
-    /// The place of the seat that proposes in a round. The seats take turns.
-    fn proposer(&self, round: Round) -> Place {
+    /// The index of the seat that proposes in a round. The seats take turns.
+    fn proposer(&self, round: Round) -> SeatIndex {
         let round = round.as_u32().unwrap_or(0) as usize;
-        Place(((seat_index(self.first_proposer) + round) % self.seats.len()) as u8)
+        SeatIndex(((seat_index(self.first_proposer) + round) % self.seats.len()) as u8)
     }
 }
 
-fn seat_index(Place(index): Place) -> usize {
+fn seat_index(SeatIndex(index): SeatIndex) -> usize {
     usize::from(index)
 }
 

@@ -16,46 +16,46 @@ use crate::signing::Faults;
 use crate::wire::batch::Batch;
 
 /// Maximum time for which a leader may omit a command.
-const PASSED_OVER: Duration = Duration::from_secs(1);
+const MAX_OMISSION_TIME: Duration = Duration::from_secs(1);
 /// Maximum amount by which decided time may fall behind in one measurement period.
-const LOST_TIME: Duration = Duration::from_secs(2);
-const SPAN: Duration = Duration::from_secs(10);
+const MAX_CLOCK_LAG: Duration = Duration::from_secs(2);
+const MEASUREMENT_PERIOD: Duration = Duration::from_secs(10);
 /// Two clocks are assumed to drift by less than one part in this many.
-const DRIFT: u32 = 50;
+const DRIFT_DIVISOR: u32 = 50;
 
 /// The current leader's behaviour since it took over, as observed by this seat.
 #[derive(Debug)]
-pub(super) struct Tenure {
+pub(super) struct LeaderTerm {
     leader: NodeId,
     /// The start of the current measurement period, and the last decision at that time.
-    span: (Instant, Moment),
+    period: (Instant, Moment),
     /// The commands omitted from proposals, with the time and height of the first omission.
-    passed_over: BTreeMap<CommandId, (Instant, u64)>,
+    omitted: BTreeMap<CommandId, (Instant, u64)>,
 }
 
-impl Tenure {
+impl LeaderTerm {
     /// Records a proposal that follows the height `decided`. Returns whether it omits an overdue command.
     fn skips_command(&mut self, now: Instant, decided: u64, waiting: &[CommandId], batch: &Batch) -> bool {
-        let since = |id: &CommandId| (*id, self.passed_over.get(id).copied().unwrap_or((now, decided)));
-        self.passed_over = waiting.iter().map(since).collect();
+        let since = |id: &CommandId| (*id, self.omitted.get(id).copied().unwrap_or((now, decided)));
+        self.omitted = waiting.iter().map(since).collect();
         // An honest leader serves members round-robin, and at least one per batch.
         let is_overdue = |(at, height): (Instant, u64)| {
-            now.since(at) >= PASSED_OVER && decided.saturating_sub(height) >= waiting.len() as u64
+            now.since(at) >= MAX_OMISSION_TIME && decided.saturating_sub(height) >= waiting.len() as u64
         };
-        self.passed_over.iter().any(|(id, since)| is_overdue(*since) && !contains(batch, *id))
+        self.omitted.iter().any(|(id, since)| is_overdue(*since) && !contains(batch, *id))
     }
 
     /// Records a proposal that adds `elapsed` milliseconds. Returns whether decided time has fallen behind.
     fn loses_time(&mut self, now: Instant, decided: Moment, elapsed: u64, allowance: Duration) -> bool {
         let proposed = Moment { clock: decided.clock.saturating_add(elapsed), ..decided };
-        let (began, first) = self.span;
+        let (began, first) = self.period;
         let real = now.since(began);
         // Each batch rounds its time down to a millisecond.
         let rounded = decided.height.saturating_sub(first.height);
         let counted = Duration::from_millis(proposed.clock.saturating_sub(first.clock).saturating_add(rounded));
-        let is_behind = real.saturating_sub(counted) > LOST_TIME + allowance + real / DRIFT;
-        if !is_behind && real >= SPAN {
-            self.span = (now, proposed);
+        let is_behind = real.saturating_sub(counted) > MAX_CLOCK_LAG + allowance + real / DRIFT_DIVISOR;
+        if !is_behind && real >= MEASUREMENT_PERIOD {
+            self.period = (now, proposed);
         }
         is_behind
     }
@@ -63,9 +63,9 @@ impl Tenure {
 
 fn contains(batch: &Batch, id: CommandId) -> bool {
     batch.commands.iter().any(|commands| {
-        let place = id.number.checked_sub(commands.first);
+        let offset = id.number.checked_sub(commands.first);
         (commands.from, commands.generation) == (id.from, id.generation)
-            && place.is_some_and(|place| place < commands.list.len() as u64)
+            && offset.is_some_and(|offset| offset < commands.list.len() as u64)
     })
 }
 
@@ -74,15 +74,15 @@ impl<M: Machine> Committee<M> {
     pub(super) fn leader_withholds(&mut self, now: Instant, batch: &Batch) -> bool {
         let Some(state) = self.state.as_ref().filter(|state| state.faults == Faults::Lies) else { return false };
         let voter = &mut self.voter;
-        voter.tenure.take_if(|tenure| tenure.leader != state.leader);
-        let tenure = voter.tenure.get_or_insert_with(|| Tenure {
+        voter.leader_term.take_if(|leader_term| leader_term.leader != state.leader);
+        let leader_term = voter.leader_term.get_or_insert_with(|| LeaderTerm {
             leader: state.leader,
-            span: (self.clock.after(0), state.now),
-            passed_over: BTreeMap::new(),
+            period: (self.clock.after(0), state.now),
+            omitted: BTreeMap::new(),
         });
         let waiting: Vec<CommandId> =
             voter.pool.decidable(|from, generation| state.next_command_number(from, generation)).collect();
-        tenure.skips_command(now, state.now.height, &waiting, batch)
-            || tenure.loses_time(now, state.now, batch.elapsed, voter.pace.timeout_margin())
+        leader_term.skips_command(now, state.now.height, &waiting, batch)
+            || leader_term.loses_time(now, state.now, batch.elapsed, voter.timing.timeout_margin())
     }
 }

@@ -4,20 +4,19 @@
 //! *pool*, starts a height when there is work, and validates proposals. It runs one [`Consensus`] per height, and
 //! passes its output to the log and the network.
 //!
-//! - A seat's *place* is its index in the list of seats.
 //! - *Decided time* is the committee's own clock. Each batch advances it by the time that its proposer measured.
 //! - `Faults::Lies` is Byzantine mode, in which seats verify each other. `Faults::Crashes` tolerates only crashes.
 //! - The *extension* is a one-time switch to higher limits on the size of the state. Version 0.1.1 does not support it.
 
+#[cfg(test)]
+pub(crate) mod byzantine;
 mod consensus;
 mod fairness;
-#[cfg(test)]
-pub(crate) mod liars;
-mod pace;
 mod pool;
 pub(crate) mod roll_call;
 mod seat;
 pub(crate) mod stats;
+mod timing;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,16 +33,16 @@ use crate::proof::Proof;
 use crate::signing::Faults;
 use crate::state::{self, Seat};
 use crate::wire::batch::{Batch, Commands};
-use crate::wire::context::{Cx, Place, SignedProposal, SignedVote};
+use crate::wire::context::{Cx, SeatIndex, SignedProposal, SignedVote};
 use crate::wire::decision::{Decision, Votes};
 use crate::wire::message::Message;
 
 use self::consensus::{BuildValue, Consensus};
-use self::fairness::Tenure;
-use self::pace::Pace;
+use self::fairness::LeaderTerm;
 use self::pool::Pool;
 use self::roll_call::RollCall;
-use self::stats::{Stats, Turnout};
+use self::stats::{Participation, Stats};
+use self::timing::Timing;
 use crate::state::Applied;
 
 /// Maximum length of an encoded batch. Together with its votes it fits a stream frame of 64 KiB.
@@ -59,9 +58,9 @@ pub(crate) struct Voter {
     /// Commands of all members that wait to be proposed.
     pool: Pool,
     /// Measured durations of rounds and disk syncs, from which the timeouts are lengthened.
-    pace: Pace,
+    timing: Timing,
     /// In Byzantine mode: what the current leader has delayed since it took over.
-    tenure: Option<Tenure>,
+    leader_term: Option<LeaderTerm>,
     /// This member starts no height before this time. After a restore from a backup, old leases must run out first.
     paused_until: Option<Instant>,
     /// Members against which this one has already submitted a proof of conflicting votes.
@@ -74,9 +73,9 @@ pub(crate) struct Voter {
     roll_call: RollCall,
     stats: Stats,
     /// For each seat, the recent heights for which its vote has arrived.
-    turnout: Turnout,
+    participation: Participation,
     #[cfg(test)]
-    lies: Option<liars::Lies>,
+    lies: Option<byzantine::Lies>,
 }
 
 impl Voter {
@@ -106,7 +105,7 @@ impl Voter {
 
     /// Counts a seat's vote for the statistics. `heights_ago` is 0 for the next height, and 1 for the last decided one.
     pub(crate) fn count_vote(&mut self, seat: NodeId, heights_ago: u64) {
-        self.turnout.voted(seat, heights_ago);
+        self.participation.voted(seat, heights_ago);
     }
 
     /// Removes the commands of a decided batch from the pool.
@@ -127,7 +126,7 @@ impl Voter {
         self.is_seat_request_held = false;
         self.replay_inputs.clear();
         self.pool = Pool::default();
-        self.tenure = None;
+        self.leader_term = None;
     }
 
     pub(crate) fn forget_accused(&mut self) {
@@ -135,12 +134,12 @@ impl Voter {
     }
 
     pub(crate) fn on_log_synced(&mut self, time: Duration) {
-        self.pace.on_log_synced(time);
+        self.timing.on_log_synced(time);
     }
 
     /// Extra time for the timeouts of a round, to allow for slow disks and links.
     pub(crate) fn timeout_margin(&self) -> Duration {
-        self.pace.timeout_margin()
+        self.timing.timeout_margin()
     }
 
     pub(crate) fn pause_until(&mut self, until: Instant) {
@@ -165,8 +164,8 @@ impl<M: Machine> Committee<M> {
     }
 
     /// This member's index in the list of seats. `None` if it has no seat, or has lost the log that belongs to it.
-    pub(crate) fn own_place(&self) -> Option<Place> {
-        self.state.as_ref()?.place(Seat { id: self.me, born: self.log_generation? })
+    pub(crate) fn own_index(&self) -> Option<SeatIndex> {
+        self.state.as_ref()?.seat_index(Seat { id: self.me, born: self.log_generation? })
     }
 
     /// Adds a member's commands to the pool, unless a later run of that member has had commands decided.
@@ -269,7 +268,7 @@ impl<M: Machine> Committee<M> {
 
         let is_header_plausible = state.now.clock.saturating_add(batch.elapsed) <= self.clock.latest(now)
             && batch.by == consensus.proposer_id(proposal.round)
-            && (!batch.extends || state.needs_extension(batch.len()) && self.are_all_upgraded());
+            && (!batch.extends || state.needs_extension(batch.len()) && self.all_upgraded());
         // A quorum that has prevoted for the value in an earlier round has checked its header then.
         let is_reproposal = proposal.polka.is_defined();
         (is_reproposal || is_header_plausible)
@@ -302,7 +301,7 @@ impl<M: Machine> Committee<M> {
     ) {
         let elapsed_ms = self.clock.elapsed(now);
         let first_round_batch_len = self.target_batch_len();
-        let may_extend = self.are_all_upgraded();
+        let may_extend = self.all_upgraded();
         let Some(state) = &self.state else { return };
         let Some(consensus) = &mut self.voter.consensus else { return };
 
@@ -323,14 +322,14 @@ impl<M: Machine> Committee<M> {
             let batch = Batch { by: self.me, elapsed, commands, extends: false };
             Batch { extends: may_extend && state.needs_extension(batch.len()), ..batch }.encode()
         };
-        consensus.timeout_margin = self.voter.pace.timeout_margin();
-        consensus.proposal_margin = self.voter.pace.proposal_margin();
+        consensus.timeout_margin = self.voter.timing.timeout_margin();
+        consensus.proposal_margin = self.voter.timing.proposal_margin();
         let decision = step(consensus, &build_value);
         if let Some(delay) = consensus.proposal_delay.take() {
-            self.voter.pace.on_proposal(delay);
+            self.voter.timing.on_proposal(delay);
         }
         if decision.is_some() {
-            self.voter.pace.on_round_decided(now.since(consensus.round_started_at));
+            self.voter.timing.on_round_decided(now.since(consensus.round_started_at));
         }
 
         // The records go to the journal before the messages, so that a vote is sent only once its cause is on disk.
@@ -340,7 +339,7 @@ impl<M: Machine> Committee<M> {
             if has_proposed_or_voted { self.journal.append(&record) } else { self.journal.append_lazily(&record) }
         }
         if has_proposed_or_voted {
-            self.voter.turnout.voted(self.me, 0);
+            self.voter.participation.voted(self.me, 0);
         }
 
         let other_seats = self.other_seats();
@@ -364,11 +363,11 @@ impl<M: Machine> Committee<M> {
 
         let mut accusations = Vec::new();
         for (first_vote, second_vote) in std::mem::take(&mut consensus.equivocations) {
-            let Place(index) = first_vote.by;
+            let SeatIndex(index) = first_vote.by;
             let Some(seat) = state.seats.get(usize::from(index)) else { continue };
             if state.faults == Faults::Lies && state.needs_proof_against(seat.id) && self.voter.accused.insert(seat.id)
             {
-                accusations.push(state::accuse(&Proof { by: seat.id, votes: [first_vote, second_vote] }));
+                accusations.push(state::evidence_command(&Proof { by: seat.id, votes: [first_vote, second_vote] }));
             }
         }
 
@@ -382,10 +381,10 @@ impl<M: Machine> Committee<M> {
         self.revision += 1;
         let Some(state) = &self.state else { return };
 
-        let own_place = self.own_place().filter(|_| self.can_sign());
-        self.voter.consensus = own_place.map(|own_place| {
+        let own_index = self.own_index().filter(|_| self.can_sign());
+        self.voter.consensus = own_index.map(|own_index| {
             let seats = state.seats.iter().map(|seat| seat.id).collect();
-            Consensus::new(state.now.height + 1, own_place, seats, state.first_proposer(), self.signing())
+            Consensus::new(state.now.height + 1, own_index, seats, state.first_proposer(), self.signing())
         });
         self.update_down_seats();
     }
@@ -395,14 +394,14 @@ impl<M: Machine> Committee<M> {
         let Some(state) = &self.state else { return };
         let Some(consensus) = &mut self.voter.consensus else { return };
         let down_seats = state.seats.iter().enumerate().filter(|(_, seat)| self.links.is_down(seat.id));
-        consensus.down_seats_mask = down_seats.fold(0, |mask, (place, _)| mask | (1 << place));
+        consensus.down_seats_mask = down_seats.fold(0, |mask, (index, _)| mask | (1 << index));
     }
 
     /// Submits the command that allows batches larger than a datagram, once the pool has more than a small batch holds.
     fn request_large_batches(&mut self, now: Instant) {
         let Some(state) = self.state.as_ref().filter(|state| !state.has_large_batches) else { return };
-        if self.voter.pool.exceeds(self.target_batch_len()) && self.are_all_upgraded() {
-            let command = state::enlarge(state.changed);
+        if self.voter.pool.exceeds(self.target_batch_len()) && self.all_upgraded() {
+            let command = state::large_batches_command(state.changed);
             if !self.requests.contains(&command) {
                 self.enqueue_urgent_command(now, command);
             }

@@ -80,8 +80,8 @@ impl Pool {
 
         queue.left_out_at = None;
         for (number, command) in (commands.first..).zip(commands.list) {
-            let has_room = queue.bytes + command.len() <= MAX_BYTES_PER_MEMBER;
-            if has_room
+            let has_capacity = queue.bytes + command.len() <= MAX_BYTES_PER_MEMBER;
+            if has_capacity
                 && (next..next + MAX_COMMANDS_PER_MEMBER).contains(&number)
                 && !queue.commands.contains_key(&number)
                 && signing.is_command_signed(from, commands.generation, number, &command)
@@ -150,13 +150,13 @@ impl Pool {
         }
 
         // A renewal of a lease must not wait for the long commands of all other members.
-        let mut room = PRIORITY_BUDGET_BYTES;
+        let mut budget = PRIORITY_BUDGET_BYTES;
         for (from, queue) in self.members.iter().filter(|(_, queue)| queue.bytes <= MAX_PRIORITY_QUEUE_BYTES) {
             let Some(first) = next_number(*from, queue.generation) else { continue };
             let Some(command) = queue.commands.get(&first) else { continue };
-            let Some(rest) = room.checked_sub(MEMBER_HEADER_BYTES + command.len()) else { break };
+            let Some(rest) = budget.checked_sub(MEMBER_HEADER_BYTES + command.len()) else { break };
             if batch.iter().all(|commands| commands.from != *from) {
-                room = rest;
+                budget = rest;
                 // Insert at the front, because the last member of a batch determines whose turn is next.
                 batch.insert(
                     0,

@@ -11,14 +11,14 @@ use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::committee::Committee;
 use crate::machine::Machine;
-use crate::requests::reading::Question;
+use crate::requests::reads::QueryId;
 use crate::state::Seat;
 use crate::wire::message::Message;
 
 /// Minimum interval between two queries to a member.
-const REPEAT: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The bit in a query's counter that marks a roll call.
-const MARK: u64 = 1 << 48;
+const ROLL_CALL_FLAG: u64 = 1 << 48;
 /// Sentinel log generation that a retiring member reports.
 pub(crate) const RETIRING: u64 = u64::MAX;
 
@@ -39,18 +39,18 @@ pub(crate) struct RollCall {
     number: u64,
     repeat_at: Instant,
     /// The generation in which each responder's log was created.
-    answers: BTreeMap<NodeId, u64>,
+    responses: BTreeMap<NodeId, u64>,
 }
 
-pub(crate) fn is_roll_call((_, counter): Question) -> bool {
-    counter & MARK != 0
+pub(crate) fn is_roll_call((_, counter): QueryId) -> bool {
+    counter & ROLL_CALL_FLAG != 0
 }
 
 impl<M: Machine> Committee<M> {
     /// Asks the current and designated seats for their [`Self::presence`], and discards their earlier responses.
     pub fn call_roll<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.voter.roll_call.number += 1;
-        self.voter.roll_call.answers.clear();
+        self.voter.roll_call.responses.clear();
         self.voter.roll_call.repeat_at = now;
         self.repeat_roll_call(node, now);
     }
@@ -62,10 +62,10 @@ impl<M: Machine> Committee<M> {
             return;
         }
         self.start_clock(now);
-        self.voter.roll_call.repeat_at = now + REPEAT;
+        self.voter.roll_call.repeat_at = now + RETRY_INTERVAL;
         for id in self.others_and_wanted() {
-            if !self.voter.roll_call.answers.contains_key(&id) {
-                self.outbox.send_without_sync(id, Message::NeedBound(self.roll_question()));
+            if !self.voter.roll_call.responses.contains_key(&id) {
+                self.outbox.send_without_sync(id, Message::NeedBound(self.roll_call_query()));
             }
         }
         self.make_progress(node, now);
@@ -77,9 +77,9 @@ impl<M: Machine> Committee<M> {
         let born = match (id == self.me, self.voter.is_retiring) {
             (true, true) => Some(RETIRING),
             (true, false) => self.log_generation,
-            (false, _) => self.voter.roll_call.answers.get(&id).copied(),
+            (false, _) => self.voter.roll_call.responses.get(&id).copied(),
         };
-        let has_seat = |born| self.state.as_ref().is_some_and(|state| state.place(Seat { id, born }).is_some());
+        let has_seat = |born| self.state.as_ref().is_some_and(|state| state.seat_index(Seat { id, born }).is_some());
         match born {
             Some(RETIRING) => Presence::Retiring,
             _ if self.has_failing_disk(id) => Presence::Absent,
@@ -89,14 +89,14 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    pub(crate) fn hear_presence(&mut self, by: Seat, question: Question) {
-        if question == self.roll_question() && self.others_and_wanted().contains(&by.id) {
-            self.voter.roll_call.answers.insert(by.id, by.born);
+    pub(crate) fn handle_presence(&mut self, by: Seat, query: QueryId) {
+        if query == self.roll_call_query() && self.others_and_wanted().contains(&by.id) {
+            self.voter.roll_call.responses.insert(by.id, by.born);
         }
     }
 
-    fn roll_question(&self) -> Question {
-        (self.requests.generation(), MARK | self.voter.roll_call.number)
+    fn roll_call_query(&self) -> QueryId {
+        (self.requests.generation(), ROLL_CALL_FLAG | self.voter.roll_call.number)
     }
 
     /// The seats and the wanted members, without this one.

@@ -15,7 +15,7 @@ impl<M: Machine> Committee<M> {
     /// Requests a seat and creates a log, if this member is in the target membership and has no seat yet.
     pub(crate) fn claim_seat(&mut self, now: Instant) {
         let Some(state) = &self.state else { return };
-        if self.voter.is_retiring || self.own_place().is_some() || !state.wanted.contains(&self.me) {
+        if self.voter.is_retiring || self.own_index().is_some() || !state.wanted.contains(&self.me) {
             return;
         }
 
@@ -35,7 +35,7 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn submit_seat_request(&mut self, now: Instant) {
         self.voter.is_seat_request_held = false;
         if let Some(born) = self.log_generation {
-            self.enqueue_command(now, state::sit(born));
+            self.enqueue_command(now, state::seat_request_command(born));
         }
     }
 
@@ -58,6 +58,6 @@ impl<M: Machine> Committee<M> {
     /// Whether this member has asked for a seat, and that is not decided yet.
     pub fn is_claiming_seat(&self) -> bool {
         self.voter.is_seat_request_held
-            || self.log_generation.is_some_and(|born| self.requests.contains(&state::sit(born)))
+            || self.log_generation.is_some_and(|born| self.requests.contains(&state::seat_request_command(born)))
     }
 }

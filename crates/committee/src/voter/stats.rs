@@ -7,7 +7,7 @@ use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::committee::Committee;
 use crate::machine::Machine;
-use crate::wire::context::Place;
+use crate::wire::context::SeatIndex;
 use crate::wire::decision::Decision;
 
 /// Counters since this member started, from [`Committee::stats`]. They only advance while it has a seat.
@@ -31,13 +31,13 @@ impl Stats {
 
 /// For each seat, bitmaps of the recent heights at which its vote was expected and received. Bit 0 is the next height.
 #[derive(Debug, Default)]
-pub(crate) struct Turnout(BTreeMap<NodeId, (u64, u64)>);
+pub(crate) struct Participation(BTreeMap<NodeId, (u64, u64)>);
 
-impl Turnout {
+impl Participation {
     /// Records a vote for the height that is `age` before the next one.
     pub(crate) fn voted(&mut self, seat: NodeId, age: u64) {
-        if let Some((_, came)) = self.0.get_mut(&seat).filter(|_| age < 64) {
-            *came |= 1 << age;
+        if let Some((_, received)) = self.0.get_mut(&seat).filter(|_| age < 64) {
+            *received |= 1 << age;
         }
     }
 }
@@ -51,9 +51,9 @@ impl<M: Machine> Committee<M> {
     /// Returns the fraction of the last 63 decisions for which this member received a seat's vote, excluding those that
     /// did not need it. Returns `None` if no decision remains, or if this member has no seat.
     pub fn participation(&self, seat: NodeId) -> Option<f64> {
-        let (due, came) = self.voter.turnout.0.get(&seat).filter(|_| self.has_vote())?;
-        let (due, came) = (((due | came) >> 1).count_ones(), (came >> 1).count_ones());
-        (due > 0).then(|| f64::from(came) / f64::from(due))
+        let (expected, received) = self.voter.participation.0.get(&seat).filter(|_| self.has_vote())?;
+        let (expected, received) = (((expected | received) >> 1).count_ones(), (received >> 1).count_ones());
+        (expected > 0).then(|| f64::from(received) / f64::from(expected))
     }
 
     /// Returns how many more seats can fail before the committee becomes read-only, or `None` if it already is or does
@@ -63,7 +63,8 @@ impl<M: Machine> Committee<M> {
     /// lowers the number, but does not make the committee read-only because it may resume voting at any moment.
     pub fn spare<P: Peer>(&self, node: &Node<P>) -> Option<usize> {
         let seats = self.seats();
-        let takes_part = |id: NodeId| self.reaches(node, id) && !self.history.differs(id) && !self.has_lost_vote(id);
+        let takes_part =
+            |id: NodeId| self.reaches(node, id) && !self.history.has_diverged(id) && !self.has_lost_vote(id);
         let counts = |id: NodeId| if id == self.me { self.has_vote() } else { takes_part(id) };
         let spare =
             seats.iter().filter(|id| counts(**id)).count().checked_sub(self.faults().quorum(seats.len()).max(1))?;
@@ -83,12 +84,12 @@ impl<M: Machine> Committee<M> {
         for (count, limit) in stats.within.iter_mut().zip(Stats::LIMITS) {
             *count += u64::from(time <= Duration::from_millis(limit));
         }
-        self.voter.turnout.0.retain(|id, _| state.seats.iter().any(|seat| seat.id == *id));
-        for (seat, place) in state.seats.iter().zip(0..) {
-            let is_known = self.voter.turnout.0.contains_key(&seat.id);
-            let (due, came) = self.voter.turnout.0.entry(seat.id).or_default();
-            *due = (*due | u64::from(is_known && consensus.expects_prevote_from(Place(place)))) << 1;
-            *came <<= 1;
+        self.voter.participation.0.retain(|id, _| state.seats.iter().any(|seat| seat.id == *id));
+        for (seat, index) in state.seats.iter().zip(0..) {
+            let is_known = self.voter.participation.0.contains_key(&seat.id);
+            let (expected, received) = self.voter.participation.0.entry(seat.id).or_default();
+            *expected = (*expected | u64::from(is_known && consensus.expects_prevote_from(SeatIndex(index)))) << 1;
+            *received <<= 1;
         }
     }
 }

@@ -27,14 +27,14 @@ macro_rules! number {
 
 number!(
     /// A seat's index in the validator set of a height.
-    Place(u8)
+    SeatIndex(u8)
 );
 number!(
     /// The number of a decision.
     Height(u64)
 );
 
-impl types::Address for Place {}
+impl types::Address for SeatIndex {}
 
 impl types::Height for Height {
     const ZERO: Self = Self(0);
@@ -98,7 +98,7 @@ pub(crate) struct Proposal {
     pub(crate) value: Value,
     /// The round in which a majority had voted for the value before.
     pub(crate) polka: Round,
-    pub(crate) by: Place,
+    pub(crate) by: SeatIndex,
 }
 
 impl types::Proposal<Cx> for Proposal {
@@ -122,7 +122,7 @@ impl types::Proposal<Cx> for Proposal {
         self.polka
     }
 
-    fn validator_address(&self) -> &Place {
+    fn validator_address(&self) -> &SeatIndex {
         &self.by
     }
 }
@@ -133,7 +133,7 @@ pub(crate) struct Vote {
     pub(crate) height: Height,
     pub(crate) round: Round,
     pub(crate) value: NilOrVal<Id>,
-    pub(crate) by: Place,
+    pub(crate) by: SeatIndex,
 }
 
 impl types::Vote<Cx> for Vote {
@@ -157,7 +157,7 @@ impl types::Vote<Cx> for Vote {
         self.kind
     }
 
-    fn validator_address(&self) -> &Place {
+    fn validator_address(&self) -> &SeatIndex {
         &self.by
     }
 
@@ -217,8 +217,8 @@ impl types::ProposalPart<Cx> for Whole {
     }
 }
 
-impl types::Validator<Cx> for Place {
-    fn address(&self) -> &Place {
+impl types::Validator<Cx> for SeatIndex {
+    fn address(&self) -> &SeatIndex {
         self
     }
 
@@ -231,17 +231,17 @@ impl types::Validator<Cx> for Place {
     }
 }
 
-/// The places of a validator set, from 0.
+/// The seat indices of a validator set, from 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Places(Arc<[Place]>);
+pub(crate) struct Validators(Arc<[SeatIndex]>);
 
-impl Places {
+impl Validators {
     pub(crate) fn new(seats: usize) -> Self {
-        Self((0..seats as u8).map(Place).collect())
+        Self((0..seats as u8).map(SeatIndex).collect())
     }
 }
 
-impl types::ValidatorSet<Cx> for Places {
+impl types::ValidatorSet<Cx> for Validators {
     fn count(&self) -> usize {
         self.0.len()
     }
@@ -250,11 +250,11 @@ impl types::ValidatorSet<Cx> for Places {
         self.0.len() as u64
     }
 
-    fn get_by_address(&self, place: &Place) -> Option<&Place> {
-        self.0.get(usize::from(place.0))
+    fn get_by_address(&self, index: &SeatIndex) -> Option<&SeatIndex> {
+        self.0.get(usize::from(index.0))
     }
 
-    fn get_by_index(&self, index: usize) -> Option<&Place> {
+    fn get_by_index(&self, index: usize) -> Option<&SeatIndex> {
         self.0.get(index)
     }
 }
@@ -263,12 +263,12 @@ impl types::ValidatorSet<Cx> for Places {
 pub(crate) struct Cx;
 
 impl types::Context for Cx {
-    type Address = Place;
+    type Address = SeatIndex;
     type Height = Height;
     type ProposalPart = Whole;
     type Proposal = Proposal;
-    type Validator = Place;
-    type ValidatorSet = Places;
+    type Validator = SeatIndex;
+    type ValidatorSet = Validators;
     type Timeouts = LinearTimeouts;
     type Value = Value;
     type Vote = Vote;
@@ -276,19 +276,19 @@ impl types::Context for Cx {
     type SigningScheme = Scheme;
 
     /// The driver does not call it: `voter::consensus` names the proposer of each round.
-    fn select_proposer<'a>(&self, places: &'a Places, _: Height, round: Round) -> &'a Place {
-        &places.0[round.as_u32().unwrap_or(0) as usize % places.0.len()]
+    fn select_proposer<'a>(&self, validators: &'a Validators, _: Height, round: Round) -> &'a SeatIndex {
+        &validators.0[round.as_u32().unwrap_or(0) as usize % validators.0.len()]
     }
 
-    fn new_proposal(&self, height: Height, round: Round, value: Value, polka: Round, by: Place) -> Proposal {
+    fn new_proposal(&self, height: Height, round: Round, value: Value, polka: Round, by: SeatIndex) -> Proposal {
         Proposal { height, round, value, polka, by }
     }
 
-    fn new_prevote(&self, height: Height, round: Round, value: NilOrVal<Id>, by: Place) -> Vote {
+    fn new_prevote(&self, height: Height, round: Round, value: NilOrVal<Id>, by: SeatIndex) -> Vote {
         Vote { kind: VoteType::Prevote, height, round, value, by }
     }
 
-    fn new_precommit(&self, height: Height, round: Round, value: NilOrVal<Id>, by: Place) -> Vote {
+    fn new_precommit(&self, height: Height, round: Round, value: NilOrVal<Id>, by: SeatIndex) -> Vote {
         Vote { kind: VoteType::Precommit, height, round, value, by }
     }
 }

@@ -5,11 +5,11 @@ use gossip_core::NodeId;
 
 use crate::signing::{Faults, Signature, Signing};
 use crate::wire::bytes::{Put, Reader};
-use crate::wire::context::{Height, Id, Place, Value, Vote};
+use crate::wire::context::{Height, Id, SeatIndex, Value, Vote};
 use crate::wire::message::{read_round, vote_bytes, write_round};
 
 /// The signatures of seats that have voted for the same value.
-pub(crate) type Votes = Vec<(Place, Signature)>;
+pub(crate) type Votes = Vec<(SeatIndex, Signature)>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Decision {
@@ -48,24 +48,24 @@ pub(crate) fn is_quorum(
     seats: &[NodeId],
     signing: &Signing,
 ) -> bool {
-    let is_correctly_signed = |(place, signature): &(Place, Signature)| {
-        let message = vote_bytes(&Vote { kind, height, round, value: NilOrVal::Val(id), by: *place });
-        seats.get(usize::from(place.0)).is_some_and(|seat| signing.is_signed(*seat, &message, signature))
+    let is_correctly_signed = |(index, signature): &(SeatIndex, Signature)| {
+        let message = vote_bytes(&Vote { kind, height, round, value: NilOrVal::Val(id), by: *index });
+        seats.get(usize::from(index.0)).is_some_and(|seat| signing.is_signed(*seat, &message, signature))
     };
     let is_distinct =
-        votes.iter().enumerate().all(|(at, (place, _))| votes[..at].iter().all(|(other, _)| other != place));
+        votes.iter().enumerate().all(|(at, (index, _))| votes[..at].iter().all(|(other, _)| other != index));
     is_distinct && votes.len() >= signing.faults.quorum(seats.len()) && votes.iter().all(is_correctly_signed)
 }
 
 pub(crate) fn write_votes(votes: &Votes, out: &mut Vec<u8>) {
     out.put_integer(votes.len() as u64);
-    for (place, signature) in votes {
-        out.push(place.0);
+    for (index, signature) in votes {
+        out.push(index.0);
         signature.write(out);
     }
 }
 
 pub(crate) fn read_votes(reader: &mut Reader<'_>) -> Option<Votes> {
     let count = reader.count(2)?;
-    (0..count).map(|_| Some((Place(reader.byte()?), Signature::read(reader)?))).collect()
+    (0..count).map(|_| Some((SeatIndex(reader.byte()?), Signature::read(reader)?))).collect()
 }

@@ -2,11 +2,11 @@
 
 use arc_malachitebft_core_types::{NilOrVal, Round, SignedMessage, VoteType};
 
-use crate::requests::reading::Question;
+use crate::requests::reads::QueryId;
 use crate::signing::Signature;
 use crate::wire::batch::Commands;
 use crate::wire::bytes::{Put, Reader};
-use crate::wire::context::{Height, Id, Place, Proposal, SignedProposal, SignedVote, Value, Vote};
+use crate::wire::context::{Height, Id, Proposal, SeatIndex, SignedProposal, SignedVote, Value, Vote};
 use crate::wire::decision::{Decision, Votes, read_votes, write_votes};
 
 /// The highest accepted round, which ensures that later round numbers cannot overflow.
@@ -37,9 +37,9 @@ pub(crate) enum Message {
     /// parsing at this and all later kinds, so it is sent last.
     Version { has_old_follower: bool },
     /// Requests a bound for a linearizable read.
-    NeedBound(Question),
+    NeedBound(QueryId),
     /// The sender has not voted above this height, with the log that began in this generation.
-    Bound { question: Question, born: u64, height: u64, signature: Signature },
+    Bound { query: QueryId, born: u64, height: u64, signature: Signature },
     /// A fragment of messages that do not fit in a datagram, with their checksum and total length.
     Piece { sum: u64, len: u64, index: u64, bytes: Vec<u8> },
     /// The digest of the sender's history up to a height, or 0 if that differs from the receiver's. Version 0.1.2 stops
@@ -103,13 +103,13 @@ impl Message {
                 out.push(u8::from(*asks));
             }
             Self::Version { has_old_follower } => out.extend([9, u8::from(*has_old_follower)]),
-            Self::NeedBound(question) => {
+            Self::NeedBound(query) => {
                 out.push(10);
-                [question.0, question.1].into_iter().for_each(|field| out.put_integer(field));
+                [query.0, query.1].into_iter().for_each(|field| out.put_integer(field));
             }
-            Self::Bound { question, born, height, signature } => {
+            Self::Bound { query, born, height, signature } => {
                 out.push(11);
-                [question.0, question.1, *born, *height].into_iter().for_each(|field| out.put_integer(field));
+                [query.0, query.1, *born, *height].into_iter().for_each(|field| out.put_integer(field));
                 signature.write(out);
             }
             Self::Piece { sum, len, index, bytes } => {
@@ -145,7 +145,7 @@ impl Message {
             9 => Self::Version { has_old_follower: reader.flag()? },
             10 => Self::NeedBound((reader.integer()?, reader.integer()?)),
             11 => Self::Bound {
-                question: (reader.integer()?, reader.integer()?),
+                query: (reader.integer()?, reader.integer()?),
                 born: reader.integer()?,
                 height: reader.integer()?,
                 signature: Signature::read(reader)?,
@@ -202,7 +202,7 @@ pub(crate) fn proposal_bytes(proposal: &Proposal) -> Vec<u8> {
 pub(crate) fn read_proposal(reader: &mut Reader<'_>) -> Option<SignedProposal> {
     let height = Height(reader.integer()?);
     let (round, polka) = (read_round(reader)?, read_round(reader)?);
-    let by = Place(reader.byte()?);
+    let by = SeatIndex(reader.byte()?);
     let proposal = Proposal { height, round, polka, by, value: Value::new(reader.block()?) };
     Some(SignedMessage::new(proposal, Signature::read(reader)?))
 }
@@ -236,7 +236,7 @@ pub(crate) fn read_vote(reader: &mut Reader<'_>) -> Option<SignedVote> {
     let kind = if bits & 1 == 0 { VoteType::Prevote } else { VoteType::Precommit };
     let height = Height(reader.integer()?);
     let round = read_round(reader).filter(Round::is_defined)?;
-    let by = Place(reader.byte()?);
+    let by = SeatIndex(reader.byte()?);
     let value = if bits & 2 == 0 { NilOrVal::Val(read_id(reader)?) } else { NilOrVal::Nil };
     Some(SignedMessage::new(Vote { kind, height, round, value, by }, Signature::read(reader)?))
 }
@@ -267,7 +267,7 @@ pub(crate) mod tests {
         let commands = (any::<u8>(), any::<u64>(), 1..u64::MAX / 2, prop::collection::vec(bytes(), 0..4));
         let vote = (any::<[bool; 2]>(), height(), round(), any::<u8>(), any::<[u8; 32]>().prop_map(Id));
         let signature = prop_oneof![Just(Signature::default()), Just(signature())].boxed();
-        let votes = prop::collection::vec((any::<u8>().prop_map(Place), signature.clone()), 0..4).boxed();
+        let votes = prop::collection::vec((any::<u8>().prop_map(SeatIndex), signature.clone()), 0..4).boxed();
         let decision = (value.clone(), round(), votes.clone());
         let proposal = (height(), round(), prop_oneof![Just(Round::Nil), round()], any::<u8>(), value);
         prop_oneof![
@@ -275,19 +275,19 @@ pub(crate) mod tests {
                 Message::Ask(Commands { from: NodeId::from_bytes([from; 16]), generation, first, list })
             }),
             (proposal, votes, signature.clone()).prop_map(|((height, round, polka, by, value), votes, signature)| {
-                let proposal = Proposal { height: Height(height), round, polka, by: Place(by), value };
+                let proposal = Proposal { height: Height(height), round, polka, by: SeatIndex(by), value };
                 Message::Propose(SignedMessage::new(proposal, signature), votes)
             }),
             (vote, signature).prop_map(|(([precommit, nil], height, round, by, id), signature)| {
                 let kind = if precommit { VoteType::Precommit } else { VoteType::Prevote };
                 let value = if nil { NilOrVal::Nil } else { NilOrVal::Val(id) };
-                let vote = Vote { kind, height: Height(height), round, value, by: Place(by) };
+                let vote = Vote { kind, height: Height(height), round, value, by: SeatIndex(by) };
                 Message::Vote(SignedMessage::new(vote, signature))
             }),
             any::<bool>().prop_map(|has_old_follower| Message::Version { has_old_follower }),
             (height(), height()).prop_map(Message::NeedBound),
-            ((height(), height()), height(), height()).prop_map(|(question, born, height)| {
-                Message::Bound { question, born, height, signature: Signature::default() }
+            ((height(), height()), height(), height()).prop_map(|(query, born, height)| {
+                Message::Bound { query, born, height, signature: Signature::default() }
             }),
             (height(), height(), height(), bytes()).prop_map(|(sum, len, index, bytes)| Message::Piece {
                 sum,

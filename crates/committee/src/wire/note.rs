@@ -92,7 +92,7 @@ impl Note {
 
 impl<M: Machine> Committee<M> {
     /// Sends a note once the log is on disk.
-    pub(crate) fn tell(&mut self, to: NodeId, note: Note) {
+    pub(crate) fn send_note(&mut self, to: NodeId, note: Note) {
         let mut bytes = Vec::new();
         bytes.put_fixed(0);
         note.write(&mut bytes);

@@ -13,7 +13,7 @@ use crate::registry::{Command, Condition, Kind, Name};
 use crate::signing::Signature;
 use crate::wire::batch::{Batch, Commands};
 use crate::wire::bytes::Reader;
-use crate::wire::context::{Height, Id, Place, Proposal, Vote};
+use crate::wire::context::{Height, Id, Proposal, SeatIndex, Vote};
 use crate::wire::decision::Decision;
 use crate::wire::message::{Message, proposal_bytes, vote_bytes};
 use crate::wire::note::{Attempt, Note};
@@ -49,11 +49,17 @@ fn commands() -> Commands {
 fn proposal(extends: bool) -> Proposal {
     let batch = Batch { by: B, elapsed: 250, commands: vec![commands()], extends };
     assert_eq!(Batch::decode(&batch.encode()).as_ref(), Some(&batch));
-    Proposal { height: Height(1000), round: Round::new(3), polka: Round::new(1), by: Place(5), value: batch.encode() }
+    Proposal {
+        height: Height(1000),
+        round: Round::new(3),
+        polka: Round::new(1),
+        by: SeatIndex(5),
+        value: batch.encode(),
+    }
 }
 
 fn vote(kind: VoteType, value: NilOrVal<Id>) -> Vote {
-    Vote { kind, height: Height(1000), round: Round::new(3), value, by: Place(5) }
+    Vote { kind, height: Height(1000), round: Round::new(3), value, by: SeatIndex(5) }
 }
 
 #[test]
@@ -64,7 +70,7 @@ fn a_digest_has_its_bytes() {
 
 #[test]
 fn the_census_has_its_bytes() {
-    let response = |height| Message::Bound { question: CENSUS, born: 9, height, signature: Signature::default() };
+    let response = |height| Message::Bound { query: CENSUS, born: 9, height, signature: Signature::default() };
     let messages = [Message::NeedBound(CENSUS), response(NO_VOTE), response(FAILING_DISK), response(VOTING)];
     check(include_str!("census.txt"), &messages, Message::write, Message::read);
 }
@@ -72,7 +78,7 @@ fn the_census_has_its_bytes() {
 #[test]
 fn messages_have_their_released_bytes() {
     let signature = || Signature::read(&mut Reader::new(&[1; 97])).unwrap();
-    let votes = || vec![(Place(0), Signature::default()), (Place(2), signature())];
+    let votes = || vec![(SeatIndex(0), Signature::default()), (SeatIndex(2), signature())];
     let id = proposal(false).value.id;
     let mut messages = vec![
         Message::Ask(commands()),
@@ -87,9 +93,9 @@ fn messages_have_their_released_bytes() {
         Message::Sum { height: 1000, sum: id, asks: true },
         Message::Version { has_old_follower: true },
         Message::NeedBound((7, 8)),
-        Message::Bound { question: (7, 8), born: 9, height: 1000, signature: signature() },
+        Message::Bound { query: (7, 8), born: 9, height: 1000, signature: signature() },
     ];
-    messages.extend(crate::links::pieces::cut(b"a long message", 40));
+    messages.extend(crate::links::fragments::split(b"a long message", 40));
     check(include_str!("messages.txt"), &messages, Message::write, Message::read);
 }
 

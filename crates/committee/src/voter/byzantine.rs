@@ -37,7 +37,7 @@ impl Lies {
 }
 
 /// Records a message that a Byzantine seat has received.
-pub(crate) fn overhear<M: Machine>(committee: &mut Committee<M>, message: &Message) {
+pub(crate) fn observe_message<M: Machine>(committee: &mut Committee<M>, message: &Message) {
     if let (Some(lies), Message::Propose(proposal, _)) = (&mut committee.voter.lies, message) {
         lies.hear(&proposal.value);
     }
@@ -52,18 +52,18 @@ fn twins(value: &Value) -> Option<[Value; 2]> {
 /// Returns the forged message that a Byzantine seat sends to `to` instead, if any.
 pub(crate) fn lie<M: Machine>(committee: &mut Committee<M>, to: NodeId, message: &Message) -> Option<Arc<[u8]>> {
     let signing = committee.signing();
-    let place = committee.own_place();
+    let index = committee.own_index();
     let lies = committee.voter.lies.as_mut()?;
     let half = usize::from(to.as_bytes()[0] % 2);
     let lie = match message {
-        Message::Propose(told, votes) if Some(told.by) == place => {
+        Message::Propose(told, votes) if Some(told.by) == index => {
             lies.hear(&told.value);
             let mut proposal = told.message.clone();
             proposal.value = twins(&told.value)?[half].clone();
             let signature = signing.sign(&proposal_bytes(&proposal));
             Message::Propose(SignedMessage::new(proposal, signature), votes.clone())
         }
-        Message::Vote(told) if Some(told.by) == place => {
+        Message::Vote(told) if Some(told.by) == index => {
             let known = match told.value {
                 NilOrVal::Val(id) => lies.twins.get(&id).copied(),
                 NilOrVal::Nil => lies.last,

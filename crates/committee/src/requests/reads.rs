@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use crate::catch_up::source::NOTHING;
+use crate::catch_up::source::STOP_FEED;
 use crate::committee::{Committee, News};
 use crate::machine::Machine;
 use crate::refused::Refused;
@@ -25,32 +25,32 @@ use crate::wire::bytes::Put;
 use crate::wire::message::Message;
 
 /// Time after which the query is sent to all seats, and the interval at which it is repeated.
-const ASK_ALL: Duration = Duration::from_millis(100);
+const QUERY_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Time after which a read falls back to a command.
-const PATIENCE: Duration = Duration::from_secs(1);
+const QUORUM_READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// If this many items are waiting for the log, reads are submitted as commands, whose queue is bounded.
 const MAX_HELD: usize = 4096;
 
 /// Identifies a query for bounds by the reader's generation and a counter.
-pub(crate) type Question = (u64, u64);
+pub(crate) type QueryId = (u64, u64);
 
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     /// Reads that wait for the next query, because responses to an earlier one may predate them.
     queued: Vec<(Ticket, Vec<u8>)>,
-    open: Option<Open>,
-    questions: u64,
+    open: Option<PendingQuery>,
+    queries: u64,
 }
 
 /// A query in flight, and the reads that share it.
 #[derive(Debug)]
-struct Open {
-    question: Question,
+struct PendingQuery {
+    query: QueryId,
     reads: Vec<(Ticket, Vec<u8>)>,
     /// For each member, the generation in which its log was created, and its bound.
     bounds: BTreeMap<NodeId, (u64, u64)>,
     began: Instant,
-    ask_at: Instant,
+    retry_at: Instant,
 }
 
 impl Reads {
@@ -59,13 +59,13 @@ impl Reads {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.open.as_ref().map(|open| open.ask_at)
+        self.open.as_ref().map(|open| open.retry_at)
     }
 
     /// Queries the seats immediately, now that this member has a state.
-    pub(crate) fn hurry(&mut self, now: Instant) {
+    pub(crate) fn query_now(&mut self, now: Instant) {
         if let Some(open) = &mut self.open {
-            open.ask_at = now;
+            open.retry_at = now;
         }
     }
 
@@ -120,35 +120,35 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Responds to a reader. Every vote sent so far is already in the log, so the response need not wait for a write.
-    pub(crate) fn tell_bound(&mut self, to: NodeId, question: Question) {
+    pub(crate) fn send_bound(&mut self, to: NodeId, query: QueryId) {
         // Released versions would treat any response to a roll call as the ability to vote.
-        if self.log.stall.has_failed() && is_roll_call(question) && !self.voter.is_retiring() {
+        if self.log.stall.has_failed() && is_roll_call(query) && !self.voter.is_retiring() {
             return;
         }
         let bound =
-            if self.voter.is_retiring() && is_roll_call(question) { Some((RETIRING, u64::MAX)) } else { self.bound() };
+            if self.voter.is_retiring() && is_roll_call(query) { Some((RETIRING, u64::MAX)) } else { self.bound() };
         let Some((born, height)) = bound.filter(|_| self.can_sign()) else { return };
         #[cfg(test)]
-        let height = crate::voter::liars::bound(self, to, height);
-        let signature = self.signing().sign(&bound_bytes(to, question, born, height));
-        self.outbox.send_without_sync(to, Message::Bound { question, born, height, signature });
+        let height = crate::voter::byzantine::bound(self, to, height);
+        let signature = self.signing().sign(&bound_bytes(to, query, born, height));
+        self.outbox.send_without_sync(to, Message::Bound { query, born, height, signature });
     }
 
-    pub(crate) fn hear_bound(&mut self, now: Instant, by: Seat, question: Question, height: u64, signed: &Signature) {
-        if is_roll_call(question) {
-            return self.hear_presence(by, question);
+    pub(crate) fn handle_bound(&mut self, now: Instant, by: Seat, query: QueryId, height: u64, signed: &Signature) {
+        if is_roll_call(query) {
+            return self.handle_presence(by, query);
         }
-        let is_awaited = self.reads.open.as_ref().is_some_and(|open| open.question == question)
+        let is_awaited = self.reads.open.as_ref().is_some_and(|open| open.query == query)
             && self.sources().contains(&by.id)
-            && self.signing().is_signed(by.id, &bound_bytes(self.me, question, by.born, height), signed);
+            && self.signing().is_signed(by.id, &bound_bytes(self.me, query, by.born, height), signed);
         let next = self.next_height();
         let Some(open) = self.reads.open.as_mut().filter(|_| is_awaited) else { return };
         // Every response postdates the query, so the lowest bound reported for a log is valid.
         let known = open.bounds.entry(by.id).or_insert((by.born, height));
         *known = (by.born, if known.0 == by.born { known.1.min(height) } else { height });
         // The next decision is usually on its way.
-        if height > next || height == next && now.since(open.began) >= ASK_ALL {
-            self.need(now, by.id, height.max(next + 1));
+        if height > next || height == next && now.since(open.began) >= QUERY_RETRY_INTERVAL {
+            self.request_decisions(now, by.id, height.max(next + 1));
         }
     }
 
@@ -159,10 +159,10 @@ impl<M: Machine> Committee<M> {
         while self.reads.len() > 0 {
             let reads = &mut self.reads;
             let mut open = reads.open.take().unwrap_or_else(|| {
-                reads.questions += 1;
-                let (question, reads) =
-                    ((self.requests.pending.generation, reads.questions), std::mem::take(&mut reads.queued));
-                Open { question, reads, bounds: BTreeMap::new(), began: now, ask_at: now }
+                reads.queries += 1;
+                let (query, reads) =
+                    ((self.requests.pending.generation, reads.queries), std::mem::take(&mut reads.queued));
+                PendingQuery { query, reads, bounds: BTreeMap::new(), began: now, retry_at: now }
             });
             if let Some(bound) = self.bound() {
                 open.bounds.entry(self.me).or_insert(bound);
@@ -170,17 +170,18 @@ impl<M: Machine> Committee<M> {
             let (missing, candidates) = self.missing_bounds(&open);
             if missing == 0 && !self.is_outvoted() {
                 open.reads.into_iter().for_each(|(ticket, command)| self.answer_read(now, ticket, &command));
-            } else if now.since(open.began) >= PATIENCE || self.state.is_some() && candidates.len() < missing {
+            } else if now.since(open.began) >= QUORUM_READ_TIMEOUT || self.state.is_some() && candidates.len() < missing
+            {
                 // A seat that has since been upgraded reveals that by responding.
                 let old: Vec<NodeId> = self.other_seats().into_iter().filter(|id| self.versions.is_old(*id)).collect();
-                self.ask_for_bounds(open.question, old.into_iter());
+                self.request_bounds(open.query, old.into_iter());
                 let reads = open.reads.into_iter().chain(std::mem::take(&mut self.reads.queued));
-                reads.for_each(|(ticket, command)| self.log_read(now, ticket, &command));
+                reads.for_each(|(ticket, command)| self.submit_read_as_command(now, ticket, &command));
             } else {
-                if open.ask_at <= now {
+                if open.retry_at <= now {
                     let count = if open.began == now { missing } else { candidates.len() };
-                    self.ask_for_bounds(open.question, candidates.into_iter().take(count));
-                    open.ask_at = now + ASK_ALL;
+                    self.request_bounds(open.query, candidates.into_iter().take(count));
+                    open.retry_at = now + QUERY_RETRY_INTERVAL;
                 }
                 self.reads.open = Some(open);
                 break;
@@ -190,7 +191,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Returns the number of bounds still needed for a quorum, and the seats that could supply them, best first.
-    fn missing_bounds(&self, open: &Open) -> (usize, Vec<NodeId>) {
+    fn missing_bounds(&self, open: &PendingQuery) -> (usize, Vec<NodeId>) {
         let Some(state) = &self.state else { return (1, Vec::new()) };
         let counts = |seat: &Seat| {
             open.bounds.get(&seat.id).is_some_and(|(born, height)| *born == seat.born && *height <= state.now.height)
@@ -202,14 +203,14 @@ impl<M: Machine> Committee<M> {
         (missing, rest)
     }
 
-    pub(crate) fn ask_for_bounds(&mut self, question: Question, seats: impl Iterator<Item = NodeId>) {
+    pub(crate) fn request_bounds(&mut self, query: QueryId, seats: impl Iterator<Item = NodeId>) {
         let me = self.me;
         for seat in seats.filter(|seat| *seat != me) {
             if self.versions.get(seat).is_none() && !self.source.is(seat) {
                 // Version 0.1.1 ignores the query. Its response to this message reveals that no bound will come.
-                self.send([seat], &Message::Need(NOTHING));
+                self.send([seat], &Message::Need(STOP_FEED));
             }
-            self.outbox.send_without_sync(seat, Message::NeedBound(question));
+            self.outbox.send_without_sync(seat, Message::NeedBound(query));
         }
     }
 
@@ -219,20 +220,20 @@ impl<M: Machine> Committee<M> {
             Some(answer) => {
                 self.hold_news(News::Answer { ticket, answer: Some(Answer::Machine(answer)) });
             }
-            None => self.log_read(now, ticket, command),
+            None => self.submit_read_as_command(now, ticket, command),
         }
     }
 
-    fn log_read(&mut self, now: Instant, ticket: Ticket, command: &[u8]) {
-        self.requests.pending.push_with_ticket(ticket, state::for_machine(command));
+    fn submit_read_as_command(&mut self, now: Instant, ticket: Ticket, command: &[u8]) {
+        self.requests.pending.push_with_ticket(ticket, state::machine_command(command));
         self.schedule_commands(now);
     }
 }
 
 /// The bytes of a bound that are signed.
-fn bound_bytes(reader: NodeId, question: Question, born: u64, height: u64) -> Vec<u8> {
+fn bound_bytes(reader: NodeId, query: QueryId, born: u64, height: u64) -> Vec<u8> {
     let mut bytes = b"bound".to_vec();
     bytes.put_node(reader);
-    [question.0, question.1, born, height].into_iter().for_each(|field| bytes.put_integer(field));
+    [query.0, query.1, born, height].into_iter().for_each(|field| bytes.put_integer(field));
     bytes
 }

@@ -17,17 +17,17 @@ use crate::signing::Faults;
 use crate::state::State;
 
 /// Minimum height of a restored committee. Reaching it at a thousand decisions per second would take 35 years.
-const RESTORED: u64 = 1 << 40;
+const MIN_RESTORED_HEIGHT: u64 = 1 << 40;
 /// Margin above the highest locally known height or token. It covers unknown decisions if the wall clock is wrong.
-const MARGIN: u64 = 1 << 32;
+const HEIGHT_MARGIN: u64 = 1 << 32;
 /// Maximum initial height. Counters in an encoded state are limited to twice this value.
-const HIGHEST: u64 = 1 << 61;
+const MAX_INITIAL_HEIGHT: u64 = 1 << 61;
 /// Time until all leases of the previous committee have expired.
-const LEASES: Duration = Duration::from_millis(LEASE_MS);
+const LEASE_EXPIRY_WAIT: Duration = Duration::from_millis(LEASE_MS);
 
 /// Returns whether a committee at `height` supersedes a different committee at `other`.
 pub(super) fn replaces(height: u64, other: u64) -> bool {
-    height >= RESTORED && height > other
+    height >= MIN_RESTORED_HEIGHT && height > other
 }
 
 impl<M: Machine> Committee<M> {
@@ -57,17 +57,18 @@ impl<M: Machine> Committee<M> {
 
         // No committee issues a million tokens per second, so wall-clock microseconds exceed even tokens that this
         // member never saw. Tokens must stay close to the wall clock, because a later founding starts from it.
-        let date = node.wall_clock(now).saturating_mul(1000);
-        let above_tokens = if date > highest { date } else { highest.saturating_add(MARGIN) };
+        let unix_micros = node.wall_clock(now).saturating_mul(1000);
+        let above_tokens = if unix_micros > highest { unix_micros } else { highest.saturating_add(HEIGHT_MARGIN) };
         let known_height = self.moment().height.max(self.discovery.notice().map_or(0, |notice| notice.height));
-        let height = known_height.saturating_add(MARGIN).max(above_tokens).clamp(RESTORED, HIGHEST);
+        let height =
+            known_height.saturating_add(HEIGHT_MARGIN).max(above_tokens).clamp(MIN_RESTORED_HEIGHT, MAX_INITIAL_HEIGHT);
         let mut state = self.first_state(node, members, faults);
         state.committee ^= height.rotate_left(16);
         state.begin_with(machine, height);
 
         if self.id().is_some() {
-            self.give_up_committee();
-            self.voter.pause_until(now + LEASES);
+            self.abandon_committee();
+            self.voter.pause_until(now + LEASE_EXPIRY_WAIT);
         }
         self.end_founding();
         let ticket = self.begin(now, state);
@@ -77,7 +78,7 @@ impl<M: Machine> Committee<M> {
 
     /// Returns the member on which a restored committee is waiting for its first decision, if one is known.
     pub fn restoring_member(&self) -> Option<NodeId> {
-        let notice = self.discovery.notice().filter(|notice| notice.height >= RESTORED)?;
+        let notice = self.discovery.notice().filter(|notice| notice.height >= MIN_RESTORED_HEIGHT)?;
         let [founder] = notice.seats[..] else { return None };
         let is_new = self.state.as_ref().map_or(notice.wanted != notice.seats, State::is_new);
         is_new.then_some(founder)
@@ -85,8 +86,8 @@ impl<M: Machine> Committee<M> {
 
     /// Restarts the wait for the previous committee's leases if the founder restarted before its first decision.
     pub(crate) fn resume_restore(&mut self, now: Instant) {
-        if self.state.as_ref().is_some_and(|state| state.now.height >= RESTORED && state.is_new()) {
-            self.voter.pause_until(now + LEASES);
+        if self.state.as_ref().is_some_and(|state| state.now.height >= MIN_RESTORED_HEIGHT && state.is_new()) {
+            self.voter.pause_until(now + LEASE_EXPIRY_WAIT);
         }
     }
 
@@ -97,12 +98,12 @@ impl<M: Machine> Committee<M> {
             if self.log_generation.is_some() {
                 self.store_consent(None);
             }
-            self.give_up_committee();
+            self.abandon_committee();
             self.heartbeat.schedule(now);
         }
     }
 
-    fn give_up_committee(&mut self) {
+    fn abandon_committee(&mut self) {
         // Messages that are waiting for the log must not be sent under another committee's id.
         self.journal.retain_held(|item| matches!(item, HeldOutput::News(..)));
         self.drop_state();

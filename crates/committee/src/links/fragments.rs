@@ -7,29 +7,29 @@ use crate::log::record::sum;
 use crate::wire::message::Message;
 
 /// Space reserved for the committee id and the fragment header.
-const HEADER: usize = 32;
+const HEADER_BYTES: usize = 32;
 /// Maximum length of a message.
 const MAX_LEN: u64 = 1 << 17;
 const LIMITS: ReassemblyLimits = ReassemblyLimits { messages: 64, messages_per_sender: 16, pieces: 512 };
 
 /// Splits a message into fragments that fit in datagrams of this size.
-pub(crate) fn cut(whole: &[u8], datagram: usize) -> impl Iterator<Item = Message> {
+pub(crate) fn split(whole: &[u8], datagram: usize) -> impl Iterator<Item = Message> {
     let (sum, len) = (sum(whole), whole.len() as u64);
-    let pieces = whole.chunks(datagram.saturating_sub(HEADER).max(1)).zip(0..);
-    pieces.map(move |(bytes, index)| Message::Piece { sum, len, index, bytes: bytes.to_vec() })
+    let fragments = whole.chunks(datagram.saturating_sub(HEADER_BYTES).max(1)).zip(0..);
+    fragments.map(move |(bytes, index)| Message::Piece { sum, len, index, bytes: bytes.to_vec() })
 }
 
 /// Partially reassembled messages, identified by checksum.
 #[derive(Debug)]
-pub(crate) struct Pieces(Reassembly<NodeId>);
+pub(crate) struct Fragments(Reassembly<NodeId>);
 
-impl Default for Pieces {
+impl Default for Fragments {
     fn default() -> Self {
         Self(Reassembly::new(LIMITS))
     }
 }
 
-impl Pieces {
+impl Fragments {
     /// Adds a fragment. Returns the message once it is complete and its checksum matches.
     pub(crate) fn add(&mut self, now: Instant, from: NodeId, piece: Piece<'_>) -> Option<Vec<u8>> {
         let mut whole = Vec::new();

@@ -30,7 +30,7 @@ impl Samples {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Pace {
+pub(super) struct Timing {
     rounds: Samples,
     syncs: Samples,
     /// The latency of the leader's proposals, as a proxy for its fsync latency. It rises immediately, and halves with
@@ -38,7 +38,7 @@ pub(super) struct Pace {
     proposal_delay: Duration,
 }
 
-impl Pace {
+impl Timing {
     /// Records the duration of a round that ended in a decision.
     pub(super) fn on_round_decided(&mut self, time: Duration) {
         self.rounds.add(time.min(MAX_ROUND_SAMPLE));
@@ -73,22 +73,22 @@ mod tests {
 
     #[test]
     fn only_a_lasting_delay_lengthens_the_timeouts() {
-        let mut pace = Pace::default();
+        let mut timing = Timing::default();
         let allowances = [5, 60_000, 5, 500, 500, 5].map(|millis| {
-            pace.on_log_synced(Duration::from_millis(millis));
-            pace.timeout_margin().as_millis()
+            timing.on_log_synced(Duration::from_millis(millis));
+            timing.timeout_margin().as_millis()
         });
         assert_eq!(allowances, [0, 0, 0, 0, 1400, 0]);
     }
 
     #[test]
     fn a_late_proposal_lengthens_the_wait_for_the_next_ones() {
-        let mut pace = Pace::default();
+        let mut timing = Timing::default();
         let margins = [5, 60_000, 5, 5, 5, 5].map(|millis| {
-            pace.on_proposal(Duration::from_millis(millis));
-            pace.proposal_margin().as_millis()
+            timing.on_proposal(Duration::from_millis(millis));
+            timing.proposal_margin().as_millis()
         });
         assert_eq!(margins, [0, 1400, 650, 275, 87, 0]);
-        assert_eq!(pace.timeout_margin(), Duration::ZERO);
+        assert_eq!(timing.timeout_margin(), Duration::ZERO);
     }
 }

@@ -9,9 +9,9 @@ use gossip_core::{Instant, NodeId};
 
 /// The send time, by command number and seat.
 #[derive(Debug, Default)]
-pub(crate) struct Copies(BTreeMap<(u64, NodeId), Instant>);
+pub(crate) struct SentCommands(BTreeMap<(u64, NodeId), Instant>);
 
-impl Copies {
+impl SentCommands {
     pub(super) fn insert(&mut self, now: Instant, seat: NodeId, numbers: Range<u64>) {
         self.0.extend(numbers.map(|number| ((number, seat), now)));
     }

@@ -16,49 +16,49 @@ use crate::wire::decision::Decision;
 use crate::wire::message::Message;
 
 use super::offers::Offers;
-use super::source::ASK_AGAIN;
-use super::transfer::{self, Incoming};
+use super::source::MIN_REQUEST_INTERVAL;
+use super::transfer::{self, IncomingSnapshot};
 
 /// Maximum number of buffered messages for future heights.
-const EARLY: usize = 128;
+const MAX_BUFFERED_MESSAGES: usize = 128;
 /// Maximum number of such messages from one member.
-const EARLY_EACH: usize = 32;
+const MAX_BUFFERED_PER_MEMBER: usize = 32;
 /// Limits on buffered decisions from the source. They arrive out of order when small ones overtake large or lost ones.
-const EARLY_DECISIONS: usize = 4096;
-const EARLY_BYTES: usize = 4 << 20;
+const MAX_BUFFERED_DECISIONS: usize = 4096;
+const MAX_BUFFERED_BYTES: usize = 4 << 20;
 /// Time for which no other snapshot is accepted while the seats are asked to attest to one.
-const VOUCH_TIMEOUT: Duration = Duration::from_secs(1);
+const ATTESTATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time after which buffered messages, and a snapshot with too few attestations, are dropped.
-const KEPT: Duration = Duration::from_secs(10);
+const BUFFER_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-pub(crate) struct Learner {
+pub(crate) struct CatchUpReceiver {
     /// Buffered messages for future heights.
-    early: Vec<(NodeId, Message)>,
+    buffered: Vec<(NodeId, Message)>,
     /// When they started waiting, or when the state last advanced.
-    early_since: Instant,
+    buffered_since: Instant,
     /// Out-of-order decisions from the source, by height.
     decisions: BTreeMap<u64, (NodeId, Decision)>,
     decision_bytes: usize,
     /// When this member last asked the seats to offer their snapshots.
     solicited_at: Instant,
-    incoming: Option<Incoming>,
+    incoming: Option<IncomingSnapshot>,
     offers: Offers,
-    unproven: Option<Unproven>,
+    unproven: Option<UnverifiedSnapshot>,
     /// When this member started receiving snapshots that too few of its known seats attest to.
     unproven_since: Option<Instant>,
 }
 
 /// A fully received snapshot, and the seats that have attested to it so far.
-struct Unproven {
+struct UnverifiedSnapshot {
     height: u64,
     state: Vec<u8>,
     sum: Id,
-    vouchers: BTreeSet<NodeId>,
+    attesters: BTreeSet<NodeId>,
     until: Instant,
 }
 
-impl Learner {
+impl CatchUpReceiver {
     /// Returns whether a snapshot transfer is in progress.
     pub(crate) fn is_receiving(&self) -> bool {
         self.incoming.is_some()
@@ -73,8 +73,8 @@ impl Learner {
     }
 
     /// Records that the state has advanced.
-    pub(crate) fn note_progress(&mut self, now: Instant) {
-        self.early_since = now;
+    pub(crate) fn record_progress(&mut self, now: Instant) {
+        self.buffered_since = now;
         self.unproven_since = None;
         self.offers = Offers::default();
     }
@@ -91,25 +91,25 @@ impl Learner {
             return Some((from, Message::Decided(height, decision)));
         }
         let is_due = |(_, message): &(NodeId, Message)| message.height().is_none_or(|height| height <= next);
-        let due = self.early.iter().position(is_due).filter(|_| next > 0)?;
-        Some(self.early.remove(due))
+        let due = self.buffered.iter().position(is_due).filter(|_| next > 0)?;
+        Some(self.buffered.remove(due))
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let early = self.has_early().then_some(self.early_since + KEPT);
+        let buffered = self.has_buffered().then_some(self.buffered_since + BUFFER_TIMEOUT);
         let unproven = self.unproven.as_ref().map(|unproven| unproven.until);
-        [early, unproven].into_iter().flatten().min()
+        [buffered, unproven].into_iter().flatten().min()
     }
 
-    fn has_early(&self) -> bool {
-        !self.early.is_empty() || !self.decisions.is_empty()
+    fn has_buffered(&self) -> bool {
+        !self.buffered.is_empty() || !self.decisions.is_empty()
     }
 
     /// Drops expired buffers, and any incoming snapshot older than the height `next`.
     pub(crate) fn drop_outdated(&mut self, now: Instant, next: u64) {
         self.incoming.take_if(|incoming| incoming.height < next);
-        if self.early_since + KEPT <= now {
-            self.early = Vec::new();
+        if self.buffered_since + BUFFER_TIMEOUT <= now {
+            self.buffered = Vec::new();
             self.decisions.clear();
             self.decision_bytes = 0;
         }
@@ -120,64 +120,68 @@ impl Learner {
 impl<M: Machine> Committee<M> {
     /// Returns the number of parts received so far of a snapshot that is being transferred to this member.
     pub fn parts_received(&self) -> u64 {
-        self.learner.incoming.as_ref().map_or(0, |incoming| incoming.missing)
+        self.receiver.incoming.as_ref().map_or(0, |incoming| incoming.missing)
     }
 
     /// Buffers a message for a future height, and requests the decisions that precede it.
-    pub(crate) fn keep_early(&mut self, now: Instant, from: NodeId, height: u64, message: Message) {
+    pub(crate) fn buffer_future_message(&mut self, now: Instant, from: NodeId, height: u64, message: Message) {
         let next = self.next_height();
-        self.source.note_ahead(from, height);
+        self.source.record_ahead(from, height);
         if height > next + 1 || self.state.is_none() {
-            self.need(now, from, height);
+            self.request_decisions(now, from, height);
         }
-        let learner = &mut self.learner;
-        if !learner.has_early() {
-            learner.early_since = now;
+        let receiver = &mut self.receiver;
+        if !receiver.has_buffered() {
+            receiver.buffered_since = now;
         }
-        let has_room = height <= next + EARLY_DECISIONS as u64 && learner.decision_bytes < EARLY_BYTES;
+        let has_capacity =
+            height <= next + MAX_BUFFERED_DECISIONS as u64 && receiver.decision_bytes < MAX_BUFFERED_BYTES;
         if let Message::Decided(_, decision) = &message
             && self.source.is(from)
-            && has_room
+            && has_capacity
         {
-            learner.decision_bytes += decision.value.bytes().len();
-            let replaced = learner.decisions.insert(height, (from, decision.clone()));
-            learner.decision_bytes -= replaced.map_or(0, |(_, old)| old.value.bytes().len());
+            receiver.decision_bytes += decision.value.bytes().len();
+            let replaced = receiver.decisions.insert(height, (from, decision.clone()));
+            receiver.decision_bytes -= replaced.map_or(0, |(_, old)| old.value.bytes().len());
             return;
         }
-        let early = &mut self.learner.early;
-        let count = early.iter().filter(|(other, _)| *other == from).count();
-        if early.len() < EARLY && count < EARLY_EACH && height <= next + EARLY as u64 {
-            early.push((from, message));
+        let buffered = &mut self.receiver.buffered;
+        let count = buffered.iter().filter(|(other, _)| *other == from).count();
+        if buffered.len() < MAX_BUFFERED_MESSAGES
+            && count < MAX_BUFFERED_PER_MEMBER
+            && height <= next + MAX_BUFFERED_MESSAGES as u64
+        {
+            buffered.push((from, message));
         }
     }
 
     /// Builds the request for the next decision or snapshot part that this member needs.
-    pub(crate) fn missing(&self) -> Message {
-        match &self.learner.incoming {
+    pub(crate) fn next_request(&self) -> Message {
+        match &self.receiver.incoming {
             Some(incoming) => Message::NeedPart { height: incoming.height, part: incoming.missing },
             None => Message::Need(self.next_height()),
         }
     }
 
     /// Handles another member's report of its next height.
-    pub(crate) fn at(&mut self, now: Instant, from: NodeId, height: u64) {
-        self.source.note_height(now, from, height);
+    pub(crate) fn handle_height_report(&mut self, now: Instant, from: NodeId, height: u64) {
+        self.source.record_height(now, from, height);
         if self.follower.wake() && !self.requests.is_empty() {
             self.schedule_commands(now);
         }
-        if self.source.is(from) && self.learner.incoming.as_ref().is_some_and(|incoming| incoming.height >= height) {
+        if self.source.is(from) && self.receiver.incoming.as_ref().is_some_and(|incoming| incoming.height >= height) {
             // The member that was sending the snapshot no longer has it.
-            self.learner.incoming = None;
+            self.receiver.incoming = None;
         } else if height > self.next_height() {
-            self.need(now, from, height);
+            self.request_decisions(now, from, height);
         } else if height < self.next_height() {
-            self.help(now, from, height);
+            self.send_recent_decisions(now, from, height);
         }
     }
 
     /// Returns whether to accept a part of a newer snapshot from `from`.
     fn wants_part(&mut self, now: Instant, from: NodeId) -> bool {
-        if self.learner.is_receiving() {
+        if self.receiver.is_receiving() {
             return self.source.is(from);
         }
         let sources = self.sources();
@@ -190,33 +194,34 @@ impl<M: Machine> Committee<M> {
 
         // One faulty seat must not convince an up-to-date member that it is behind. If it really is, the other seats
         // offer snapshots too.
-        let believable = self.faults().believable(self.seats().len());
-        let is_behind = self.learner.offers.add(now, from) >= believable || self.state.is_none();
+        let honest_threshold = self.faults().honest_threshold(self.seats().len());
+        let is_behind = self.receiver.offers.add(now, from) >= honest_threshold || self.state.is_none();
         // Parts of the previous transfer may still arrive while its attestations are in flight.
-        let awaits_vouchers = self.learner.unproven.as_ref().is_some_and(|it| now + KEPT < it.until + VOUCH_TIMEOUT);
-        if awaits_vouchers {
+        let awaits_attestations =
+            self.receiver.unproven.as_ref().is_some_and(|it| now + BUFFER_TIMEOUT < it.until + ATTESTATION_TIMEOUT);
+        if awaits_attestations {
             return false;
         }
-        if is_behind && self.learner.offers.take_turn(from, believable) {
+        if is_behind && self.receiver.offers.take_turn(from, honest_threshold) {
             return true;
         }
-        if now >= self.learner.solicited_at + ASK_AGAIN {
-            self.learner.solicited_at = now;
+        if now >= self.receiver.solicited_at + MIN_REQUEST_INTERVAL {
+            self.receiver.solicited_at = now;
             self.send(sources.into_iter().filter(|id| *id != from), &Message::At(self.next_height()));
         }
         false
     }
 
     /// Handles a snapshot part.
-    pub(crate) fn part(&mut self, now: Instant, from: NodeId, height: u64, len: u64, part: u64, bytes: Vec<u8>) {
+    pub(crate) fn handle_part(&mut self, now: Instant, from: NodeId, height: u64, len: u64, part: u64, bytes: Vec<u8>) {
         if height < self.next_height() || !self.wants_part(now, from) {
             return;
         }
-        if self.learner.incoming.as_ref().is_none_or(|incoming| incoming.height < height) {
-            self.learner.incoming = Incoming::new(height, len);
+        if self.receiver.incoming.as_ref().is_none_or(|incoming| incoming.height < height) {
+            self.receiver.incoming = IncomingSnapshot::new(height, len);
             self.set_source(now, from);
         }
-        let Some(incoming) = self.learner.incoming.as_mut().filter(|incoming| incoming.height == height) else {
+        let Some(incoming) = self.receiver.incoming.as_mut().filter(|incoming| incoming.height == height) else {
             return;
         };
         let missing = incoming.missing;
@@ -224,41 +229,47 @@ impl<M: Machine> Committee<M> {
         let is_due = incoming.add(len, part, bytes);
         let is_complete = incoming.is_complete();
         if incoming.missing > missing {
-            self.note_progress(now, part_len);
+            self.record_progress(now, part_len);
         }
         if is_due {
             self.source.ask();
         } else if is_complete {
-            let state = self.learner.incoming.take().map(|incoming| incoming.bytes).unwrap_or_default();
+            let state = self.receiver.incoming.take().map(|incoming| incoming.bytes).unwrap_or_default();
             let sum = transfer::sum(&state, self.faults());
-            self.learner.unproven = Some(Unproven { height, state, sum, vouchers: BTreeSet::new(), until: now + KEPT });
-            self.vouched(now, from, height, sum);
-            if self.learner.unproven.is_some() {
-                self.learner.unproven_since.get_or_insert(now);
+            self.receiver.unproven = Some(UnverifiedSnapshot {
+                height,
+                state,
+                sum,
+                attesters: BTreeSet::new(),
+                until: now + BUFFER_TIMEOUT,
+            });
+            self.handle_attestation(now, from, height, sum);
+            if self.receiver.unproven.is_some() {
+                self.receiver.unproven_since.get_or_insert(now);
                 self.send(self.other_seats(), &Message::Sum { height, sum, asks: true });
             }
         }
     }
 
     /// Records an attestation, and installs the received snapshot once at least one attesting seat must be honest.
-    pub(crate) fn vouched(&mut self, now: Instant, from: NodeId, height: u64, sum: Id) {
+    pub(crate) fn handle_attestation(&mut self, now: Instant, from: NodeId, height: u64, sum: Id) {
         let (seats, faults) = (self.seats(), self.faults());
-        let Some(unproven) = &mut self.learner.unproven else { return };
+        let Some(unproven) = &mut self.receiver.unproven else { return };
         let is_believed = faults == Faults::Crashes || seats.contains(&from);
         if (unproven.height, unproven.sum) != (height, sum) || !is_believed {
             return;
         }
-        unproven.vouchers.insert(from);
-        if unproven.vouchers.len() >= faults.believable(seats.len()) {
-            let state = self.learner.unproven.take().and_then(|unproven| State::read(&unproven.state));
+        unproven.attesters.insert(from);
+        if unproven.attesters.len() >= faults.honest_threshold(seats.len()) {
+            let state = self.receiver.unproven.take().and_then(|unproven| State::read(&unproven.state));
             let least = self.discovery.dropped_height(self.wire_id()).max(self.next_height());
             let Some(state) = state.filter(|state| state.now.height >= least) else { return };
             if self.state.as_ref().is_some_and(|own| !state.may_follow(own)) {
-                self.history.note_difference(now, from);
+                self.history.record_divergence(now, from);
             } else {
                 self.restore(now, state);
                 // The snapshot may be old, and the seats that it lists may be gone.
-                self.source.note_ahead(from, self.next_height() + 1);
+                self.source.record_ahead(from, self.next_height() + 1);
                 self.source.ask();
             }
         }
@@ -270,11 +281,11 @@ impl<M: Machine> Committee<M> {
         self.clock.reset(now, state.now.clock);
         self.state = Some(state);
         self.revision += 1;
-        self.note_digest();
-        self.learner.note_progress(now);
+        self.record_digest();
+        self.receiver.record_progress(now);
         self.follower.wake();
-        self.reads.hurry(now);
-        self.helper.forget_history();
+        self.reads.query_now(now);
+        self.server.clear_history();
         self.voter.discard_replay_inputs();
         if self.log_generation.is_some() {
             self.begin_log(now);
