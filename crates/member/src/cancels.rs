@@ -1,5 +1,6 @@
-//! Cancellations that wait for their outcome. A task counts as cancelled once its owner has ended it, and this
-//! member's disk has that.
+//! Tracks task cancellations until their outcome is known.
+//!
+//! A task counts as cancelled once its owner has ended it and this member has persisted that.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,18 +8,18 @@ use std::time::Duration;
 use gossip_core::{Instant, Node, Peer};
 use gossip_tasks::{Record, TaskId, Tasks};
 
-/// Pause between two questions to the owner. It gets the cancellation and a question in any order.
+/// Interval between status requests to the owner, which may receive the cancellation and a request in either order.
 const QUESTION_PAUSE: Duration = Duration::from_millis(100);
-/// Maximum time to wait for the owner. A failed one is replaced sooner.
+/// Maximum time to wait for the owner. A failed owner is replaced sooner than this.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The reason why a task may still run after [`Services::cancel_task`](crate::Services::cancel_task).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CancelError {
-    /// The task's owner has not confirmed the end in time.
+    /// The task's owner did not confirm the cancellation in time.
     Unconfirmed,
-    /// The task has ended, but this member's disk refuses to store that, for this reason. The write is repeated.
+    /// The task has ended, but this member could not persist that, for the given reason. The write is retried.
     NotSaved(String),
 }
 
@@ -31,7 +32,7 @@ struct Cancel {
 #[derive(Debug, Default)]
 pub(crate) struct Cancels {
     open: BTreeMap<TaskId, Cancel>,
-    /// Those whose outcome is known, and waits for the disk.
+    /// Cancellations whose outcome is known and is waiting to be persisted.
     settled: Vec<(TaskId, Result<(), CancelError>)>,
 }
 
@@ -43,7 +44,7 @@ impl Cancels {
         self.check(tasks, id);
     }
 
-    /// Settles a cancellation if its task has ended, or no member knows it.
+    /// Completes a cancellation if its task has ended or is unknown to all members.
     pub(crate) fn check(&mut self, tasks: &Tasks, id: TaskId) {
         let is_over = || tasks.get(id).map_or_else(|| !tasks.is_fetching(id), Record::has_ended);
         if self.open.contains_key(&id) && is_over() {
@@ -62,7 +63,7 @@ impl Cancels {
                 self.open.remove(&id);
                 self.settled.push((id, Err(CancelError::Unconfirmed)));
             } else if !tasks.is_fetching(id) {
-                // The task may have another owner by now.
+                // The task's owner may have changed.
                 tasks.cancel(node, now, id);
                 tasks.fetch(node, now, id);
             }
@@ -77,7 +78,7 @@ impl Cancels {
         !self.settled.is_empty()
     }
 
-    /// Takes an outcome. Call it only while no change of the tasks waits for the disk.
+    /// Returns the next outcome. Must only be called while no task change is waiting to be persisted.
     pub(crate) fn poll(&mut self, disk_refusal: Option<&str>) -> Option<(TaskId, Result<(), CancelError>)> {
         let (id, result) = self.settled.pop()?;
         let saved = disk_refusal.map_or(Ok(()), |reason| Err(CancelError::NotSaved(reason.into())));

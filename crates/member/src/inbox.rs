@@ -1,7 +1,7 @@
-//! The inbox: direct messages that wait for a reader.
+//! The inbox, which queues direct messages until the application reads them.
 //!
-//! The node acknowledges a message once the disk has it, or at once if there is no disk. So the inbox never drops one. It
-//! makes the node refuse further ones instead: while it is full, and while the disk could not keep them.
+//! The node acknowledges a message once it is on disk, or immediately if there is no disk, so the inbox must never drop
+//! one. Instead it applies backpressure: the node rejects new messages while the inbox is full or cannot be persisted.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use gossip_core::reserved::port::MESSAGES;
 use gossip_core::{Event, Node, NodeId, Peer};
 
-/// Maximum number of messages that wait for a reader.
+/// Maximum number of unread messages.
 pub(crate) const CAPACITY: usize = 1024;
 
 /// A direct message in the [`Inbox`].
@@ -21,7 +21,7 @@ pub struct Letter {
     pub data: Arc<[u8]>,
 }
 
-/// The unread direct messages at the port [`MESSAGES`], from [`Services::inbox`](crate::Services::inbox). They are
+/// The unread direct messages on the port [`MESSAGES`], from [`Services::inbox`](crate::Services::inbox). They are
 /// numbered from 1 in each run of the member.
 #[derive(Debug)]
 pub struct Inbox {
@@ -32,12 +32,12 @@ pub struct Inbox {
     revision: u64,
     /// Number of arrivals in this run.
     arrived: u64,
-    /// The revision that the last message from another member has made.
+    /// The revision created by the last message from another member.
     remote_revision: u64,
-    /// Whether messages have arrived that the reader was not told of.
+    /// Whether messages have arrived since the reader was last notified.
     has_arrivals: bool,
     is_refusing: bool,
-    /// Whether the last write to the disk has begun. A message that was read after it would come again in the next run.
+    /// Whether the final write to disk has begun. A message read after that would be redelivered in the next run.
     is_frozen: bool,
 }
 
@@ -60,20 +60,20 @@ impl Inbox {
         self.unread.len()
     }
 
-    /// The number of further messages that the node may accept.
+    /// Returns how many more messages the node may accept.
     pub fn room(&self) -> usize {
         if self.is_refusing { 0 } else { CAPACITY.saturating_sub(self.unread.len()) }
     }
 
-    /// Returns the first message with a higher number, and its number. It stays in the inbox. A member with a disk
-    /// keeps its messages for the next run once it is [closed](crate::Services::close).
+    /// Returns the first message after `number`, with its own number, without removing it. Once a member with a disk is
+    /// [closed](crate::Services::close), it keeps its messages for the next run.
     pub fn after(&self, number: u64) -> Option<(u64, &Letter)> {
         let number = number.max(self.removed);
         let letter = self.unread.get(usize::try_from(number - self.removed).ok()?)?;
         (!self.is_frozen).then(|| (number + 1, letter))
     }
 
-    /// Removes the messages up to this number. Returns how many of them were still there.
+    /// Removes the messages up to and including number `through`. Returns how many were removed.
     pub fn remove<P: Peer>(&mut self, node: &mut Node<P>, through: u64) -> usize {
         if self.is_frozen {
             return 0;
@@ -86,7 +86,7 @@ impl Inbox {
         count as usize
     }
 
-    /// Takes a message. Returns whether the event is one.
+    /// Queues the event if it is a message for the inbox. Returns whether it was.
     pub(crate) fn handle_event<P>(&mut self, me: NodeId, event: &Event<P>) -> bool {
         let Event::Direct(message) = event else { return false };
         if message.port != MESSAGES {
@@ -102,7 +102,7 @@ impl Inbox {
         true
     }
 
-    /// Lets the node refuse all messages, or accept as many as there is room for.
+    /// Makes the node reject all messages, or accept them up to the remaining capacity.
     pub(crate) fn set_refusing<P: Peer>(&mut self, node: &mut Node<P>, is_refusing: bool) {
         self.is_refusing = is_refusing;
         node.set_inbox_room(MESSAGES, self.room());

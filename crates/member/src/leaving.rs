@@ -1,4 +1,4 @@
-//! The hand-over of tasks before a member leaves.
+//! Drains and hands off a member's tasks during a graceful shutdown.
 
 use std::time::Duration;
 
@@ -7,21 +7,21 @@ use gossip_tasks::Tasks;
 
 use crate::output::Output;
 
-/// Maximum time to tell other members about the tasks that did not end.
+/// Maximum time to report unfinished tasks to other members.
 const REPORT_TIME: Duration = Duration::from_secs(1);
 
-/// The step of the hand-over, and its deadline.
+/// The current stage of the handoff, with its deadline.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Leaving {
     #[default]
     No,
     Draining(Instant),
     Reporting(Instant),
-    /// All was handed over. Other members may still send more.
+    /// Everything has been handed off, but other members may still send more.
     Settled,
-    /// The member waits no longer.
+    /// The member has stopped waiting.
     TimedOut,
-    /// The member takes no more messages, and has not handed over this many tasks.
+    /// The member no longer accepts task messages. Holds the number of tasks that were not handed off.
     Closed(usize),
 }
 
@@ -38,17 +38,17 @@ impl Leaving {
         }
     }
 
-    /// Whether the member should wait for its tasks.
+    /// Returns whether shutdown should wait for the tasks.
     pub(crate) fn is_busy(self, tasks: &Tasks) -> bool {
         self.poll_timeout().is_some() || matches!(self, Self::Settled) && !tasks.is_settled()
     }
 
-    /// Whether the step can end before its deadline.
+    /// Whether the current stage can end before its deadline.
     pub(crate) fn is_done(self, tasks: &Tasks) -> bool {
         self.poll_timeout().is_some() && tasks.is_settled()
     }
 
-    /// Takes the next step, if this one is done or its time is over.
+    /// Advances to the next stage if this one is complete or has timed out.
     pub(crate) fn poll<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
         if self.poll_timeout()? > now && !self.is_done(tasks) {
             return None;
@@ -57,7 +57,7 @@ impl Leaving {
             *self = if tasks.is_settled() { Self::Settled } else { Self::TimedOut };
             return None;
         }
-        // An advert that cannot be withdrawn goes when the node leaves.
+        // If the advertisement cannot be withdrawn, it disappears when the node leaves.
         _ = tasks.stop_all_work(node, now);
         *self = Self::Reporting(now + REPORT_TIME);
         Some(Output::WorkStopped)

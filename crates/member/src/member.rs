@@ -34,22 +34,22 @@ use crate::services::Services;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Settings<P> {
-    /// Name and tags. The member's id follows from the name, unless it has a key pair.
+    /// Name and tags. The member's id is derived from the name, unless it has a key pair.
     pub profile: Profile,
     /// The id, for a transport that derives it from the address. A key pair must have the same one.
     pub id: Option<NodeId>,
-    /// The generation. It must be higher than in every earlier run, and than every one that the disk has.
+    /// The generation. It must be higher than in any earlier run, including any recorded on disk.
     pub generation: u64,
-    /// The first generation that had the present disk. The committee prefers members with old disks.
+    /// The generation that created the current data directory. The committee prefers members with older ones.
     pub first_generation: Option<u64>,
     /// The address at which others reach the member.
     pub addr: P,
-    /// Whether each start has this address, so that others may have it as their contact. A member without contacts then
-    /// gives them a moment to find it before it is ready.
+    /// Whether the address is stable across restarts, so that other members may use it as a contact. If so, a member
+    /// without contacts briefly waits to be discovered before it becomes ready.
     pub has_fixed_address: bool,
     /// The node's configuration.
     pub config: Config,
-    /// Further settings of the node, such as its memory budget.
+    /// Additional node settings, such as the memory budget.
     pub extra: ExtraConfig,
     /// The Unix time in milliseconds.
     pub unix_ms: u64,
@@ -59,29 +59,29 @@ pub struct Settings<P> {
     /// The member's key pair, and the members that it accepts.
     #[cfg(feature = "identities")]
     pub signing: Option<(KeyPair, Roster)>,
-    /// An invite of an admin, and the saved bytes: see [`Node::set_access`]. It takes the place of the keyring.
+    /// An admin's invite and the saved access state, used instead of a keyring. See [`Node::set_access`].
     #[cfg(feature = "access")]
     pub access: Option<AccessSettings>,
-    /// Members to join through. The driver resolves these names: see [`Output::Lookup`].
+    /// Seed members to join through. The driver resolves these names: see [`Output::Lookup`].
     pub contacts: Vec<String>,
-    /// Gives the member an [`Inbox`], with the messages of the last [`Output::WriteInbox`]. Without one, the driver
-    /// gets the direct messages at that port as events.
+    /// Enables the [`Inbox`], initialised with the messages of the last [`Output::WriteInbox`]. Without it, the driver
+    /// receives direct messages on that port as events.
     pub inbox: Option<Vec<Letter>>,
     /// The limits of tasks.
     #[cfg(feature = "tasks")]
     pub tasks: TasksConfig,
-    /// Divides the times for which tasks and their permits are remembered. Only a simulation should change it.
+    /// Divisor for the retention periods of tasks and their permits. Only simulations should change it.
     #[cfg(feature = "tasks")]
     pub horizons: std::num::NonZeroU32,
-    /// A short text that is equal for the members on one machine. Replicas of tasks and seats of the committee
-    /// are spread over different machines if possible.
+    /// A short identifier shared by all members on one machine. Task replicas and committee seats are spread across
+    /// machines where possible.
     pub host: Option<String>,
-    /// The committee to found, unless the cluster has one. Give all members the same.
+    /// The committee to bootstrap if the cluster has none. Use the same value on all members.
     #[cfg(feature = "committee")]
     pub committee: Option<Declared>,
 }
 
-/// The arguments of [`Node::set_access`]. `Debug` shows no secret.
+/// The arguments of [`Node::set_access`]. The `Debug` output contains no secrets.
 #[cfg(feature = "access")]
 #[derive(Clone)]
 #[non_exhaustive]
@@ -137,7 +137,7 @@ impl<P> Settings<P> {
     }
 }
 
-/// Why a member cannot start. Damage to the committee's log is no such reason: the member starts without its vote.
+/// The reason why a member cannot start. A corrupt committee log is not fatal: the member starts without its vote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OpenError {
@@ -147,15 +147,15 @@ pub enum OpenError {
     Profile(ProfileError),
     /// The certificate of the key pair is for another member or cluster.
     Certificate,
-    /// The key pair has another id than [`Settings::id`].
+    /// The key pair's id differs from [`Settings::id`].
     OtherId,
-    /// [`Stored::node`] is damaged.
+    /// [`Stored::node`] is corrupt.
     Snapshot(SnapshotError),
-    /// A batch of [`Stored::keys`] is damaged.
+    /// A batch of [`Stored::keys`] is corrupt.
     Journal(SnapshotError),
-    /// The stored tasks are damaged.
+    /// The stored tasks are corrupt.
     Tasks,
-    /// The invite or the saved access is damaged.
+    /// The invite or the saved access state is corrupt.
     #[cfg(feature = "access")]
     Access(gossip_core::access::AccessError),
 }
@@ -192,8 +192,8 @@ pub struct Member<P: Peer> {
 }
 
 impl<P: Peer> Member<P> {
-    /// Restores a member from its disk, or starts one without a disk. It has its keys and all that it stored before it
-    /// sends or handles a packet. `now` may have any origin.
+    /// Restores a member from its disk, or starts one without a disk. Its keys and all stored state are loaded before
+    /// it sends or handles a packet. `now` may have any origin.
     ///
     /// # Errors
     /// See [`OpenError`].
@@ -207,7 +207,8 @@ impl<P: Peer> Member<P> {
         Self::open_in_pieces(settings, stored.zip(pieces), seed, now)
     }
 
-    /// As [`Self::open`], but reads the node's snapshot and journal from iterators, so that they need not be in memory.
+    /// Like [`Self::open`], but reads the node's snapshot and journal from iterators, so that they need not be in
+    /// memory.
     ///
     /// # Errors
     /// See [`OpenError`].
@@ -297,7 +298,7 @@ impl<P: Peer> Member<P> {
         }
     }
 
-    /// Acts on every deadline that has passed.
+    /// Handles all deadlines that have passed.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.node.handle_timeout(now);
         self.services.handle_timeout(&mut self.node, now);
@@ -422,7 +423,7 @@ fn open_inbox<P: Peer>(node: &mut Node<P>, unread: Vec<Letter>, has_disk: bool) 
     inbox
 }
 
-/// Derives the seed of query ids, which other members see. It must not give the node's seed away.
+/// Derives the seed for query ids. Other members see those ids, so they must not reveal the node's seed.
 fn query_seed(seed: [u8; 32]) -> u64 {
     let (key, rest) = seed.split_first_chunk().expect("32 bytes begin with 16");
     SipHasher24::new_with_key(key).hash(rest)

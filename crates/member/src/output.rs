@@ -1,4 +1,4 @@
-//! The things that a member hands to its driver and to the application.
+//! [`Output`]: the I/O requests and events that a member emits to its driver and the application.
 
 #[cfg(feature = "committee")]
 use gossip_committee::registry::ClientNews;
@@ -11,35 +11,35 @@ use crate::inbox::Letter;
 use crate::query;
 use crate::reach::Findings;
 
-/// A job for the driver, or news for the application, from [`Member::poll`](crate::Member::poll) or
+/// An I/O request for the driver or an event for the application, from [`Member::poll`](crate::Member::poll) or
 /// [`Services::poll`](crate::Services::poll).
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Output<P> {
-    /// Make this write, and then call [`Services::handle_written`](crate::Services::handle_written).
+    /// Perform this write, and then call [`Services::handle_written`](crate::Services::handle_written).
     Write(Write),
     /// Resolve this contact, and then call [`Services::handle_resolved`](crate::Services::handle_resolved).
     Lookup(String),
     /// An event of the node. Only [`Member::poll`](crate::Member::poll) returns these.
     Event(Event<P>),
-    /// The outcome of [`Services::save`](crate::Services::save). A write that failed is still repeated.
+    /// The result of [`Services::save`](crate::Services::save). A failed write is still retried.
     Saved {
-        /// The outcome is that of all tickets up to this one which had none yet.
+        /// The result applies to all unresolved tickets up to and including this one.
         through: u64,
-        /// The reason, if the writes are not on disk.
+        /// The error, if the writes were not persisted.
         result: Result<(), String>,
     },
-    /// A question for this member, or news of a query of its own.
+    /// An incoming query, or an event for a query that this member sent.
     Query(query::News),
-    /// The findings of the reachability test with this number.
+    /// The results of the reachability test with this id.
     Reach(u64, Findings),
-    /// News of the committee.
+    /// An event from the committee.
     #[cfg(feature = "committee")]
     Committee(ClientNews),
-    /// News of the tasks. The changes that led to it are on disk, unless the disk refuses them.
+    /// A task event. The changes that caused it are on disk, unless the disk is failing.
     #[cfg(feature = "tasks")]
     Task(News),
-    /// Takes the place of [`News::Kept`] for a task that is not on this member's disk.
+    /// Emitted instead of [`News::Kept`] for a task that this member could not persist.
     #[cfg(feature = "tasks")]
     TaskNotSaved {
         /// Id of the task.
@@ -47,13 +47,14 @@ pub enum Output<P> {
         /// The disk's error.
         reason: String,
     },
-    /// After [`Services::leave`](crate::Services::leave): the workers here are removed, and must stop their tasks.
+    /// Follows [`Services::leave`](crate::Services::leave): the local workers have been removed and must stop their
+    /// tasks.
     WorkStopped,
-    /// After that: other members have all that this one has accepted, or the time for that is over. The node may leave now.
+    /// The handoff is complete or has timed out, so the node can leave now.
     HandedOver,
     /// Replace the inbox on disk atomically, and then call
-    /// [`Services::handle_inbox_written`](crate::Services::handle_inbox_written). Only a member with
-    /// [`Settings::inbox`](crate::Settings::inbox) asks for that.
+    /// [`Services::handle_inbox_written`](crate::Services::handle_inbox_written). Only emitted if
+    /// [`Settings::inbox`](crate::Settings::inbox) is set.
     WriteInbox(Vec<Letter>),
     /// New messages are in the [`Inbox`](crate::Inbox).
     Letters,
@@ -62,9 +63,9 @@ pub enum Output<P> {
     Cancelled {
         /// Id of the task.
         id: TaskId,
-        /// The reason why the task may still run, if there is one.
+        /// The reason why the task may still run, if any.
         result: Result<(), crate::CancelError>,
     },
-    /// The member has become [ready](crate::Phase::Ready). That happens once.
+    /// The member has become [ready](crate::Phase::Ready). Emitted once.
     Ready,
 }

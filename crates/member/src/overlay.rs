@@ -1,6 +1,6 @@
-//! Sets fields of a [`Config`] by their paths in TOML, for the agent's configuration file and for scenarios.
+//! Overrides fields of a [`Config`] by their TOML paths, for the agent's configuration file and simulator scenarios.
 //!
-//! This is not a public interface: `gossip_sim::config` is.
+//! This module is not public API. Use `gossip_sim::config` instead.
 
 use std::collections::BTreeMap;
 
@@ -71,7 +71,7 @@ fn collect(table: &Table, prefix: &str, leaves: &mut Vec<(String, Value)>) {
     }
 }
 
-/// Sets the value at a path. Fails if the path ends at a table or leads through anything else.
+/// Sets the value at a path. Fails if the path ends at a table or passes through a non-table value.
 fn put(table: &mut Table, path: &str, value: Value) -> Result<(), ()> {
     match path.split_once('.') {
         None if table.get(path).is_some_and(Value::is_table) => Err(()),

@@ -1,32 +1,33 @@
-//! Where a member runs, and whether it lasts.
+//! [`Placement`]: a member's failure domain (host and zone), and whether it has persistent storage.
 
 use gossip_core::Member;
 
 use crate::profile::Metadata;
 
-/// The facts by which copies of tasks and seats of the committee are placed. They travel in the member's metadata, if
-/// name and tags leave room for them. Members of version 0.1.2 and earlier have only a zone.
+/// The attributes used to place task replicas and committee seats. They are gossiped in the member's metadata if its
+/// name and tags leave enough space. Members up to version 0.1.2 only have a zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Placement {
     /// Whether the member has a data directory.
     pub has_disk: Option<bool>,
-    /// The first generation that had this data directory. Versions up to 0.1.4 do not tell it.
+    /// The generation that created this data directory. Versions up to 0.1.4 do not report it.
     pub first_generation: Option<u64>,
-    /// Equal for members on one machine: see [`Settings::host`](crate::Settings::host).
+    /// Identifies the machine: see [`Settings::host`](crate::Settings::host).
     pub host: Option<String>,
     /// `membership.zone` of the member's configuration, or else its tag `zone`. Empty if it has neither.
     pub zone: String,
     /// The version of the member's library.
     pub version: Option<String>,
-    /// Whether the member hands its work over, and is about to leave.
+    /// Whether the member is handing off its work before it leaves.
     pub is_draining: bool,
-    /// Whether the member has a silent contact, behind which there may be a committee. Nobody should found one then.
+    /// Whether the member has an unresponsive contact that may know of a committee. No member should found one in that
+    /// case.
     pub(crate) awaits_contact: bool,
 }
 
 impl Placement {
-    /// Reads a member's placement. That decodes its metadata.
+    /// Decodes a member's placement from its metadata.
     pub fn of<P>(member: &Member<'_, P>) -> Self {
         let mut metadata = Metadata::decode(member.metadata).unwrap_or_default();
         let zone = match member.zone {

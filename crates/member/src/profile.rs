@@ -1,4 +1,4 @@
-//! Name and tags of a member, as they are kept in the member's metadata.
+//! A member's name and tags, and their encoding in its gossiped metadata.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,7 +18,7 @@ const VERSION: u8 = 1;
 pub struct Profile {
     /// Up to 64 bytes of letters, digits, `.`, `_` and `-`.
     pub name: String,
-    /// Keys and values by which members are selected.
+    /// Key-value pairs for selecting members.
     pub tags: BTreeMap<String, String>,
 }
 
@@ -27,7 +27,7 @@ pub struct Profile {
 pub struct ProfileError {
     /// The problem.
     pub message: String,
-    /// The way to mend it.
+    /// Advice on how to fix it.
     pub hint: &'static str,
 }
 
@@ -75,7 +75,7 @@ impl Metadata {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        // The bytes of an application may follow.
+        // Application-defined bytes may follow.
         let object = bytes.split(|byte| *byte == 0).next()?;
         let metadata = serde_json::from_slice::<Self>(object).ok()?;
         (metadata.version == VERSION && check_name(&metadata.name).is_ok()).then_some(metadata)
@@ -90,7 +90,7 @@ impl Profile {
     /// Checks a name and tags from the user.
     ///
     /// # Errors
-    /// If the name or the key of a tag is invalid.
+    /// Fails if the name or the key of a tag is invalid.
     pub fn new(name: &str, tags: BTreeMap<String, String>) -> Result<Self, ProfileError> {
         check_name(name)?;
         // Such a key could not be written as KEY=VALUE, so no command could select members by it.
@@ -104,7 +104,7 @@ impl Profile {
     /// Encodes name and tags as metadata of at most `max` bytes.
     ///
     /// # Errors
-    /// If they are longer.
+    /// Fails if they are longer.
     pub fn encode(&self, max: usize) -> Result<Vec<u8>, ProfileError> {
         let bytes = Metadata::of(self).encode();
         if bytes.len() > max {
@@ -116,7 +116,7 @@ impl Profile {
         Ok(bytes)
     }
 
-    /// As [`Self::encode`], and adds the placement if there is room for it.
+    /// Like [`Self::encode`], but includes the placement if it fits.
     pub(crate) fn encode_with(&self, placement: &Placement, max: usize) -> Result<Vec<u8>, ProfileError> {
         let Placement { has_disk, first_generation, host, version, is_draining, awaits_contact, .. } =
             placement.clone();
@@ -130,7 +130,7 @@ impl Profile {
             ..Metadata::of(self)
         };
         if metadata.encode().len() > max {
-            // Only people read it, so it gives way first.
+            // The version is only informational, so it is dropped first.
             metadata.release = None;
         }
         if metadata.encode().len() > max {
@@ -154,7 +154,7 @@ impl Profile {
     }
 }
 
-/// Refuses names that do not fit in a key such as `@name/key`, in a table or in a shell command.
+/// Rejects names that cannot be used in a key such as `@name/key`, in a table or in a shell command.
 fn check_name(name: &str) -> Result<(), ProfileError> {
     let allowed = |c: char| c.is_alphanumeric() || "._-".contains(c);
     let problem = if name.is_empty() {

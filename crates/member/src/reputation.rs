@@ -1,5 +1,7 @@
-//! Carries trust between members: opinions in a key of each member, and scores into the choice of gossip partners.
-//! It also tells the tasks the tags and the places of the members.
+//! Shares worker reputation between members. Each member publishes its ratings (*opinions*) under its own key, and the
+//! resulting scores also weight the choice of gossip peers.
+//!
+//! This module also passes members' tags and placement to the task layer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,42 +14,43 @@ use gossip_tasks::{Score, Site, Tasks};
 use crate::placement::Placement;
 use crate::profile::Profile;
 
-/// Lifetime of the key. The time that is left tells its age, whatever the clocks say.
+/// TTL of the key. The remaining TTL gives the key's age without relying on synchronised clocks.
 const LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// Room in a value for its signature.
+/// Space reserved in a value for its signature.
 const SIGNATURE: usize = 128;
-/// Time from new experience to its write, unless it is urgent.
+/// Delay before non-urgent observations are published, so that they are batched.
 const GATHER_TIME: Duration = Duration::from_secs(10);
-/// Minimum time between writes, for each live member. So the bytes that a member receives do not grow with the cluster.
+/// Minimum interval between writes, multiplied by the number of members, so that a member's incoming traffic does not
+/// grow with the cluster.
 const PAUSE: Duration = Duration::from_secs(10);
 const URGENT_PAUSE: Duration = Duration::from_millis(100);
-/// Time from a change of the scores to the change of the weights.
+/// Delay between a change in scores and the update of weights.
 const WEIGH_DELAY: Duration = Duration::from_secs(2);
-/// Interval at which lowered weights follow the fading scores.
+/// Interval at which lowered weights are updated as scores decay.
 const WEIGH_INTERVAL: Duration = Duration::from_secs(60);
-/// The node's default weight. A score below neutral lowers it in steps of a quarter, to one quarter at least.
+/// The node's default weight. A score below neutral lowers it in steps of a quarter, to a minimum of one quarter.
 const FULL_WEIGHT: u16 = 100;
 
 #[derive(Debug, Default)]
 pub(crate) struct Reputation {
-    /// When each other member was met, and when the first one was.
+    /// When each other member was first seen. `joined` is the earliest of these times.
     met: BTreeMap<NodeId, Instant>,
     joined: Option<Instant>,
     written: Option<Instant>,
     write_at: Option<Instant>,
-    /// The weights that were lowered, and the revision of the scores that they follow.
+    /// The lowered weights. `weighed` is the score revision that they reflect.
     weights: BTreeMap<NodeId, u16>,
     weighed: u64,
     weigh_at: Option<Instant>,
 }
 
 impl Reputation {
-    /// Reads all members, the opinions of former ones, and this member's own opinions from before its restart.
+    /// Loads all members, the opinions of former members, and this member's own opinions from before its restart.
     pub(crate) fn read_all<P: Peer>(&mut self, tasks: &mut Tasks, node: &Node<P>, now: Instant) {
         let ids: Vec<NodeId> = node.members().iter().map(|member| member.id).chain(self.met.keys().copied()).collect();
         ids.into_iter().for_each(|id| self.read_member(tasks, node, now, id));
 
-        // The keys of members outlast them.
+        // A member's keys outlive its entry in the member table.
         let first_owner = Scope::Own(NodeId::from_bytes([0; 16]));
         for held in node.kv().keys_after(None, b"", (first_owner, b"")).filter(|held| held.key() == OPINIONS) {
             match held.scope() {
@@ -57,7 +60,7 @@ impl Reputation {
         }
     }
 
-    /// Returns whether the event is about opinions, which the application does not see.
+    /// Handles an event. Returns true if it concerns opinions, which are hidden from the application.
     pub(crate) fn handle_event<P: Peer>(
         &mut self,
         tasks: &mut Tasks,
@@ -101,7 +104,7 @@ impl Reputation {
             return tasks.trust_mut().restore(now, bytes, age);
         }
 
-        // An author that was never met here was a member when it wrote.
+        // An author that this member never saw must have been a member when it wrote.
         let written = Instant::ZERO + now.since(Instant::ZERO).saturating_sub(age);
         let met = self.met.get(&id).copied().unwrap_or(written);
         tasks.trust_mut().hear(now, id, bytes, age, met, self.joined.unwrap_or(now));
@@ -143,20 +146,20 @@ impl Reputation {
         self.write_at.into_iter().chain(self.weigh_at).min()
     }
 
-    /// Writes the opinions, if there is new experience.
+    /// Publishes this member's opinions if it has new observations.
     pub(crate) fn write<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) {
         self.write_at = None;
         if tasks.trust().unpublished().is_some() {
             let bytes = tasks.trust_mut().publish(now, node.config().kv.max_value.saturating_sub(SIGNATURE));
             let options = WriteOptions { expires: Some(LIFETIME), ..WriteOptions::default() };
             let me = Scope::Own(node.identity().id);
-            // A full store is reported as a problem of its own. The next write has all the experience again.
+            // A full store is reported separately, and the next write includes all observations again.
             _ = node.kv_mut(now).set_with(me, OPINIONS, &bytes, &options);
             self.written = Some(now);
         }
     }
 
-    /// Lowers the weights of members with a low score. Other weights stay as the application has set them.
+    /// Lowers the weights of members with a low score. Other weights keep the values that the application set.
     fn weigh<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) {
         let before = std::mem::take(&mut self.weights);
         for id in self.met.keys() {
@@ -173,7 +176,7 @@ impl Reputation {
     }
 }
 
-/// Tells the tasks the tags and the site of a member.
+/// Passes a member's tags and placement to the task layer.
 fn describe_member<P: Peer>(tasks: &mut Tasks, node: &Node<P>, id: NodeId) {
     let Some(member) = node.members().get(id).filter(|member| member.status.is_live()) else {
         tasks.set_tags(id, BTreeMap::new());
@@ -192,7 +195,7 @@ fn describe_member<P: Peer>(tasks: &mut Tasks, node: &Node<P>, id: NodeId) {
         tasks.add_tag(id, "zone", zone);
     }
 
-    // Without a site, a newcomer would get copies by its rank until its metadata arrives.
+    // Without a site, a new member would be chosen for replicas by rank alone until its metadata arrives.
     let has_site = placement.has_disk.is_some() || node.members().awaits_metadata(id);
     tasks.set_site(id, has_site.then_some(site));
 }

@@ -1,6 +1,6 @@
 //! The interface between a member and its disk: what the member reads at startup, and the writes that it requests.
 //!
-//! See [`crate::disk`] for the driver, snapshots, journals and batches.
+//! See [`crate::disk`] for the driver (the code that performs the I/O), snapshots, journals and batches.
 
 /// Everything that a member has on its disk. The default is a new, empty disk.
 #[derive(Clone, Debug, Default)]
@@ -22,11 +22,11 @@ pub struct Stored {
     pub committee_synced: usize,
 }
 
-/// The node's snapshot and journal as iterators, in place of [`Stored::node`] and [`Stored::keys`].
+/// The node's snapshot and journal as iterators, an alternative to [`Stored::node`] and [`Stored::keys`].
 ///
-/// The driver can read the files while they are restored, so that a large store is not in memory twice.
+/// This lets the driver stream the files during recovery, so that a large store is not held in memory twice.
 pub struct Pieces<'a> {
-    /// The node's snapshot in pieces of any size, if there is one.
+    /// The node's snapshot in chunks of any size, if there is one.
     pub snapshot: Option<Box<dyn Iterator<Item = Vec<u8>> + 'a>>,
     /// The bytes of each batch of the node's journal, oldest first.
     pub batches: Box<dyn Iterator<Item = Vec<u8>> + 'a>,
@@ -63,10 +63,10 @@ pub enum Write {
     Keys {
         /// The batches to append, in this order.
         batches: Vec<Batch>,
-        /// The snapshot holds the batches up to this number, so the journal may forget them.
+        /// The snapshot covers the batches up to this number, so the journal may drop them.
         covered: u64,
     },
-    /// Replace the node's snapshot atomically, by one that the driver takes after this request, with
+    /// Atomically replace the node's snapshot with one that the driver takes after this request, using
     /// [`gossip_core::Node::snapshot`]. The driver reports the snapshot's length in bytes as the result.
     Node {
         /// The member's generation. The next start needs a higher one.
@@ -81,7 +81,7 @@ pub enum Write {
     },
     /// Replace the snapshot of the tasks atomically.
     TaskSnapshot {
-        /// The new snapshot, as pieces to write one after the other.
+        /// The new snapshot, as chunks to write in order.
         pieces: Vec<std::sync::Arc<[u8]>>,
         /// The number of the last batch that the snapshot holds.
         covered: u64,
@@ -133,6 +133,6 @@ pub struct DiskStats {
     pub commits: u64,
     /// Number of snapshots of the node that were written.
     pub snapshots: u64,
-    /// The reason of the journal's last failure. It stays when the disk works again.
+    /// The journal's most recent error. It is kept after the disk recovers.
     pub last_error: Option<String>,
 }

@@ -1,7 +1,7 @@
 //! Decides when the *inbox*, the direct messages that the application has not consumed yet, is written to disk.
 //!
-//! Each write replaces the whole file. So a pause follows each write, which limits the load on the disk. A message
-//! from another member ends the pause, because that member repeats it until it is saved.
+//! Each write replaces the whole file, so a pause follows it to limit disk load. A message from another member cuts the
+//! pause short, because the sender retransmits until it is persisted.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::inbox::{Inbox, Letter};
 
 /// Minimum pause between two writes of the inbox.
 const MIN_PAUSE_BETWEEN_WRITES: Duration = Duration::from_millis(20);
-/// The pause after a write, as a multiple of its duration. A reader thus takes at most a fifth of the disk's time.
+/// The pause after a write, as a multiple of its duration. This limits a consumer to a fifth of the disk's time.
 const PAUSE_PER_WRITE_TIME: u32 = 4;
 
 /// A write of the inbox that the driver has not finished.
@@ -33,7 +33,7 @@ struct WriteInFlight {
 pub(crate) struct InboxFile {
     /// The revision of the inbox that the disk has.
     saved_revision: u64,
-    /// Number of messages that had arrived by then, and of those that are acknowledged.
+    /// Number of messages that had arrived by that revision. `acknowledged` counts those already acknowledged.
     saved: u64,
     acknowledged: u64,
     in_flight: Option<WriteInFlight>,
@@ -48,8 +48,7 @@ pub(crate) struct InboxFile {
 impl InboxFile {
     /// Whether the inbox should be written now.
     ///
-    /// While the inbox refuses new messages, it is rewritten even without a change, to find out when the disk
-    /// works again.
+    /// While the inbox rejects new messages, it is rewritten even without a change, to detect when the disk recovers.
     pub(crate) fn is_due(&self, inbox: &Inbox) -> bool {
         let is_needed = inbox.revision() != self.saved_revision || (inbox.is_refusing() && !self.is_closing);
         let is_awaited = inbox.remote_revision() > self.saved_revision && self.refusal.is_none();
@@ -71,7 +70,8 @@ impl InboxFile {
         Some(inbox.letters())
     }
 
-    /// Handles the result of the write in flight, and starts the pause. The pause is longer while the disk has trouble.
+    /// Handles the result of the write in flight, and starts the pause. The pause is longer while the disk is failing
+    /// or full.
     pub(crate) fn handle_written(&mut self, now: Instant, result: Result<(), String>, out_of_space: Option<&Refusal>) {
         let Some(write) = self.in_flight.take() else { return };
         if result.is_ok() {
@@ -115,7 +115,7 @@ impl InboxFile {
         self.paused_until.into_iter().chain(self.write_deadline()).min()
     }
 
-    /// Returns when the write in flight times out. `None` if there is none, or if a failure is already recorded.
+    /// Returns when the write in flight times out, or `None` if there is none or a failure is already recorded.
     fn write_deadline(&self) -> Option<Instant> {
         self.in_flight.as_ref().filter(|_| self.refusal.is_none()).map(|write| write.started_at + WRITE_TIMEOUT)
     }

@@ -1,7 +1,7 @@
-//! Tracks the appends to one [journal](super). The keys and the tasks each have one.
+//! Tracks the appends to one on-disk [journal](super) of changes. The keys and the tasks each have one.
 //!
-//! At most one append is in flight. Changes that happen meanwhile share the next one (group commit). The batches of a
-//! failed append stay in memory, and are appended again.
+//! At most one append is in flight, and changes made in the meantime share the next one (group commit). The batches of
+//! a failed append stay in memory and are retried.
 
 use std::time::Duration;
 
@@ -98,8 +98,8 @@ impl Journal {
         self.retry_at.into_iter().chain(write_deadline).min()
     }
 
-    /// Discards the unsaved batches if they take more than `max_bytes` of memory, and returns whether it did. One empty
-    /// batch stays, so that the retries go on and show when the disk works again.
+    /// Discards the unsaved batches if they use more than `max_bytes` of memory, and returns whether it did. One empty
+    /// batch is kept, so that retries continue and detect when the disk recovers.
     #[cfg(feature = "tasks")]
     pub(super) fn discard_if_larger_than(&mut self, max_bytes: usize) -> bool {
         let bytes: usize = self.unsaved_batches.iter().map(|batch| size_of::<Batch>() + batch.bytes.len()).sum();

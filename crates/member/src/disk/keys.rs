@@ -1,15 +1,14 @@
-//! Decides when the node's keys and member list are written to disk. See [`crate::member`] for the node, and
-//! [`crate::disk`] for the driver, snapshots, journals and batches.
+//! Decides when the node's keys and member list are written to disk. See [`crate::disk`] for the driver, snapshots,
+//! journals and batches.
 //!
-//! A local write is appended to the journal at once if its caller waits for it. All other changes are appended within a
-//! second. A new snapshot is taken when the journal has grown as long as the last snapshot, so the average cost of a
-//! write does not grow with the number of keys.
+//! A local write is appended to the journal immediately if its caller waits for it. All other changes are appended
+//! within a second. A new snapshot is taken when the journal has grown as large as the last snapshot, so the amortised
+//! cost of a write does not grow with the number of keys.
 //!
 //! A caller that waits for its write gets a *ticket*, which is a sequence number. The result of an append applies to
 //! all tickets that were issued before the append began.
 //!
-//! A *refusal* records why and since when the writes to a file fail. A *generation* is the number of one run of the
-//! member.
+//! A *generation* is the number of one run of the member.
 
 use std::time::Duration;
 
@@ -20,7 +19,7 @@ use super::member_record::MemberRecord;
 use super::{Batch, DiskStats, Pieces, Refusal, Write};
 use crate::OpenError;
 
-/// Time between two checks for unsaved changes. Changes that no caller waits for may be missing on disk that long.
+/// Interval between checks for unsaved changes. Changes that no caller waits for may stay unpersisted for this long.
 const CHANGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time from a large batch until the next check for unsaved changes. The node is locked while it builds a batch, so
 /// under heavy load several small batches are better than one large one.
@@ -243,8 +242,8 @@ impl KeyFiles {
         self.last_submitted_ticket
     }
 
-    /// If the append in flight has timed out, returns the last issued ticket and the error text. All callers that wait
-    /// for a ticket up to that one must get the error. Returns `None` if they have got it already.
+    /// If the append in flight has timed out, returns the last issued ticket and the error with which to fail all
+    /// tickets up to it. Returns `None` if they have already been failed.
     pub(crate) fn fail_timed_out_tickets(&mut self) -> Option<(u64, String)> {
         if !self.journal.is_hung() || self.last_issued_ticket <= self.last_timed_out_ticket {
             return None;
@@ -277,8 +276,7 @@ impl KeyFiles {
         self.stats.snapshots += 1;
     }
 
-    /// Prepares for the member's stop: requests a last append and a last check whether a snapshot is needed. A failed
-    /// append no longer waits for its retry delay.
+    /// Prepares for shutdown: requests a final append and snapshot check, and cancels any retry delay.
     pub(crate) fn close(&mut self) {
         self.is_background_batch_due = true;
         self.is_snapshot_check_due = true;
@@ -297,7 +295,7 @@ impl KeyFiles {
             self.is_background_batch_due |= node.has_changes();
             self.is_background_batch_due |= self.member_record.refresh(node, now);
         } else if self.unsubmitted_ticket_count() == 0 && self.snapshot_in_flight.is_none() {
-            // While appends fail, the node's list of unsaved changes must not grow without limit. So the node discards
+            // While appends fail, the node's list of unsaved changes must not grow without limit, so the node discards
             // the list once it is too long. After that, only a new snapshot can save those changes.
             let has_discarded_changes = node.shed_changes();
             if has_discarded_changes {

@@ -1,11 +1,11 @@
-//! Decides what a member writes to its disk, and when. This module does no I/O: it hands each [`Write`] to the
-//! *driver*, the code that runs the member, and the driver reports the result.
+//! Decides what a member writes to disk, and when. This module does no I/O: it hands each [`Write`] to the *driver*,
+//! the code that runs the member, and the driver reports the result.
 //!
-//! Keys and tasks are each stored in two files. The *snapshot* holds the whole state. The *journal* holds the later
-//! changes, in numbered *batches*. A snapshot *covers* a batch if it already holds that batch's changes. The journal
-//! can then drop the batch.
+//! Keys and tasks are each stored in two files. The *snapshot* holds the whole state, and the *journal* holds later
+//! changes in numbered *batches*. A snapshot *covers* a batch if it includes that batch's changes, so the journal can
+//! drop the batch.
 //!
-//! Whatever depends on a write waits for that result. Changes that happen together share a write. A failed write is
+//! Anything that depends on a write waits for its result, and concurrent changes share a write. A failed write is
 //! retried, and a [`Refusal`] records the failure until a write succeeds.
 
 mod contract;
@@ -54,7 +54,7 @@ impl Disk {
         self.out_of_space = Refusal::after_write(self.out_of_space.take(), now, room);
     }
 
-    /// Returns why new writes of keys must be refused: their journal fails, or the disk is out of space.
+    /// Returns why new key writes must be rejected: their journal is failing, or the disk is out of space.
     pub(crate) fn key_refusal(&self) -> Option<&Refusal> {
         self.keys.refusal().or(self.out_of_space.as_ref())
     }
@@ -63,7 +63,7 @@ impl Disk {
         self.inbox.handle_written(now, result, self.out_of_space.as_ref());
     }
 
-    /// Whether new direct messages must be refused, because the inbox file fails or the disk is out of space.
+    /// Whether new direct messages must be rejected, because the inbox file is failing or the disk is out of space.
     pub(crate) fn refuses_letters(&self) -> bool {
         self.inbox.refusal().is_some() || self.out_of_space.is_some()
     }
@@ -115,7 +115,7 @@ impl Disk {
     }
 }
 
-/// Why the disk does not accept writes to a file, and since when.
+/// An ongoing failure to write a file: its cause, and when it began.
 #[derive(Clone, Debug)]
 pub(crate) struct Refusal {
     /// The error message of the latest failure.
@@ -125,14 +125,14 @@ pub(crate) struct Refusal {
 }
 
 impl Refusal {
-    /// Returns the refusal for a write that began at `started_at` and has not finished in time.
+    /// Returns the failure for a write that began at `started_at` and has timed out.
     fn timed_out(started_at: Instant) -> Self {
         let reason = format!("a write has not ended for {} s", journal::WRITE_TIMEOUT.as_secs());
         Self { reason, since: started_at }
     }
 
-    /// Returns a file's refusal after a write with this result. A success clears it. A repeated failure updates the
-    /// reason, and keeps the time of the first failure.
+    /// Returns a file's failure state after a write with this result. A success clears it. A repeated failure updates
+    /// the reason, and keeps the time of the first failure.
     pub(crate) fn after_write<T>(
         previous: Option<Self>,
         now: Instant,

@@ -1,7 +1,7 @@
-//! Decides when the tasks are written to disk, as a *journal* of changes and an occasional *snapshot* of all tasks.
+//! Decides when tasks are written to disk, as a *journal* of changes and an occasional *snapshot* of all tasks.
 //!
-//! The application hears of a change only after the append that saves it has finished or timed out. Until then the
-//! task events ([`News`]) are held back here.
+//! The application is notified of a change only after the append that persists it has finished or timed out. Until
+//! then, the task events ([`News`]) are held here.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use gossip_tasks::{Age, Damaged, News, Tasks};
 use super::journal::{Journal, MIN_JOURNAL_BYTES_FOR_STARTUP_SNAPSHOT, WRITE_RETRY_DELAY};
 use super::{Batch, Refusal, Stored, Write};
 
-/// Minimum length of the journal in bytes before its growth triggers a snapshot. It must also be as long as the last
-/// snapshot. The same number limits the memory for batches that the disk has refused.
+/// Minimum size of the journal in bytes before its growth triggers a snapshot. It must also be as large as the last
+/// snapshot. The same value limits the memory held by batches whose append failed.
 const MIN_JOURNAL_BYTES_FOR_SNAPSHOT: usize = 1 << 20;
 
 /// Schedules the writes to the tasks' journal and snapshot. The snapshot begins with the Unix time in milliseconds at
@@ -25,7 +25,7 @@ pub(crate) struct TaskFiles {
     /// Bytes that were appended since the last snapshot.
     journal_bytes: usize,
     snapshot_bytes: usize,
-    /// The disk failure because of which unsaved changes were discarded. It is cleared when a snapshot has saved them.
+    /// The disk failure that caused unsaved changes to be discarded. It is cleared once a snapshot has saved them.
     unsaved_changes_cause: Option<Refusal>,
     /// Whether a snapshot is needed whatever the length of the journal.
     needs_snapshot: bool,
@@ -159,7 +159,7 @@ impl TaskFiles {
         self.journal.poll_timeout().into_iter().chain(self.snapshot_retry_at).min()
     }
 
-    /// Returns the disk failure because of which some changes of tasks are not saved.
+    /// Returns the disk failure that keeps task changes from being saved, if any.
     pub(crate) fn refusal(&self) -> Option<&Refusal> {
         self.journal.refusal.as_ref().or(self.unsaved_changes_cause.as_ref())
     }

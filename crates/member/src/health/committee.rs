@@ -1,4 +1,4 @@
-//! Problems of the committee.
+//! Health checks for the committee: turns consensus and membership problems into status messages with advice.
 
 use std::time::Duration;
 
@@ -10,10 +10,11 @@ use super::{Kind, Problem, count, names};
 use crate::placement::Placement;
 use crate::seats::{Declared, Intent, find, find_waiting};
 
-/// Time without a majority before a committee counts as lost. An update about new seats may be on its way.
+/// Time without a majority before a committee counts as lost. A reconfiguration may still be propagating.
 const LOSS_TIME: Duration = Duration::from_secs(10);
 
-/// The failure behind a missing majority, if too few seats can ever vote again. A seat that is down may only be cut off.
+/// Reports a permanent loss of quorum, if too few seats can ever vote again. A seat that is down does not count,
+/// because it may only be partitioned.
 pub(crate) fn lost<P: Peer>(
     node: &Node<P>,
     now: Instant,
@@ -38,7 +39,7 @@ pub(crate) fn lost<P: Peer>(
     Some(Problem::failure(Kind::CommitteeReadOnly, Some(since), message, next))
 }
 
-/// Compares the committee with the one that the operator wants.
+/// Compares the committee's membership with the desired one.
 pub(crate) fn seats<P: Peer>(
     node: &Node<P>,
     committee: &Committee<Registry>,
@@ -53,7 +54,7 @@ pub(crate) fn seats<P: Peer>(
         return None;
     }
 
-    // The state of a member without a vote may be old. The key-value store keeps only its list of members current.
+    // A non-voting member's state may be stale. Only its list of members is kept current, by the key-value store.
     let intent =
         if committee.has_vote() { Intent::of(committee) } else { Intent::Members(committee.wanted().to_vec()) };
     let seats = committee.seats();

@@ -1,4 +1,4 @@
-//! Problems of members and readers that do not keep up with messages.
+//! Health checks for broadcast flow control: reports members and subscribers that do not keep up with messages.
 
 use gossip_core::broadcast::Laggard;
 use gossip_core::{Node, NodeId, Peer};

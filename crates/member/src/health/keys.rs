@@ -1,15 +1,15 @@
-//! The room in the key-value store: its limits, its problems, and the steps that make room.
+//! Health checks for the key-value store's capacity: its limits, the resulting problems, and advice on freeing space.
 
 use gossip_core::{Node, Peer};
 
 use super::limit::Limit;
 use super::{Kind, Problem};
 
-/// A memory budget lowers `kv.max_entries` to one key for so many bytes of the store's share.
+/// A memory budget lowers `kv.max_entries` to one key per this many bytes of the store's share.
 const BUDGET_BYTES_PER_KEY: usize = 24 * size_of::<usize>();
-/// Own writes stop at so many sixteenths of the store's share.
+/// Local writes are rejected once this many sixteenths of the store's share are used.
 const WRITABLE_SIXTEENTHS: usize = 14;
-/// Deleted counters are named as the cause if at least one of so many keys is one.
+/// Deleted counters are reported as the cause if they make up at least one in this many keys.
 const KEYS_PER_DELETED_COUNTER: usize = 4;
 
 const RAISE_MEMORY: &str = "delete keys, or raise extra.memory on this member";
@@ -18,12 +18,12 @@ const FREE_COUNTERS: &str = "deleted counters keep their room until their writer
     those that are down or run `gossip force-leave NAME`, and upgrade those of version 0.1.4 or older; counters with \
     forgotten or retired writers stay for 30 days";
 
-/// The number of keys that count against `kv.max_entries`.
+/// Returns the number of keys that count towards `kv.max_entries`.
 fn used_keys<P: Peer>(node: &Node<P>) -> usize {
     node.kv().len() + node.kv().deleted_counters()
 }
 
-/// The next step when the store has too many keys. It names the setting that limits their number.
+/// Returns advice for a store with too many keys, naming the setting that limits their number.
 pub fn advice_on_full_store<P: Peer>(node: &Node<P>) -> &'static str {
     let max = node.config().kv.max_entries;
     let is_lowered = node.memory_of_keys().is_some_and(|(_, share)| max >= share / BUDGET_BYTES_PER_KEY);
@@ -45,7 +45,7 @@ pub(super) fn count_limit<P: Peer>(node: &Node<P>) -> Limit {
         .with_failure(Kind::KeysFull)
 }
 
-/// The warning of `keys` always comes first, and implies this one.
+/// The warning for the `keys` limit always triggers first, and implies this one.
 pub(super) fn deleted_counter_limit<P: Peer>(node: &Node<P>) -> Limit {
     Limit::new("deleted_counters", "keys", (node.kv().deleted_counters(), node.config().kv.max_entries))
         .with_effect("new keys are refused")
@@ -53,7 +53,7 @@ pub(super) fn deleted_counter_limit<P: Peer>(node: &Node<P>) -> Limit {
         .with_failure(Kind::Limit)
 }
 
-/// Only a memory budget limits the bytes of keys.
+/// The total size of keys is only limited if there is a memory budget.
 pub(crate) fn byte_limit<P: Peer>(node: &Node<P>) -> Option<Limit> {
     node.memory_of_keys().map(|(used, share)| {
         Limit::new("key_bytes", "bytes of the key-value store", (used, share / 16 * WRITABLE_SIXTEENTHS))

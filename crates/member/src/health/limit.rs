@@ -1,31 +1,31 @@
-//! One limit with its use, and the rule for its warning.
+//! [`Limit`]: a resource limit with its current usage, and the warning reported as usage approaches it.
 
 use super::{Kind, Problem};
 
-/// Share of a limit from which its use is a problem.
+/// Usage, in percent of a limit, at which a warning is reported.
 const WARNING_PERCENT: u64 = 80;
 
-/// A limit that ordinary use can reach, from [`Services::limits`](crate::Services::limits).
+/// A limit that can be reached in normal use, from [`Services::limits`](crate::Services::limits).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limit {
     /// The name in JSON and in metrics.
     pub name: &'static str,
     /// The amount in use. It may exceed `max`.
     pub used: u64,
-    /// The amount from which something is refused.
+    /// The amount at which requests start being rejected.
     pub max: u64,
-    /// The things that are counted, such as "unread direct messages".
+    /// What is counted, such as "unread direct messages".
     pub unit: &'static str,
     /// The consequence of reaching the limit.
     pub effect: &'static str,
-    /// The steps that make room.
+    /// Advice on how to free capacity.
     pub way_back: &'static str,
-    /// The failure that replaces the warning.
+    /// The kind of problem that supersedes the warning.
     failure: Option<Kind>,
 }
 
 impl Limit {
-    /// Begins a row, with the amount in use and its maximum.
+    /// Creates a limit from its current usage and maximum.
     pub fn new<N: TryInto<u64>>(name: &'static str, unit: &'static str, (used, max): (N, N)) -> Self {
         let used = used.try_into().unwrap_or(u64::MAX);
         let max = max.try_into().unwrap_or(u64::MAX);
@@ -38,19 +38,19 @@ impl Limit {
         Self { effect, ..self }
     }
 
-    /// Sets the steps that make room.
+    /// Sets the advice on how to free capacity.
     #[must_use]
     pub fn with_way_back(self, way_back: &'static str) -> Self {
         Self { way_back, ..self }
     }
 
-    /// Names the problem that reports this limit once it is reached. That problem implies the warning.
+    /// Sets the kind of problem that is reported once this limit is reached. That problem implies the warning.
     #[must_use]
     pub fn with_failure(self, kind: Kind) -> Self {
         Self { failure: Some(kind), ..self }
     }
 
-    /// The warning, from 80 % on. `others` are the member's other problems.
+    /// Returns a warning if usage is at 80 % or more. `others` are the member's other problems.
     pub fn problem(&self, others: &[Problem]) -> Option<Problem> {
         let Self { name, used, max, unit, effect, way_back, failure } = *self;
         let percent = used.saturating_mul(100) / max.max(1);

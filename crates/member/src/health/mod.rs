@@ -1,4 +1,5 @@
-//! Every part reports its health in one shape: the problem, its beginning, and the next step.
+//! Health reporting for `status`. Every component describes a [`Problem`] in the same way: what is wrong, since when,
+//! and what to do next.
 
 #[cfg(feature = "access")]
 pub(crate) mod access;
@@ -24,27 +25,27 @@ pub(crate) use symptoms::Symptoms;
 /// Maximum number of members that a problem names.
 const MAX_NAMED: usize = 20;
 
-/// Something that is wrong, from [`Services::problems`](crate::Services::problems).
+/// A health problem, from [`Services::problems`](crate::Services::problems).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Problem {
-    /// The kind, for programs.
+    /// The machine-readable kind.
     pub kind: Kind,
-    /// Whether this member cannot do its work. Any other problem is a warning.
+    /// Whether the problem prevents this member from working. Otherwise it is a warning.
     pub is_failure: bool,
-    /// One sentence for people.
+    /// A human-readable description in one sentence.
     pub message: String,
-    /// The next step.
+    /// Advice on what to do next.
     pub next: String,
-    /// The beginning, if it is known.
+    /// When the problem began, if known.
     pub since: Option<Instant>,
-    /// The size, such as the number of members that are down. The larger of two problems of one kind is worse. It is 0
-    /// for kinds without a size.
+    /// The magnitude, such as the number of members that are down. Among problems of the same kind, a larger value is
+    /// worse. It is 0 for kinds without a magnitude.
     pub extent: u64,
     /// With [`Kind::Limit`], the name of the limit.
     pub limit: Option<&'static str>,
-    /// Whether another problem tells people the same. Only [`Services::all_problems`](crate::Services::all_problems)
-    /// returns such problems.
+    /// Whether another problem already conveys the same information. Only
+    /// [`Services::all_problems`](crate::Services::all_problems) returns such problems.
     pub is_implied: bool,
 }
 
@@ -147,7 +148,7 @@ pub(crate) fn joining(awaited: Awaited, since: Instant) -> Problem {
     Problem::warning(Kind::Joining, Some(since), message, "`gossip status --ready` waits for that")
 }
 
-/// The reason is left out: it may quote the configuration, and the read-only port shows problems to everybody.
+/// Omits the reason, because it may quote the configuration and anyone can see problems through the read-only port.
 fn refused_reload(since: Instant) -> Problem {
     let message = "the last reload was refused: this agent runs with its former settings, and may not start again";
     Problem::warning(Kind::Reload, Some(since), message, "`gossip reload` repeats the error: correct it, and reload")
@@ -161,7 +162,7 @@ fn unencrypted(since: Instant) -> Problem {
     Problem::warning(Kind::Unencrypted, Some(since), message, next)
 }
 
-/// One member that misses the last step of a rotation lets all holders of the old key in.
+/// A single member that misses the last step of a key rotation still admits everyone who has the old key.
 #[cfg(feature = "identities")]
 fn key_rotation<P: Peer>(node: &Node<P>) -> Option<Problem> {
     let keyring = node.keyring().filter(|keyring| keyring.ids().count() > 1)?;
@@ -181,8 +182,8 @@ pub(crate) fn stopped() -> Problem {
     Problem::failure(Kind::Stopped, None, "this member has stopped", "start it again")
 }
 
-/// `is_failure` says that the member has had its time to join, and has met nobody. `obstacle` is the driver's reason
-/// why packets cannot reach the contact.
+/// Describes a problem with a contact. `is_failure` means that the join timeout has passed without reaching any member.
+/// `obstacle` is the driver's explanation of why packets cannot reach the contact.
 pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool, obstacle: Option<&str>) -> Problem {
     let ContactTrouble { name, since, reason, alone, .. } = trouble;
     let is_keyring = matches!(reason, ContactFault::ForeignKey | ContactFault::Unreadable);
@@ -220,7 +221,7 @@ pub(crate) fn disk(disk: &Disk) -> impl Iterator<Item = Problem> {
     refusal.into_iter().chain(snapshot)
 }
 
-/// The next step after a write has failed with this error of the operating system.
+/// Returns advice for a write that failed with this operating system error.
 fn disk_advice(reason: &str) -> &'static str {
     // These are the numbers of EMFILE and ENFILE on Linux, macOS and the BSDs.
     if reason.contains("(os error 24)") || reason.contains("(os error 23)") {
@@ -258,7 +259,7 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
         let next = "raise tasks.max_bytes on all members, or store large results elsewhere";
         return Problem::warning(Kind::ResultsDropped, since, message, next).with_extent(results + tasks);
     }
-    // A member that is forgotten cannot be removed any more.
+    // A member that has been forgotten can no longer be removed with `force-leave`.
     let next = if node.hears_all() {
         "start the missing members, or cancel the tasks, which `gossip tasks` lists; only if those members are gone \
          for good, let a new one join: that starts the tasks here, even if they have run there"

@@ -1,4 +1,4 @@
-//! Problems that the node's own state shows.
+//! Health checks derived from the node's current state, such as down members, replication lag and slow links.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -7,9 +7,10 @@ use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
 use super::{Kind, Problem, count, keys, names};
 
-/// Minimum number of spot checks that show a problem with messages.
+/// Minimum number of spot checks needed to report low broadcast coverage.
 const MIN_SAMPLE: usize = 8;
-/// Time for which a return from beyond the horizon is shown.
+/// How long to warn after this member has returned from an absence longer than the retention period for departed
+/// writers.
 const HORIZON_SHOWN: Duration = Duration::from_secs(24 * 3600);
 
 pub(crate) fn problems<P: Peer>(node: &Node<P>, now: Instant) -> Vec<Problem> {
@@ -87,7 +88,7 @@ fn minority<P: Peer>(node: &Node<P>) -> Option<Problem> {
     let members = node.members();
     let heard = members.live() - members.suspects();
     let known = members.iter().filter(|member| member.status != Status::Left).count().min(node.counted_members());
-    // Right after a restart the missing members are not listed yet, and most likely turn up.
+    // Right after a restart, the missing members are not listed yet and will most likely reappear.
     (node.is_in_minority() && 2 * heard < known).then(|| {
         Problem::warning(
             Kind::Minority,
@@ -99,7 +100,8 @@ fn minority<P: Peer>(node: &Node<P>) -> Option<Problem> {
     })
 }
 
-/// Warns of a member that has returned with its disk, and is ready because it has no contact to wait for.
+/// Warns if this member restarted with its disk and has met no known member, but is ready because it has no contact to
+/// wait for.
 pub(crate) fn alone_after_restart<P: Peer>(node: &Node<P>) -> Option<Problem> {
     (node.members().since_start().len() == 1 && node.absent_members() > 0).then(|| {
         Problem::warning(
@@ -148,7 +150,7 @@ fn ago(now: Instant, time: Duration) -> Instant {
 
 fn coverage<P: Peer>(node: &Node<P>) -> Option<Problem> {
     let coverage = node.broadcasts().coverage().filter(|it| it.asked >= MIN_SAMPLE && it.estimate() < 0.9)?;
-    // One lost packet explains a single miss.
+    // A single miss can be caused by one lost packet.
     if coverage.asked - coverage.have < 2 {
         return None;
     }
@@ -159,7 +161,7 @@ fn coverage<P: Peer>(node: &Node<P>) -> Option<Problem> {
     Some(Problem::warning(Kind::Coverage, None, message, next).with_extent(100 - percent))
 }
 
-/// Warns if most members answer later than the configuration expects.
+/// Warns if the round-trip time to most members exceeds the probe timeout.
 fn slow_paths(mut round_trips: Vec<Duration>, probe_timeout: Duration) -> Option<Problem> {
     round_trips.sort_unstable();
     let usual = round_trips.get(round_trips.len().checked_sub(1)? / 2).filter(|usual| **usual > probe_timeout)?;

@@ -1,10 +1,10 @@
-//! A partition is a problem from the event that reports it until the missing members are back.
+//! Reports a network partition as a problem, from the event that detects it until the missing members are back.
 
 use gossip_core::{Instant, Node, Peer, Status};
 
 use super::{Kind, Problem};
 
-/// The node's last report of a partition.
+/// The node's latest partition report.
 #[derive(Debug)]
 pub(super) struct Partition {
     since: Instant,
@@ -13,7 +13,7 @@ pub(super) struct Partition {
 }
 
 impl Partition {
-    /// Takes the numbers of an event. `earlier` is the previous report of the same partition.
+    /// Creates the report from an event's counts. `earlier` is the previous report of the same partition.
     pub(super) fn new<P: Peer>(
         node: &Node<P>,
         now: Instant,
@@ -31,7 +31,7 @@ impl Partition {
     pub(super) fn problem<P: Peer>(&self, node: &Node<P>) -> Option<Problem> {
         let Self { since, reachable, roster } = *self;
 
-        // The event of the end comes only once the numbers have settled.
+        // The event for the end of a partition is only emitted once the counts are stable.
         let members = node.members();
         let alive = members.iter().filter(|member| member.status == Status::Alive).count();
         let has_missing = members.iter().any(|member| matches!(member.status, Status::Suspect | Status::Down));
@@ -49,7 +49,7 @@ impl Partition {
     }
 }
 
-/// The time of the earliest among the last `missing` declarations that a member is down.
+/// Returns the earliest time at which any of the `missing` most recently failed members was declared down.
 fn first_loss<P: Peer>(node: &Node<P>, missing: usize) -> Option<Instant> {
     let members = node.members();
     let down = members.iter().filter(|member| member.status == Status::Down);

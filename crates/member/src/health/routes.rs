@@ -1,4 +1,4 @@
-//! Members that no relay reaches, and relays that nobody could replace.
+//! Health checks for relaying: reports members that no relay can reach, and relays that are a single point of failure.
 
 use std::collections::BTreeMap;
 

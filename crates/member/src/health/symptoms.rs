@@ -1,4 +1,5 @@
-//! Problems that only an event shows. Most are reported until their events have stopped for some time.
+//! Health problems that are only visible as events, such as lost messages. Most are reported until the events have
+//! stopped for a while.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,11 +11,11 @@ use super::{Kind, Problem, count};
 
 /// Time for which a loss of messages is reported.
 const LOSS_SHOWN: Duration = Duration::from_secs(300);
-/// Time for which another keyring is reported. The node repeats its event each minute.
+/// Time for which a keyring mismatch is reported. The node repeats its event every minute.
 #[cfg(feature = "identities")]
 const FOREIGN_KEY_SHOWN: Duration = Duration::from_secs(90);
 
-/// Events of one kind: the first one's time, the end of their report, and a fact about them.
+/// A series of events of one kind: when it began, when its report expires, and a detail to show.
 #[derive(Debug)]
 struct Symptom<T> {
     since: Instant,
@@ -32,12 +33,12 @@ impl<T> Symptom<T> {
 pub(crate) struct Symptoms<P> {
     /// The number of gaps in the messages.
     gaps: Option<Symptom<usize>>,
-    /// The address of a member that seals by an unknown key.
+    /// The address of a member that encrypts with an unknown key.
     foreign_key: Option<Symptom<P>>,
     partition: Option<Partition>,
-    /// The time of the first refused reload since the last one that succeeded.
+    /// When a reload first failed since the last successful one.
     pub(crate) reload_refused_at: Option<Instant>,
-    /// The time since which this member lacks the key that its data directory was used with.
+    /// Since when this member has run without a key although its data directory was used with one.
     pub(crate) unencrypted_since: Option<Instant>,
     /// The reasons why packets cannot reach contacts, by the contact's name.
     pub(crate) obstacles: BTreeMap<String, String>,
@@ -71,7 +72,7 @@ impl<P: Peer> Symptoms<P> {
             // With an admin, members that return after a key change fetch the new key by themselves.
             #[cfg(feature = "access")]
             Event::ForeignKey { .. } if node.access_status().is_some() => {}
-            // Anybody can send such a packet, so only the addresses of members count.
+            // Anyone can send such a packet, so only members' addresses count.
             #[cfg(feature = "identities")]
             Event::ForeignKey { peer, .. } if node.members().iter().any(|member| member.addr == peer) => {
                 let since = Symptom::current(self.foreign_key.as_ref(), now).map_or(now, |it| it.since);

@@ -1,4 +1,7 @@
-//! A member's life: it joins, is ready, drains, and stops. `services/lifecycle.rs` moves it from phase to phase.
+//! A member's lifecycle phases (joining, ready, draining, stopped), and the trait through which its components take
+//! part in them.
+//!
+//! The transitions are in `services/lifecycle.rs`.
 
 mod parts;
 mod unsaved;
@@ -11,18 +14,19 @@ use crate::health::{Problem, count};
 pub(crate) use parts::{InboxPart, NodePart};
 pub(crate) use unsaved::UnsavedWrites;
 
-/// The phases of a member, in their order.
+/// A member's lifecycle phases, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Phase {
-    /// The member does not know the cluster's state yet. A key or a leader that it lacks may exist. A ready member
+    /// The member has not synchronised with the cluster yet, so it may be missing keys or leaders. A ready member
     /// returns to this phase only while the cluster refuses it access.
     Joining,
-    /// The member has met the cluster, has its keys, and votes if it has a seat. A later partition does not end this.
+    /// The member has joined the cluster, has its keys, and votes if it has a seat. A later partition does not change
+    /// this.
     Ready,
-    /// The member takes no new work, and hands over what it has accepted.
+    /// The member accepts no new work, and is handing off the work that it has accepted.
     Draining,
-    /// The member sends and receives nothing more.
+    /// The member no longer sends or receives anything.
     Stopped,
 }
 
@@ -38,15 +42,15 @@ impl Phase {
     }
 }
 
-/// Something that a member needs before it is ready.
+/// A condition that a member waits for before it is ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Awaited {
-    /// The answer of a contact.
+    /// A response from a contact.
     Contact,
     /// The members and the keys of the cluster.
     Keys,
-    /// The current state of the committee.
+    /// The committee's current state.
     Committee,
     /// The member's own vote in the committee.
     Vote,
@@ -66,21 +70,21 @@ impl fmt::Display for Awaited {
     }
 }
 
-/// Something that a member has accepted, and has neither finished nor handed over.
+/// Work that a member has accepted but has neither finished nor handed off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Owed {
-    /// Writes of keys that no other member has confirmed. A data directory keeps them for the next start.
+    /// Key writes that no other member has acknowledged. A data directory keeps them for the next start.
     Writes(u64),
-    /// Published messages that no other member has confirmed.
+    /// Published messages that no other member has acknowledged.
     Messages(usize),
-    /// Requests and queries whose handler has not ended.
+    /// Requests and queries whose handler has not finished.
     Answers(usize),
     /// Unread messages in the inbox of a member without a data directory.
     Letters(usize),
     /// Tasks that no other member is known to have. A data directory keeps them for the next start.
     Tasks(usize),
-    /// A seat of the committee that has no successor.
+    /// A committee seat without a successor.
     Seat,
 }
 
@@ -97,7 +101,7 @@ impl Owed {
         }
     }
 
-    /// The number of things.
+    /// Returns the number of items.
     pub fn count(self) -> u64 {
         match self {
             Self::Writes(count) => count,
@@ -120,17 +124,17 @@ impl fmt::Display for Owed {
     }
 }
 
-/// The questions that every part of a member answers. They have no default answers, so a new part has to give its own.
+/// The lifecycle hooks of a member's component. They have no defaults, so that a new component must consider each one.
 pub(crate) trait Part<P: Peer> {
-    /// The thing that the part needs before the member is ready.
+    /// Returns what the component is waiting for before the member can be ready.
     fn awaited(&self, node: &Node<P>) -> Option<Awaited>;
 
-    /// Whether a draining member should wait for this part.
+    /// Returns whether a draining member should wait for this component.
     fn is_busy(&self, node: &Node<P>) -> bool;
 
-    /// The work that the part has not handed over.
+    /// Returns the work that the component has not handed off.
     fn owed(&self, node: &Node<P>) -> Vec<Owed>;
 
-    /// The problems of the part.
+    /// Returns the component's health problems.
     fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem>;
 }

@@ -1,4 +1,6 @@
-//! The answers of the parts that every member has. Those of the tasks and the committee are in `services`.
+//! Readiness, draining and health checks for the components that every member has: the node, the inbox and queries.
+//!
+//! Those for tasks and the committee are in `services`.
 
 use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::{Instant, Node, Peer};
@@ -29,7 +31,7 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
     }
 
     fn owed(&self, node: &Node<P>) -> Vec<Owed> {
-        // A cluster of one has nobody to hand anything to, and nobody expects it to.
+        // A single-member cluster is not expected to hand anything off.
         if node.members().since_start().len() == 1 && !self.contacts.has_missing() {
             return Vec::new();
         }
@@ -59,7 +61,7 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
     }
 }
 
-/// Direct messages that wait for a reader.
+/// Unread direct messages.
 pub(crate) struct InboxPart<'a> {
     pub(crate) inbox: Option<&'a Inbox>,
     pub(crate) has_disk: bool,
@@ -70,7 +72,7 @@ impl<P: Peer> Part<P> for InboxPart<'_> {
         None
     }
 
-    /// A reader can take the messages until the member has stopped. Nobody knows whether one will come.
+    /// Never delays shutdown: messages stay readable until the member stops, and a reader may never come.
     fn is_busy(&self, _: &Node<P>) -> bool {
         false
     }

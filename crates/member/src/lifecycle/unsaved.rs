@@ -1,4 +1,5 @@
-//! Writes that members without a disk hand to each other while those with a disk are away. The last member reports them.
+//! Counts writes that only diskless members hold because the members with a disk are gone, so that the last member to
+//! stop can report their loss.
 
 use gossip_core::kv::Scope;
 use gossip_core::{Event, Member, MemberChange, Node, Peer};
@@ -7,7 +8,7 @@ use crate::placement::Placement;
 
 #[derive(Debug, Default)]
 pub(crate) struct UnsavedWrites {
-    /// Changes of shared keys since a member with a disk last went away. `None` if none has.
+    /// Changes to shared keys since a member with a disk last left or failed. `None` if none has.
     count: Option<u64>,
 }
 
@@ -25,7 +26,8 @@ impl UnsavedWrites {
         }
     }
 
-    /// The number of writes that end with this member, because no other one stays or has a disk.
+    /// Returns the number of writes that will be lost when this member stops, because no other member is staying or has
+    /// a disk.
     pub(crate) fn owed<P: Peer>(&self, node: &Node<P>) -> u64 {
         let me = node.identity().id;
         let mut others = node.members().iter().filter(|member| member.id != me && member.status.is_live());

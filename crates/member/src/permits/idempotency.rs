@@ -1,10 +1,11 @@
-//! Chooses the one task that may start among those with the same idempotency key, skill and needs.
+//! Deduplicates at-most-once tasks across the cluster: among tasks with the same idempotency key, skill and needs
+//! (worker requirements), only one may start.
 //!
-//! Version 0.1.4 ignores the needs, and knows only the *skill entry*: an agreed key for the idempotency key and the skill.
-//! The first task always takes that entry, so members of 0.1.4 start no repetition. An entry that 0.1.4 has written
-//! shuts out all other tasks, because the needs of its holder are unknown.
+//! Version 0.1.4 ignores the needs and only knows the *skill entry*, a key in the committee's store that is derived
+//! from the idempotency key and the skill. The first task always acquires that entry, so members on 0.1.4 do not start
+//! duplicates. An entry written by 0.1.4 blocks all other tasks, because its holder's needs are unknown.
 //!
-//! Otherwise the *needs entry* decides, whose name also hashes the needs. Tasks without needs save that second write,
+//! Otherwise the *needs entry*, whose name also hashes the needs, decides. Tasks without needs skip that second write,
 //! unless a task with needs holds the skill entry.
 
 use gossip_committee::registry::{Command, Condition};
@@ -14,23 +15,24 @@ use gossip_tasks::TaskId;
 use super::Cx;
 use super::stored::{self, Dated};
 
-/// Stands between a holder with needs and the time. Version 0.1.4 writes only the slash, and reads the rest as part of the time.
+/// Separates a holder that has needs from the timestamp. Version 0.1.4 writes only the slash, and parses the rest as
+/// part of the timestamp.
 const WITH_NEEDS: &str = "/+";
-/// The same for a holder without needs.
+/// The separator for a holder without needs.
 const WITHOUT_NEEDS: &str = "/00";
 
 /// The task that may start under an idempotency key.
 pub(super) enum KeyHolder {
-    /// Also for a task without such a key.
+    /// This task holds the key, or has no idempotency key.
     ThisTask,
     Other(TaskId),
-    /// The writes would give the key to this task.
+    /// No task holds the key. `writes` would acquire it for this task.
     Nobody {
         writes: Vec<Command>,
     },
 }
 
-/// An agreed key, as one task sees it.
+/// An agreed key, as seen by one task.
 struct Entry<'a> {
     key: String,
     value: &'a str,
@@ -45,7 +47,7 @@ impl<'a> Entry<'a> {
         let holder = match Dated::read(value).and_then(|it| TaskId::partial(it.text)) {
             Some(holder) if stored::mark_key(holder) != stored::mark_key(id) => Some(holder),
             Some(holder) if holder.number == id.number => Some(id),
-            // An origin accepts a key again once it has forgotten the first task.
+            // A submitting member accepts a key again once it has forgotten the first task.
             _ => None,
         };
         Self { key, value: std::str::from_utf8(value).unwrap_or_default(), version, holder }

@@ -1,5 +1,7 @@
-//! Permits to start tasks that must start once. The committee gives one for each start, to the first member that asks.
-//! Another member may take a permit over once its holder has withdrawn its claim on the task.
+//! Obtains *permits*, the committee's authorisations to start at-most-once tasks.
+//!
+//! The committee grants one permit per start, to the first member that requests it. Another member can take over a
+//! permit once its holder has withdrawn its claim on the task.
 
 mod idempotency;
 mod reservations;
@@ -20,27 +22,27 @@ use self::stored::Permit;
 pub(crate) use self::stored::is_reservation;
 use self::sweep::Sweep;
 
-/// Pause after a request that the committee did not take.
+/// Delay before retrying a request that the committee did not accept.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Time in which another member with the permit usually reports the task, or gives the permit back.
+/// Time within which another holder of the permit usually reports the task or returns the permit.
 const REPORT_TIME: Duration = Duration::from_secs(5);
-/// Time for which the decided time of an answer counts as known.
+/// How long after a response this member trusts its estimate of the committee's clock.
 const TIME_VALIDITY: Duration = Duration::from_secs(600);
 
-/// The request for the permit of one start.
+/// A request for the permit for one start.
 #[derive(Clone, Copy, Debug)]
 struct Request {
     id: TaskId,
     start: u32,
-    /// Tells it apart from an earlier request of this member for the same start, whose permit may be used.
+    /// Distinguishes this request from an earlier local one for the same start, whose permit may already be used.
     serial: u64,
-    /// The version of another member's permit, if that member has had its time to report.
+    /// The version of another member's permit, once that member has been given time to report.
     refused_for: Option<u64>,
     claim: Option<Claim>,
     /// The version of the unused permit or the reservation that it replaces, or 0.
     replaces: u64,
     is_exempt_from_marks: bool,
-    /// Whether it was repeated because its idempotency key had no holder.
+    /// Whether the request was retried because its idempotency key had no holder.
     has_asked_for_key: bool,
 }
 
@@ -49,7 +51,7 @@ impl Request {
         stored::permit_key(self.id, self.start)
     }
 
-    /// The beginning of the permit's value.
+    /// Returns the prefix of the permit's value that identifies this request.
     fn holder<P: Peer>(&self, node: &Node<P>) -> String {
         let me = node.identity();
         let claim = self.claim.map(|claim| format!(":{claim}")).unwrap_or_default();
@@ -63,7 +65,7 @@ impl Request {
     }
 }
 
-/// The parts of a member that a permit concerns.
+/// The member state that permit handling needs.
 pub(crate) struct Cx<'a, P: Peer> {
     pub(crate) node: &'a mut Node<P>,
     pub(crate) now: Instant,
@@ -78,7 +80,7 @@ impl<P: Peer> Cx<'_, P> {
         Some((&agreed.value, agreed.version))
     }
 
-    /// Whether this value of a task's permit shows that the task has not started.
+    /// Returns whether this permit value shows that the task has not started.
     fn is_unused(&self, id: TaskId, value: &[u8]) -> bool {
         is_reservation(value) || stored::claim(value).is_some_and(|claim| self.tasks.is_withdrawn(id, claim))
     }
@@ -89,14 +91,14 @@ impl<P: Peer> Cx<'_, P> {
     }
 }
 
-/// The permits that this member is asking for.
+/// This member's pending permit requests.
 #[derive(Debug)]
 pub(crate) struct Permits {
-    /// The commands in flight. That for an idempotency key has no request: the one for the permit follows it.
+    /// The commands in flight. A write of an idempotency key has no request, because the permit's write follows it.
     asked: BTreeMap<Ticket, Option<Request>>,
-    /// Requests to repeat, by their time.
+    /// Requests to retry, by due time.
     paused: BTreeMap<Instant, Vec<Request>>,
-    /// Permits to delete, with their versions, for which the committee could not be asked yet.
+    /// Unused permits, with their versions, whose deletion has not been submitted yet.
     returned: VecDeque<(String, u64)>,
     requests: u64,
     knows_time_until: Instant,
@@ -115,7 +117,7 @@ impl Permits {
         }
     }
 
-    /// Asks whether a task may start here, for as long as the task waits for that.
+    /// Requests a permit to start a task on this member, and retries for as long as the task is waiting for it.
     pub(crate) fn obtain<P: Peer>(&mut self, cx: &mut Cx<'_, P>, id: TaskId, start: u32) {
         self.requests += 1;
         let request = Request {
@@ -135,11 +137,11 @@ impl Permits {
         if !request.is_wanted(cx.tasks) {
             return;
         }
-        // A request that lies with the committee may be granted after a crash of this member, which would lose the task.
+        // Without a quorum, a queued request could be granted after this member has crashed, which would lose the task.
         if cx.committee.committee().mode(cx.node) == Mode::ReadOnly {
             return self.pause(cx.now + RETRY_PAUSE, request);
         }
-        // The key ages by the decided time. A member without a vote learns that time from its first answer.
+        // The key expires by the committee's clock, which a non-voting member only learns from its first response.
         let knows_time = cx.committee.committee().has_vote() || cx.now < self.knows_time_until;
         if let KeyHolder::Nobody { writes } = idempotency::holder(cx, request.id)
             && knows_time
@@ -166,8 +168,8 @@ impl Permits {
         self.paused.entry(until).or_default().push(request);
     }
 
-    /// Handles the answer to a command. Returns false if the command was not about a permit. The agreed key tells
-    /// the outcome, because an answer can be lost.
+    /// Handles a command's result. Returns false if the command was not about a permit. The outcome is read from the
+    /// agreed key, because the result can be lost.
     pub(crate) fn handle_answer<P: Peer>(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -196,7 +198,7 @@ impl Permits {
         true
     }
 
-    /// Handles a permit that the committee has given to this request.
+    /// Handles a permit that the committee granted to this request.
     fn use_permit<P: Peer>(&mut self, cx: &mut Cx<'_, P>, request: Request, version: u64) {
         let Request { id, start, .. } = request;
         let is_granted = request.is_exempt_from_marks || !self.sweep.may_have_deleted(cx, id);
@@ -212,14 +214,14 @@ impl Permits {
                 return cx.tasks.refuse_start(cx.node, cx.now, id, &reason);
             }
         };
-        // An exemption would be lost with the permit.
+        // Returning the permit would lose its exemption from the watermarks.
         if is_granted && !is_taken && !request.is_exempt_from_marks {
             self.returned.push_back((request.key(), version));
         }
         self.give_back(cx);
     }
 
-    /// Gives back the permits that were not used, because another owner of their task may ask for them.
+    /// Returns unused permits, because another owner of the task may request them.
     fn give_back<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
         while let Some((key, version)) = self.returned.front() {
             if !delete(cx, key.clone(), *version) {
@@ -244,7 +246,7 @@ impl Permits {
     }
 }
 
-/// Asks the committee to delete a permit. Returns false if it could not be asked.
+/// Submits the deletion of a permit. Returns false if it could not be submitted.
 fn delete<P: Peer>(cx: &mut Cx<'_, P>, key: String, version: u64) -> bool {
     let delete = Command::Write { key, value: None, condition: Condition::Version(version) };
     cx.committee.ask(cx.node, cx.now, &delete).is_ok()

@@ -1,6 +1,8 @@
-//! Reserves the permits of tasks that wait for days, so that the [sweep](super::sweep) can go on past them.
+//! Reserves start permits for at-most-once tasks that wait for days, so that [garbage collection](super::sweep) of old
+//! permits can advance past them.
 //!
-//! A reservation is written first, and checked against the marks afterwards. A state that has it also has all earlier marks.
+//! A reservation is written first and checked against the collector's watermarks afterwards, because any state that
+//! contains it also contains all earlier watermarks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,13 +14,13 @@ use gossip_tasks::{State, TaskId};
 use super::Cx;
 use super::stored::{Dated, RESERVED, UNCHECKED, is_exempt_from_marks, mark_key, permit_key};
 
-/// The waiting tasks that need a permit, each with the key of its next one.
+/// Returns the waiting tasks that need a permit, each with the key of its next permit.
 pub(super) fn waiting<P: Peer>(cx: &Cx<'_, P>) -> impl Iterator<Item = (TaskId, String)> {
     let waiting = cx.tasks.iter().filter(|(_, record)| record.task.needs_permit && record.state == State::Waiting);
     waiting.map(|(id, record)| (id, permit_key(id, record.starts.saturating_add(1))))
 }
 
-/// The first waiting task without a reservation that this member knows, by the key of its origin's mark.
+/// Returns the first known waiting task without a reservation for each origin, keyed by the origin's watermark key.
 pub(super) fn first_unreserved<P: Peer>(cx: &Cx<'_, P>) -> BTreeMap<String, u64> {
     let mut first = BTreeMap::new();
     for (id, key) in waiting(cx) {
@@ -29,7 +31,8 @@ pub(super) fn first_unreserved<P: Peer>(cx: &Cx<'_, P>) -> BTreeMap<String, u64>
     first
 }
 
-/// The next command that makes, checks or renews a reservation. `is_marked` tells whether a mark has passed the task.
+/// Returns the next command that creates, confirms or renews a reservation. `is_marked` means that a watermark has
+/// passed the task.
 pub(super) fn next_command<P: Peer>(
     cx: &Cx<'_, P>,
     (id, key): &(TaskId, String),

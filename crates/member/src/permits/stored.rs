@@ -1,4 +1,7 @@
-//! The agreed keys about permits. They are text, so that people can read them.
+//! The format of start permits and related records in the committee's key-value store. All are human-readable text.
+//!
+//! A task's *origin* is the generation of the member that submitted it. A *mark* is an origin's garbage collection
+//! watermark.
 //!
 //! | key after the prefix | value |
 //! |---|---|
@@ -10,12 +13,12 @@
 //!
 //! A `REQUEST` is a serial number, then `:CLAIM` if it has one, and then `:reserved` if it has replaced a reservation.
 //!
-//! Versions up to 0.1.2 delete a key by the number after its last space. So only permits have a space.
+//! Versions up to 0.1.2 expire a key by the number after its last space, so only permits contain a space.
 
 use gossip_core::reserved::agreed::PERMITS;
 use gossip_tasks::{Claim, TaskId};
 
-/// The two clocks by which a key ages.
+/// The two clocks that determine a key's age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Time {
     pub(super) decided_ms: u64,
@@ -35,7 +38,7 @@ pub(super) fn floor_key() -> String {
     format!("{PERMITS}floor")
 }
 
-/// The hash is split like the origin of a task, so that released members hide the key too.
+/// Formats the hash like a task's origin, so that released versions also treat the key as internal.
 pub(super) fn idempotency_key(hash: u128) -> String {
     format!("{PERMITS}{:08x}.{}.key", hash >> 96, hash as u64)
 }
@@ -47,7 +50,7 @@ pub(super) fn is_idempotency_key(key: &str) -> bool {
 pub(super) const RESERVED: &str = "reserved";
 pub(super) const UNCHECKED: &str = "unchecked";
 
-/// A reservation, or the task of an idempotency key.
+/// A timestamped value: a reservation, or the task that holds an idempotency key.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Dated<'a> {
     pub(super) text: &'a str,
@@ -69,12 +72,12 @@ pub(crate) fn is_reservation(value: &[u8]) -> bool {
     Dated::read(value).is_some_and(|it| [RESERVED, UNCHECKED].contains(&it.text))
 }
 
-/// Whether a value is a checked reservation, or a permit that stems from one.
+/// Returns whether a value is a confirmed reservation, or a permit that replaced one.
 pub(super) fn is_exempt_from_marks(value: &[u8]) -> bool {
     Dated::read(value).is_some_and(|it| it.text == RESERVED) || request_parts(value).any(|part| part == RESERVED)
 }
 
-/// The claim under which a permit was given.
+/// Returns the claim under which a permit was granted.
 pub(super) fn claim(value: &[u8]) -> Option<Claim> {
     request_parts(value).find_map(Claim::parse)
 }
@@ -106,7 +109,7 @@ impl Permit {
     }
 }
 
-/// A mark, or the floor.
+/// A watermark for one origin's permits, or the global floor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Mark {
     pub(super) through: u64,
@@ -123,7 +126,7 @@ impl Mark {
         Some(Self { through: through.parse().ok()?, decided_ms: decided_ms.parse().ok()? })
     }
 
-    /// The generation of the origin, if the key is that of a mark.
+    /// Returns the origin's generation if `key` is a watermark key.
     pub(super) fn generation(key: &str) -> Option<u64> {
         Some(TaskId::partial(&format!("{}.t0", key.strip_prefix(PERMITS)?))?.origin.generation)
     }

@@ -1,8 +1,8 @@
-//! Deletes old permits, and leaves evidence of them.
+//! Garbage-collects old start permits from the committee's store, leaving watermarks that prevent a second start.
 //!
-//! A permit goes only after the mark of its origin has passed its number, and a mark only after the floor has passed its
-//! generation. A task below a mark gets a permit only by its [reservation](super::reservations). So clocks only decide
-//! when memory is freed.
+//! A permit is deleted only after its origin's watermark (*mark*) has passed its task number, and a mark only after the
+//! global *floor* has passed its generation. A task below a mark can only get a permit through a
+//! [reservation](super::reservations). Clocks therefore affect when memory is freed, but not safety.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -18,17 +18,18 @@ use super::stored::{Dated, Mark, Permit, Time, floor_key, is_idempotency_key, is
 use super::{Cx, reservations};
 use crate::internal::is_permit;
 
-/// Time for which a permit stays at least. Versions up to 0.1.2 read no marks, and rely on that.
+/// Minimum lifetime of a permit. Versions up to 0.1.2 do not read watermarks, and rely on this.
 const LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// Number of lifetimes after which a permit goes without the word of its owner. A mark or a reservation goes then too.
+/// Number of lifetimes after which a permit is deleted without its owner's confirmation. Watermarks and reservations
+/// expire then too.
 const LONG: u32 = 7;
-/// Number of lifetimes after which a waiting task gets a reservation, and after which that is renewed.
+/// Number of lifetimes after which a waiting task gets a reservation, and between renewals of it.
 const RENEWAL: u32 = 2;
 /// Number of sweeps in a lifetime.
 const SWEEPS: u32 = 24;
-/// Time from the start to the first sweep. By then this member has its tasks back.
+/// Delay from startup to the first sweep, by which time this member has recovered its tasks.
 const FIRST_SWEEP: Duration = Duration::from_secs(60);
-/// Number of keys that one step reads, and of the commands that it asks for.
+/// Maximum number of keys read, and of commands submitted, in one step.
 const PAGE: usize = 256;
 const COMMANDS: usize = 64;
 
@@ -36,11 +37,11 @@ const COMMANDS: usize = 64;
 pub(super) struct Sweep {
     lifetime: Duration,
     step_at: Option<Instant>,
-    /// The first key of the present page, and that of the next one.
+    /// The first key of the current page.
     page: String,
     next_page: Option<String>,
     asked: BTreeSet<Ticket>,
-    /// Whether one of those has changed the page.
+    /// Whether any submitted command has changed the page.
     has_changed: bool,
     /// The tasks that may still need a reservation before the first page. `None` between two sweeps.
     to_reserve: Option<Vec<(TaskId, String)>>,
@@ -48,11 +49,11 @@ pub(super) struct Sweep {
     first_unreserved: Option<BTreeMap<String, u64>>,
 }
 
-/// A key that is old enough to go, and the mark that has to cover it first.
+/// An expired key, and the watermark that must cover it before it is deleted.
 struct Old {
     key: String,
     version: u64,
-    /// The key of that mark, and the number that it must reach.
+    /// The key of that watermark, and the number that it must reach.
     cover: Option<(String, u64)>,
 }
 
@@ -60,7 +61,8 @@ fn mark(keys: &Keys, key: &str) -> Option<Mark> {
     Mark::read(&keys.get(key)?.value)
 }
 
-/// Whether a time has passed by the decided clock and by the date. A stamp from the future has no say.
+/// Returns whether `time` has elapsed on both the committee's clock and the wall clock. A wall-clock timestamp in the
+/// future is ignored.
 fn has_passed(time: Duration, since: Time, now: Time) -> bool {
     let by_date = now.unix_s.checked_sub(since.unix_s).is_none_or(|seconds| seconds > time.as_secs());
     by_date && Duration::from_millis(now.decided_ms.saturating_sub(since.decided_ms)) > time
@@ -80,7 +82,7 @@ impl Sweep {
         }
     }
 
-    /// Whether a task may have had a permit that is deleted.
+    /// Returns whether the task may have had a permit that has since been deleted.
     pub(super) fn may_have_deleted<P: Peer>(&self, cx: &Cx<'_, P>, id: TaskId) -> bool {
         let Some(registry) = cx.committee.committee().machine() else { return true };
         let covers = |key: String, number| mark(&registry.keys, &key).is_some_and(|mark| mark.through >= number);
@@ -92,7 +94,8 @@ impl Sweep {
         self.step_at
     }
 
-    /// `has_asked` tells whether this member uses permits. One that neither does nor votes has no current state.
+    /// Runs the next step if it is due. `has_asked` means that this member uses permits. A member that neither uses
+    /// them nor votes has no current state.
     pub(super) fn handle_timeout<P: Peer>(&mut self, cx: &mut Cx<'_, P>, has_asked: bool) {
         if self.step_at.take_if(|at| *at <= cx.now).is_none() {
             return;
@@ -110,14 +113,14 @@ impl Sweep {
         self.plan_next_step(cx.now);
     }
 
-    /// The commands for the next tasks that this member owns and that have waited long.
+    /// Returns reservation commands for the next long-waiting tasks that this member owns.
     fn plan_reservations<P: Peer>(&mut self, cx: &Cx<'_, P>) -> Vec<Command> {
         let renewal = RENEWAL * self.lifetime;
         let mut tasks = self.to_reserve.take().unwrap_or_else(|| {
             let is_due = |id| cx.tasks.age(cx.now, id) > Some(renewal) && cx.tasks.copies(cx.node, id).is_some();
             reservations::waiting(cx).filter(|(id, _)| is_due(*id)).collect()
         });
-        // A member without the committee's state learns the marks with its first answer.
+        // A member without the committee's state learns the watermarks from its first response.
         let has_state = cx.committee.committee().machine().is_some();
         let mut commands = Vec::new();
         let mut unfinished = Vec::new();
@@ -135,7 +138,7 @@ impl Sweep {
         commands
     }
 
-    /// Handles the answer to a command. Returns false if it was not one of the sweep.
+    /// Handles a command's result. Returns false if the sweep did not submit it.
     pub(super) fn handle_answer<P: Peer>(
         &mut self,
         cx: &Cx<'_, P>,
@@ -158,7 +161,7 @@ impl Sweep {
         if std::mem::take(&mut self.has_changed) {
             return;
         }
-        // Reservations that the committee has refused wait for the next sweep.
+        // Reservations that the committee rejected wait for the next sweep.
         self.to_reserve = Some(Vec::new());
         self.page = self.next_page.take().unwrap_or_else(|| {
             self.to_reserve = None;
@@ -168,7 +171,8 @@ impl Sweep {
         });
     }
 
-    /// The commands for the present page: deletions that their marks cover, and higher marks for the others.
+    /// Returns the commands for the current page: deletions of the keys that watermarks cover, and raised watermarks
+    /// for the rest.
     fn plan<P: Peer>(&mut self, cx: &mut Cx<'_, P>) -> Vec<Command> {
         let old = self.find_old(cx);
         let Some(registry) = cx.committee.committee().machine() else { return Vec::new() };
@@ -222,7 +226,7 @@ impl Sweep {
             if unreserved.get(&mark_key(task)).is_some_and(|first| *first <= task.number) {
                 continue;
             }
-            // Only the owner knows all open tasks. The others give it time for its reservations.
+            // Only the owner knows all unfinished tasks, so other members give it time to make reservations.
             let first_open = *used_below.entry(mark_key(task)).or_insert_with(|| {
                 cx.tasks.find(cx.node, &task.to_string()).and_then(|id| cx.tasks.permits_used_below(id.origin))
             });

@@ -1,4 +1,5 @@
-//! Answers queries: queues the questions for the application's handlers, and sends their replies.
+//! The responding side of cluster-wide queries: queues incoming queries for the application's handlers, and sends their
+//! replies.
 
 use std::time::Duration;
 
@@ -10,27 +11,27 @@ use gossip_core::{Instant, Node, NodeId, Peer};
 use super::message::{Head, MAX_TIMEOUT_MS, REPLY_OVERHEAD, Reply, max_answer};
 use super::{Dropped, MAX_NEWS, News, Queries};
 
-/// A question for this member.
+/// An incoming query or request.
 #[derive(Debug)]
 pub struct Question {
-    /// The member that asks.
+    /// The sender.
     pub from: NodeId,
     /// Selects the handler.
     pub name: String,
     /// Input of the handler.
     pub data: Vec<u8>,
-    /// Nobody waits for an answer after this time.
+    /// The time after which the sender no longer waits for a response.
     pub deadline: Instant,
-    /// The broadcast that brought the question, unless this member asks itself. Others send their history to a member
-    /// that joins, so an earlier generation may have answered it already.
+    /// The broadcast that carried the query, unless this member sent it. Recent broadcasts are replayed to a joining
+    /// member, so an earlier generation may have responded already.
     pub message: Option<Message>,
-    /// Whether this member alone is asked. Then the answer may be as long as a frame.
+    /// Whether this is a request to this member alone, in which case the response may be as large as a frame.
     pub is_request: bool,
     query: u64,
 }
 
 impl Question {
-    /// Maximum length of the answer, in bytes.
+    /// Returns the maximum size of the response in bytes.
     pub fn max_answer<P: Peer>(&self, node: &Node<P>) -> usize {
         if self.is_request { node.max_direct_len(self.from).saturating_sub(REPLY_OVERHEAD) } else { max_answer(node) }
     }
@@ -39,9 +40,9 @@ impl Question {
 /// Limits of the handlers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Maximum number of handlers that run at once. Default 4.
+    /// Maximum number of handlers that run concurrently. Default 4.
     pub at_once: usize,
-    /// Maximum number of questions that wait for a handler. Default 256.
+    /// Maximum number of queries that wait for a handler. Default 256.
     pub waiting: usize,
 }
 
@@ -52,29 +53,30 @@ impl Default for Limits {
 }
 
 impl Queries {
-    /// Changes the limits of the handlers. They apply from the next question on.
+    /// Sets the handler limits, which apply from the next query.
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
     }
 
-    /// Numbers of questions whose handler runs, and that wait for one.
+    /// Returns the numbers of running and queued handlers.
     pub fn load(&self) -> (usize, usize) {
         (self.running, self.waiting.len())
     }
 
-    /// Refuses further questions, so that their senders can turn to another member.
+    /// Rejects new queries, so that their senders can try another member.
     pub(crate) fn drain(&mut self) {
         self.is_draining = true;
     }
 
-    /// Number of accepted questions that have no answer yet. The node delivers the answers before it leaves.
+    /// Returns the number of accepted queries without a response yet. The node delivers responses before it leaves.
     pub(crate) fn unanswered(&self) -> usize {
         let untaken = self.news.iter().filter(|news| matches!(news, News::Question(_))).count();
         untaken + self.waiting.len() + self.running
     }
 
-    /// Takes a question that has a handler. [`News::Run`] follows, unless the time runs out or the asking member is gone.
-    /// Returns false if too many questions wait or the member is draining, and tells the asking member so.
+    /// Accepts a query that has a handler. [`News::Run`] follows, unless the query times out or its sender is gone.
+    ///
+    /// Returns false, and notifies the sender, if the queue is full or the member is draining.
     pub fn accept<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, question: Question) -> bool {
         if self.is_draining {
             self.refuse(node, now, &question, &Reply::Failed("the member is stopping".into()));
@@ -89,13 +91,13 @@ impl Queries {
         true
     }
 
-    /// Replies that this member has no handler for a question.
+    /// Replies that this member has no handler for a query.
     #[allow(clippy::needless_pass_by_value, reason = "a question gets one reply")]
     pub fn decline<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, question: Question) {
         self.refuse(node, now, &question, &Reply::NoHandler);
     }
 
-    /// Sends the output of a handler, or the reason why there is none. An output that is too long is a failure.
+    /// Sends a handler's output or error. Output that is too large is reported as a failure.
     #[allow(clippy::needless_pass_by_value, reason = "a question gets one reply")]
     pub fn answer<P: Peer>(
         &mut self,
@@ -106,7 +108,7 @@ impl Queries {
     ) {
         let max = max_answer(node);
         match output {
-            // Only the node knows whether both members have a stream lane.
+            // Only the node knows whether both members have a stream transport.
             Ok(output) if output.len() > max && question.is_request => {
                 match node.send_to(now, question.from, port::QUERIES, &Reply::Answer(output).encode(question.query)) {
                     Ok(id) => _ = self.sent.insert(id, None),
@@ -137,7 +139,7 @@ impl Queries {
             return;
         }
         if head.is_over(node.wall_clock(now)) {
-            // The history that comes with a join is full of old questions. Those are no sign of a fault.
+            // Broadcasts replayed during a join include old queries, which do not indicate a problem.
             if message.and_then(|message| node.broadcasts().sent_at(message.id)).or(Some(now)) >= self.started {
                 self.count(Dropped::Late);
             }
@@ -171,7 +173,8 @@ impl Queries {
         self.news.push_back(News::Question(question));
     }
 
-    /// Acknowledges waiting questions while handlers are free. A handler runs only if its acknowledgement arrives.
+    /// Acknowledges queued queries while handlers are available. A handler runs only if its acknowledgement is
+    /// delivered.
     fn start<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         while self.running < self.limits.at_once
             && let Some(question) = self.waiting.pop_front()
@@ -191,7 +194,8 @@ impl Queries {
         }
     }
 
-    /// Sends a reply that needs no handler. A flood of those must not take all of the node's direct messages.
+    /// Sends a reply that needs no handler. These are limited, so that a flood cannot exhaust the node's direct message
+    /// queue.
     pub(super) fn refuse<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, question: &Question, reply: &Reply) {
         if self.sent.len() >= self.limits.waiting.saturating_add(self.running) {
             return self.count(Dropped::Undelivered);
@@ -214,7 +218,7 @@ impl Queries {
         sent
     }
 
-    /// Handles the outcome of a message. Returns false if another protocol sent it.
+    /// Handles a message's delivery result. Returns false if another protocol sent it.
     pub(super) fn settle<P: Peer>(
         &mut self,
         node: &mut Node<P>,

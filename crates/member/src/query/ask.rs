@@ -1,4 +1,5 @@
-//! Asks queries: sends the question, and collects replies until all have answered or the time is over.
+//! The requesting side of cluster-wide queries: sends a query, and collects replies until all members have responded or
+//! it times out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,32 +15,32 @@ use super::{Dropped, MAX_NEWS, News, Queries};
 
 /// Maximum number of queries that a member may have in flight.
 const MAX_ASKING: usize = 64;
-/// The same for requests.
+/// Maximum number of requests in flight.
 const MAX_REQUESTS: usize = 1024;
 
-/// A query to ask.
+/// A query to send.
 #[derive(Clone, Debug)]
 pub struct Query {
     /// Selects the handler.
     pub name: String,
-    /// Input of the handler.
+    /// The handler's input.
     pub data: Vec<u8>,
-    /// Only members with all of these tags are asked.
+    /// Only members with all of these tags are queried.
     pub tags: BTreeMap<String, String>,
-    /// Time for answers: 1 ms to 1 h.
+    /// How long to wait for responses, from 1 ms to 1 h.
     pub timeout: Duration,
 }
 
 /// Numbers of members, by how they replied to a query.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Members that were live and had the tags, or replied all the same.
+    /// Members that were live and had the tags, or that replied anyway.
     pub asked: usize,
     /// Members that replied at all.
     pub acknowledged: usize,
-    /// Members that sent an answer.
+    /// Members that sent a result.
     pub answered: usize,
-    /// Members whose handler failed, or had no room.
+    /// Members whose handler failed, or whose queue was full.
     pub failed: usize,
     /// Members without a handler.
     pub no_handler: usize,
@@ -49,13 +50,13 @@ pub struct Counts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AskError {
-    /// The time for answers is out of range.
+    /// The timeout is out of range.
     Timeout,
     /// Too many queries are in flight.
     TooMany,
-    /// The node refused the question.
+    /// The node rejected the broadcast.
     Broadcast(BroadcastError),
-    /// The node refused the request.
+    /// The node rejected the direct message.
     Direct(CommandError),
 }
 
@@ -76,16 +77,16 @@ impl std::error::Error for AskError {}
 #[derive(Debug)]
 pub(super) struct Asking {
     pub(super) deadline: Instant,
-    /// Members whose final reply is still to come.
+    /// Members that have yet to send their final reply.
     open: BTreeSet<NodeId>,
     /// Members that have replied at all.
     heard: BTreeSet<NodeId>,
     counts: Counts,
-    /// The member that a request is for.
+    /// The recipient, if this is a request.
     only: Option<NodeId>,
 }
 
-/// Maximum length of a question in bytes, with its name and tags.
+/// Returns the maximum size of a query in bytes, including its name and tags.
 pub fn max_question<P: Peer>(node: &Node<P>) -> usize {
     node.broadcasts().one_piece().saturating_sub(topic::QUERY.len())
 }
@@ -95,8 +96,8 @@ fn millis(timeout: Duration) -> Result<u64, AskError> {
 }
 
 impl Queries {
-    /// Asks all members with the tags, this one included. Returns the id of the query and the number of those members.
-    /// [`News::Reply`] and [`News::Ended`] follow.
+    /// Queries all members with the given tags, including this one. Returns the query's id and the number of those
+    /// members. [`News::Reply`] and [`News::Ended`] follow.
     ///
     /// # Errors
     /// See [`AskError`].
@@ -121,7 +122,7 @@ impl Queries {
         let counts = Counts { asked: open.len(), ..Counts::default() };
         self.asking
             .insert(id, Asking { deadline: now + query.timeout, open, heard: BTreeSet::new(), counts, only: None });
-        // A broadcast does not come back to its sender.
+        // A broadcast is not delivered to its own sender.
         self.handle_question(node, now, None, &question);
         if counts.asked == 0 {
             self.end(id);
@@ -129,8 +130,8 @@ impl Queries {
         Ok((id, counts.asked))
     }
 
-    /// Asks one member, whatever its tags. Returns the id of the query. One [`News::Reply`] follows, unless the time runs
-    /// out, and then [`News::Ended`]. Members of version 0.1.1 do not reply.
+    /// Sends a request to one member, regardless of its tags, and returns the query's id. One [`News::Reply`] follows
+    /// unless the request times out, and then [`News::Ended`]. Members running version 0.1.1 do not reply.
     ///
     /// # Errors
     /// See [`AskError`].
@@ -155,7 +156,7 @@ impl Queries {
         Ok(id)
     }
 
-    /// Handles the outcome of a message. Returns false if it was no request.
+    /// Handles a message's delivery result. Returns false if it was not a request.
     pub(super) fn settle_request(&mut self, id: DirectId, failure: Option<Undelivered>) -> bool {
         let Some(query) = self.requests.remove(&id) else { return false };
         if let Some((to, failure)) = self.asking.get(&query).and_then(|asking| asking.only).zip(failure) {
@@ -164,7 +165,7 @@ impl Queries {
         true
     }
 
-    /// Ends a query early, without news. Further replies are dropped.
+    /// Cancels a query without emitting an event. Later replies are dropped.
     pub fn cancel(&mut self, query: u64) {
         self.asking.remove(&query);
     }
@@ -180,10 +181,10 @@ impl Queries {
         if self.news.len() >= MAX_NEWS {
             return self.count(Dropped::SlowReader);
         }
-        // An answer may overtake its acknowledgement.
+        // A response may overtake its acknowledgement.
         if asking.heard.insert(from) {
             asking.counts.acknowledged += 1;
-            // This member may not have known the other one, or its tags, when it asked.
+            // This member may not have known the responder, or its tags, when it sent the query.
             asking.counts.asked += usize::from(asking.open.insert(from));
         } else if reply == Reply::Acknowledged || !asking.open.contains(&from) {
             return;

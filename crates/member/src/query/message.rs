@@ -1,5 +1,5 @@
-//! Messages that members exchange for queries. A question is a broadcast with a reserved topic. Every reply is a direct
-//! message to the member that asked.
+//! The wire format of cluster-wide queries. A query (*question*) is a broadcast on a reserved topic, and every reply is
+//! a direct message to its sender.
 //!
 //! ```text
 //! question = one line of JSON (Head), then the data
@@ -14,27 +14,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::Profile;
 
-/// Maximum time for answers, in milliseconds.
+/// Maximum query timeout, in milliseconds.
 pub(super) const MAX_TIMEOUT_MS: u64 = 3_600_000;
-/// The first byte of a request. It is no kind of a reply.
+/// The first byte of a request, distinct from all reply kinds.
 pub(super) const REQUEST: u8 = 5;
-/// Length of a reply without its answer, in bytes.
+/// Size of a reply's header, in bytes.
 pub(super) const REPLY_OVERHEAD: usize = 9;
-/// Difference between two clocks up to which a question in time is not taken for an old one.
+/// Maximum clock skew that does not make a current query look expired.
 const CLOCK_TOLERANCE_MS: u64 = 30_000;
 
-/// The head of a question, followed by its data.
+/// The header of a query, which precedes its data.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub(super) struct Head {
     /// Id of the query.
     pub(super) id: u64,
     /// Name of the query, which selects the handler.
     pub(super) name: String,
-    /// Time for answers, in milliseconds.
+    /// The timeout in milliseconds.
     pub(super) ms: u64,
-    /// End of that time in Unix milliseconds, by the asking member's clock. Much later questions are ignored.
+    /// The deadline in Unix milliseconds, by the sender's clock. A query that arrives much later is ignored.
     pub(super) until: u64,
-    /// Only members with these tags are asked.
+    /// Only members with these tags are queried.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) tags: BTreeMap<String, String>,
 }
@@ -47,18 +47,18 @@ impl Head {
         bytes
     }
 
-    /// Splits a question into its head and its data.
+    /// Splits a query into its header and data.
     pub(super) fn decode(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let end = bytes.iter().position(|byte| *byte == b'\n')?;
         Some((serde_json::from_slice(&bytes[..end]).ok()?, &bytes[end + 1..]))
     }
 
-    /// Whether the time for answers is over.
+    /// Returns whether the query has expired.
     pub(super) fn is_over(&self, unix_ms: u64) -> bool {
         self.until.saturating_add(CLOCK_TOLERANCE_MS) < unix_ms
     }
 
-    /// Whether a member has all tags that the question names.
+    /// Returns whether a member has all the tags that the query requires.
     pub(super) fn selects<P: Peer>(&self, members: &Members<'_, P>, id: NodeId) -> bool {
         self.tags.is_empty() || {
             let has = Profile::of(members, id).tags;
@@ -67,21 +67,21 @@ impl Head {
     }
 }
 
-/// Maximum length of an answer, in bytes.
+/// Returns the maximum size of a response, in bytes.
 pub fn max_answer<P: Peer>(node: &Node<P>) -> usize {
     node.directs().max_len().saturating_sub(REPLY_OVERHEAD)
 }
 
-/// A reply to the member that asked.
+/// A reply to the sender of a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// The member has a handler for the question, and is about to run it.
+    /// The member has a handler for the query, and is about to run it.
     Acknowledged,
     /// The handler's standard output.
     Answer(Vec<u8>),
-    /// There is no answer, for this reason.
+    /// The query failed, for this reason.
     Failed(String),
-    /// The member has no handler for the question.
+    /// The member has no handler for the query.
     NoHandler,
 }
 

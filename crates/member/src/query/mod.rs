@@ -1,9 +1,11 @@
-//! Queries: a question to all members, or to those with some tags, which handlers answer within a deadline.
+//! Scatter-gather queries: a query goes to all members, or to those with certain tags, and their handlers respond
+//! within a deadline.
 //!
-//! The question is a broadcast. A member with a handler for it acknowledges the question, runs the handler, and sends
-//! the output. A member without one says so. Each reply is a direct message.
+//! The query is a broadcast. A member that has a handler for it sends an acknowledgement, runs the handler, and sends
+//! the output. A member without one replies that it has none. Each reply is a direct message.
 //!
-//! A request is a question to one member, as a direct message. It needs no acknowledgement, and may be as long as a frame.
+//! A *request* is a query sent to one member as a direct message. It needs no acknowledgement, and may be as large as a
+//! frame.
 
 mod answer;
 mod ask;
@@ -23,24 +25,24 @@ pub use message::{Reply, max_answer};
 #[cfg(feature = "tasks")]
 pub use workload::Workload;
 
-/// Maximum number of news that wait for the application. Further questions and replies are dropped.
+/// Maximum number of events queued for the application. Further queries and replies are dropped.
 const MAX_NEWS: usize = 4096;
 
-/// The queries that a member asks and answers.
+/// The queries that a member sends and responds to.
 #[derive(Debug)]
 pub struct Queries {
     next_id: u64,
     asking: BTreeMap<u64, ask::Asking>,
-    /// Requests on their way, and the ids of their queries.
+    /// Requests in flight, with their query ids.
     requests: BTreeMap<DirectId, u64>,
     limits: Limits,
-    /// Accepted questions that wait for a free handler.
+    /// Accepted queries that are waiting for a free handler.
     waiting: VecDeque<Question>,
-    /// Number of questions that are being acknowledged, or whose handler runs.
+    /// Number of queries that are being acknowledged or handled.
     running: usize,
-    /// Replies on their way. An acknowledgement holds its question.
+    /// Replies in flight. An acknowledgement keeps its query until it is delivered.
     sent: BTreeMap<DirectId, Option<Question>>,
-    /// Whether the member is about to stop, and takes no more questions.
+    /// Whether the member is shutting down and rejects new queries.
     is_draining: bool,
     /// Time of the first event.
     started: Option<Instant>,
@@ -48,15 +50,15 @@ pub struct Queries {
     news: VecDeque<News>,
 }
 
-/// News for the application, from [`Queries::poll_news`].
+/// An event for the application, from [`Queries::poll_news`].
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum News {
-    /// A question is for this member. Call [`Queries::accept`] or [`Queries::decline`], or drop it to stay silent.
+    /// A query has arrived. Call [`Queries::accept`] or [`Queries::decline`], or drop it to send no reply.
     Question(Question),
-    /// Run the handler of an accepted question, and then call [`Queries::answer`] in any case.
+    /// Run the handler for an accepted query, and then call [`Queries::answer`] even if it fails.
     Run(Question),
-    /// A member has replied to a query of this one. Repeated replies are left out.
+    /// A member has replied to a query sent by this one. Duplicate replies are omitted.
     Reply {
         /// Id of the query.
         query: u64,
@@ -65,28 +67,28 @@ pub enum News {
         /// Its reply.
         reply: Reply,
     },
-    /// A query has ended, because all members have answered, the time is over, or this member has left.
+    /// A query has ended, because all members have responded, it timed out, or this member has left.
     Ended {
         /// Id of the query.
         query: u64,
-        /// Numbers of its replies.
+        /// The reply counts.
         counts: Counts,
     },
 }
 
-/// Reasons for which questions and replies are dropped.
+/// Reasons why queries and replies are dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Dropped {
-    /// The question or reply cannot be read.
+    /// The query or reply could not be decoded.
     Malformed,
-    /// The time of the question was over, or the member that asked was gone.
+    /// The query had expired, or its sender was gone.
     Late,
     /// The reply belongs to no query in flight.
     Unasked,
-    /// The application took the news too slowly.
+    /// The application polled events too slowly.
     SlowReader,
-    /// The reply did not reach the member that asked.
+    /// The reply could not be delivered.
     Undelivered,
 }
 
@@ -107,7 +109,7 @@ impl Dropped {
 }
 
 impl Queries {
-    /// Creates the layer. The ids of its queries follow from `seed`, which must be random in each generation.
+    /// Creates the layer. Query ids are derived from `seed`, which must be random in each generation.
     pub fn new(seed: u64) -> Self {
         Self {
             next_id: seed,
@@ -124,12 +126,12 @@ impl Queries {
         }
     }
 
-    /// The next news for the application.
+    /// Returns the next event for the application.
     pub fn poll_news(&mut self) -> Option<News> {
         self.news.pop_front()
     }
 
-    /// Number of questions and replies that were dropped for this reason.
+    /// Returns the number of queries and replies dropped for this reason.
     pub fn dropped(&self, why: Dropped) -> u64 {
         self.dropped[why as usize]
     }

@@ -1,4 +1,5 @@
-//! A request that each member answers by itself: the state of its workers. Members send it only while somebody looks.
+//! A built-in request for the state of a member's task workers, which every member handles itself. It is only sent on
+//! demand.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,21 +10,21 @@ use serde::{Deserialize, Serialize};
 
 use super::{Queries, Question, Reply};
 
-/// Maximum number of resting skills in an answer, which has to fit a datagram.
+/// Maximum number of skills in backoff that a response lists, so that it fits in a datagram.
 const MAX_RESTS: usize = 8;
 
 /// The state of one member's workers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[non_exhaustive]
 pub struct Workload {
-    /// Number of tasks that run there, from all members.
+    /// Number of tasks running on the member, from any submitter.
     pub busy: usize,
-    /// Up to eight skills of which the member takes no tasks after failures, each with the milliseconds that are left.
+    /// Up to eight skills for which the member is backing off after failures, each with the remaining milliseconds.
     pub rests_ms: BTreeMap<String, u64>,
 }
 
 impl Workload {
-    /// The name of the request. The names of handlers have no colon. Version 0.1.3 replies that it has no handler.
+    /// The name of the request. Handler names cannot contain a colon. Version 0.1.3 replies that it has no handler.
     pub const REQUEST: &str = "gossip:workload";
 
     /// The workload of the local member, which has the id `me`.
@@ -34,12 +35,12 @@ impl Workload {
         Self { busy: tasks.running(), rests_ms: rests.filter(|(_, left)| *left > 0).take(MAX_RESTS).collect() }
     }
 
-    /// Reads an answer. `None` if it is malformed.
+    /// Decodes a response. Returns `None` if it is malformed.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok().filter(|workload: &Self| workload.rests_ms.len() <= MAX_RESTS)
     }
 
-    /// Answers the request at once, even if all handlers are busy or the member is draining.
+    /// Responds immediately, even if all handlers are busy or the member is draining.
     pub fn answer<P: Peer>(&self, queries: &mut Queries, node: &mut Node<P>, now: Instant, question: &Question) {
         queries.refuse(node, now, question, &Reply::Answer(self.encode()));
     }

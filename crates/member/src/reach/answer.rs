@@ -1,4 +1,5 @@
-//! Takes part in rounds: sends and receives tokens, then reports to the member that asked.
+//! The responding side of a reachability test: exchanges probes (*tokens*) with other members, then reports to the
+//! initiator.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,12 +11,12 @@ use siphasher::sip::SipHasher13;
 use super::message::{self, Link, Question};
 use super::{INTERVAL, MAX_DOWN, MAX_SENDERS, MAX_TARGETS, Reach};
 
-/// Maximum number of rounds that a member takes part in at a time, and begins in one [`INTERVAL`]. It ignores others.
+/// Maximum number of rounds that a member runs concurrently, or starts within one [`INTERVAL`]. Others are ignored.
 const MAX_ROUNDS: usize = 4;
-/// Maximum number of rounds whose tokens are remembered. Some tokens come before the question.
+/// Maximum number of rounds whose tokens are remembered. Tokens can arrive before the request that starts their round.
 const MAX_HEARD: usize = 32;
 
-/// A round in which this member waits for acknowledgements and tokens.
+/// A round in which this member is waiting for acks and tokens.
 #[derive(Debug)]
 pub(super) struct Round {
     question: Question,
@@ -48,7 +49,7 @@ impl Reach {
         }
     }
 
-    /// Begins a round and sends tokens, unless the round is over or too many are running.
+    /// Starts a round and sends tokens, unless the round has expired or too many are running.
     pub(super) fn begin<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, asker: NodeId, question: Question) {
         self.begun.retain(|begun| now.since(*begun) < INTERVAL);
         if question.is_over(node.wall_clock(now)) || self.begun.len().max(self.rounds.len()) >= MAX_ROUNDS {
@@ -73,7 +74,7 @@ impl Reach {
         self.report_ended(node, now);
     }
 
-    /// Handles the outcome of a message. Returns false if another protocol sent it.
+    /// Handles a message's delivery result. Returns false if another protocol sent it.
     pub(super) fn settle<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -83,7 +84,7 @@ impl Reach {
     ) -> bool {
         let Some(token) = self.sent.remove(&id) else { return false };
         if let Some(round) = self.rounds.iter_mut().find(|round| Some(round.question.round) == token) {
-            // A refusal is an answer, too: the member is there, though it does not take part.
+            // A rejection also proves that the member is reachable, even though it does not take part.
             round.links.entry(id.to).or_default().acknowledged = matches!(result, Ok(()) | Err(Undelivered::InboxFull));
             self.report_ended(node, now);
         }
@@ -93,7 +94,8 @@ impl Reach {
         true
     }
 
-    /// Reports the rounds whose time is over. A round ends early if all others acknowledge: nothing is left to learn then.
+    /// Reports the rounds that have timed out. A round ends early once all peers have acknowledged, because there is
+    /// nothing left to learn.
     pub(super) fn report_ended<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         let has_ended = |node: &Node<P>, round: &Round| {
             let works = |(id, link): (&NodeId, &Link)| link.acknowledged && !is_cut(node, *id);
@@ -105,7 +107,7 @@ impl Reach {
         }
     }
 
-    /// Sends the report to the member that asked.
+    /// Sends the report to the initiator.
     fn report<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, round: Round) {
         let Round { question, asker, begun, mut links, .. } = round;
         let heard = self.heard.get(&question.round).into_iter().flat_map(|heard| &heard.senders);
@@ -114,7 +116,7 @@ impl Reach {
         let routes: Vec<NodeId> =
             relayed.filter_map(|(id, _)| Some(message::route(*id, node.route(*id)?.via?))).collect();
         for (id, link) in links.iter_mut().filter(|(id, _)| is_cut(node, **id)) {
-            // Tokens and acknowledgements took the relay, so only the other's test says something about the link.
+            // Tokens and acks went through the relay, so only the peer's direct probe says anything about this link.
             (link.acknowledged, link.heard) = (false, node.tested_by(*id).is_some_and(|at| begun.since(at) < INTERVAL));
         }
         links.extend(routes.into_iter().map(|id| (id, Link { is_route: true, ..Link::default() })));
@@ -134,7 +136,7 @@ impl Reach {
         }
     }
 
-    /// Broadcasts the parts of reports that the asking member has not acknowledged in time.
+    /// Broadcasts the report parts that the initiator has not acknowledged in time.
     pub(super) fn broadcast_overdue<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.reports.retain(|_, (at, part)| {
             if *at <= now {
@@ -145,13 +147,14 @@ impl Reach {
     }
 }
 
-/// Whether a member is reached through a relay although neither end is behind NAT, where that is the usual way.
+/// Returns whether a member is reached through a relay even though neither end is behind NAT, which implies a broken
+/// direct link.
 fn is_cut<P: Peer>(node: &Node<P>, id: NodeId) -> bool {
     node.route(id).is_some_and(|route| route.via.is_some() && !route.is_behind_nat)
         && node.route(node.identity().id).is_none()
 }
 
 fn broadcast<P: Peer>(node: &mut Node<P>, now: Instant, part: &[u8]) {
-    // If this fails too, the findings name this member as one that did not report.
+    // If this fails too, the results list this member as not having reported.
     _ = node.broadcasts_mut(now).send(topic::REACH_REPORT, part);
 }

@@ -1,4 +1,5 @@
-//! Asks for a round: sends the question, and collects reports until all have reported or the time is over.
+//! The initiating side of a reachability test: starts a round, and collects reports until all members have reported or
+//! it times out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,17 +16,17 @@ use super::{INTERVAL, MAX_DOWN, MAX_SENDERS, MAX_TARGETS, Reach};
 /// Maximum number of links in one report.
 const MAX_LINKS: usize = MAX_TARGETS + MAX_SENDERS + MAX_DOWN;
 
-/// Why a round did not begin.
+/// The reason why a round could not start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AskError {
-    /// The time for answers is out of range.
+    /// The timeout is out of range.
     Timeout,
-    /// The node sends no direct messages.
+    /// Direct messages are disabled on this node.
     NoDirect,
     /// A round of this member is in flight, or began less than a second ago.
     Busy,
-    /// The node refused the question.
+    /// The node rejected the broadcast.
     Broadcast(BroadcastError),
 }
 
@@ -55,7 +56,7 @@ pub(super) struct Asking {
 }
 
 impl Reach {
-    /// Begins a round that takes at most `timeout`, and returns its id. [`Reach::poll_news`] has the findings.
+    /// Starts a round that takes at most `timeout`, and returns its id. [`Reach::poll_news`] returns the results.
     ///
     /// # Errors
     /// See [`AskError`].
@@ -79,24 +80,24 @@ impl Reach {
         let (live, down) = (with(Status::is_live), with(|status| status == Status::Down));
         let (partial, reports) = (BTreeMap::new(), BTreeMap::new());
         self.asking = Some(Asking { round, deadline: now + timeout, live, down, partial, reports });
-        // A broadcast does not come back to its sender.
+        // A broadcast is not delivered to its own sender.
         self.begin(node, now, node.identity().id, question);
         Ok(round)
     }
 
-    /// The earliest time at which this member may ask again.
+    /// Returns the earliest time at which this member can start another round.
     pub fn next_start(&self) -> Instant {
         self.next_start
     }
 
-    /// Ends a round of this member early, without findings.
+    /// Cancels a round that this member started, without producing results.
     pub fn cancel(&mut self, round: u64) {
         self.asking.take_if(|asking| asking.round == round);
     }
 
     pub(super) fn handle_report(&mut self, from: NodeId, round: u64, part: Part) {
         let Some(asking) = self.asking.as_mut().filter(|asking| asking.round == round) else { return };
-        // Members that the asker did not know may report too, but not any number of them.
+        // Accept a bounded number of reports from members that the initiator did not know.
         let is_known = asking.live.contains(&from) || asking.partial.contains_key(&from);
         let is_full = asking.partial.len() + asking.reports.len() >= asking.live.len() + MAX_SENDERS;
         if asking.reports.contains_key(&from) || is_full && !is_known {

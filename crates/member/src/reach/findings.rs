@@ -1,4 +1,4 @@
-//! Combines the reports of all members: finds links that carry in one direction only, and members that nobody hears.
+//! Combines the members' reports from a reachability test, to find broken or one-way links and unreachable members.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,27 +9,27 @@ use super::message::Link;
 /// The links of one member, as it reports them.
 pub(super) type Report = BTreeMap<NodeId, Link>;
 
-/// The findings of a round. All lists are in the order of the ids.
+/// The results of a round. All lists are sorted by id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Findings {
-    /// Number of members asked: the live ones, the asking member included.
+    /// Number of members asked: all live members, including the initiator.
     pub asked: usize,
     /// Number of members that reported.
     pub answered: usize,
-    /// Number of links that are known to carry. Each direction is counted.
+    /// Number of links known to work, counting each direction separately.
     pub working: usize,
-    /// Links that do not carry. A pair of members with no link in either direction is listed once.
+    /// Broken links. A pair of members with no connectivity in either direction is listed once.
     pub broken: Vec<Broken>,
-    /// Live members that nobody hears.
+    /// Live members that no member hears from.
     pub unheard: Vec<NodeId>,
-    /// Live members that did not report, but are heard.
+    /// Live members that did not report, although others hear from them.
     pub silent: Vec<NodeId>,
-    /// Members that the asking member considers down, and that did not report.
+    /// Members that the initiator considers down, and that did not report.
     pub down: Vec<NodeId>,
     /// Pairs of members: the first one considers the second one down, although that one reported.
     pub contested: Vec<(NodeId, NodeId)>,
-    /// Members that reach each other through a relay. Unless one is behind NAT, their own link is also in `broken`.
+    /// Members that reach each other through a relay. Unless one is behind NAT, their direct link is also in `broken`.
     pub relayed: Vec<Relayed>,
 }
 
@@ -44,19 +44,19 @@ pub struct Relayed {
     pub via: NodeId,
 }
 
-/// A link that does not carry.
+/// A link that does not deliver packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Broken {
     /// The sender.
     pub from: NodeId,
     /// The receiver.
     pub to: NodeId,
-    /// Whether the other direction carries. None if that is not known.
+    /// Whether the reverse direction works, or `None` if unknown.
     pub back: Option<bool>,
 }
 
 impl Findings {
-    /// Combines the reports. `live` and `down` are the members as the asking one knows them.
+    /// Combines the reports. `live` and `down` are the initiator's view of the membership.
     pub(super) fn new(live: &BTreeSet<NodeId>, down: Vec<NodeId>, reports: &BTreeMap<NodeId, Report>) -> Self {
         let answered = |id: &NodeId| reports.contains_key(id);
         let mut findings = Self { asked: live.len(), answered: reports.len(), ..Self::default() };
@@ -87,13 +87,13 @@ impl Findings {
         findings
     }
 
-    /// Whether no link is known to be broken, and no member is unheard, down or declared down by another.
+    /// Returns whether no link is known to be broken, and no member is unheard from, down or declared down by another.
     pub fn all_reachable(&self) -> bool {
         self.broken.is_empty() && self.unheard.is_empty() && self.down.is_empty() && self.contested.is_empty()
     }
 }
 
-/// The routes of all reports, as far as the asking member knows their ends.
+/// Returns the relayed routes in all reports whose endpoints the initiator knows.
 fn relayed(live: &BTreeSet<NodeId>, reports: &BTreeMap<NodeId, Report>) -> Vec<Relayed> {
     let by_half: BTreeMap<&[u8], NodeId> = live.iter().map(|id| (&id.as_bytes()[..8], *id)).collect();
     let entries = reports.iter().flat_map(|(from, report)| report.iter().map(move |entry| (*from, entry)));
@@ -110,7 +110,7 @@ fn pairs(reports: &BTreeMap<NodeId, Report>) -> BTreeSet<(NodeId, NodeId)> {
     links.filter(|(from, to)| from != to).map(|(from, to)| (from.min(to), from.max(to))).collect()
 }
 
-/// Whether anything that `from` sends reaches `to`. None if their reports do not show it.
+/// Returns whether packets from `from` reach `to`, or `None` if their reports are inconclusive.
 fn carries(reports: &BTreeMap<NodeId, Report>, from: NodeId, to: NodeId) -> Option<bool> {
     let link = |by, of| reports.get(&by).map(|report| report.get(&of).copied().unwrap_or_default());
     let (theirs, ours) = (link(from, to), link(to, from));
@@ -134,7 +134,8 @@ mod tests {
         NodeId::from_bytes([name as u8; 16])
     }
 
-    /// Reports of members that send tokens to all others. `broken` links carry nothing, and `mute` ones do not report.
+    /// Builds the reports of members that send tokens to all others. `broken` links drop everything, and `mute` members
+    /// do not report.
     fn reports(members: &str, broken: &[(char, char)], mute: &str) -> BTreeMap<NodeId, Report> {
         let works = |from, to| !broken.contains(&(from, to));
         let report = |by: char| {

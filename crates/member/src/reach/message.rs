@@ -1,4 +1,4 @@
-//! Messages that members exchange to find out which members reach each other.
+//! The wire format of reachability tests: the request (*question*) that starts a round, probes (*tokens*), and reports.
 //!
 //! ```text
 //! question = round (8 bytes), time for tokens in ms (4), when all is over in Unix ms (8)
@@ -18,10 +18,10 @@ pub(super) const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 
 const TOKEN: u8 = 1;
 const REPORT: u8 = 2;
-/// Length of an entry, and of the head of a report.
+/// Sizes of an entry and of a report's header.
 const ENTRY: usize = 17;
 const REPORT_HEAD: usize = 11;
-/// Difference between two clocks up to which a question in time is not taken for an old one.
+/// Maximum clock skew that does not make a current request look expired.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
 
 /// Asks all members to take part in a round.
@@ -30,14 +30,14 @@ pub(super) struct Question {
     pub(super) round: u64,
     /// Time that each member waits for acknowledgements and tokens.
     pub(super) window: Duration,
-    /// End of the round in Unix milliseconds. Nobody takes part after that.
+    /// The round's deadline in Unix milliseconds, after which no member joins it.
     until: u64,
 }
 
 impl Question {
-    /// Makes the question of a new round.
+    /// Creates the request for a new round.
     pub(super) fn new(round: u64, unix_ms: u64, timeout: Duration) -> Self {
-        // The rest of the time is for reports, which may have to be sent again as a broadcast.
+        // The remaining time is for reports, which may have to be resent as broadcasts.
         Self { round, window: timeout * 2 / 5, until: unix_ms.saturating_add(ms(timeout)) }
     }
 
@@ -59,18 +59,19 @@ impl Question {
     }
 }
 
-/// One member's knowledge of its link to another.
+/// What one member knows about its link to another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Link {
     /// The member sent a token to the other.
     pub(super) tried: bool,
     /// The other one acknowledged the token, so both directions work.
     pub(super) acknowledged: bool,
-    /// The other one's token came.
+    /// The peer's token arrived.
     pub(super) heard: bool,
     /// The member considers the other one down, so it could not send a token.
     pub(super) down: bool,
-    /// The entry is no link: its id is made by [`route`]. Older members take it for a link of which nothing is known.
+    /// The entry describes a relay, and its id was built by [`route`]. Older versions treat it as a link with no
+    /// information.
     pub(super) is_route: bool,
 }
 
@@ -136,7 +137,7 @@ pub(super) fn token(round: u64) -> Vec<u8> {
     [&[TOKEN][..], &round.to_be_bytes()].concat()
 }
 
-/// Divides a report into parts of at most `max` bytes. Links that do not fit 255 parts are left out.
+/// Splits a report into parts of at most `max` bytes. Links that do not fit in 255 parts are omitted.
 pub(super) fn report(round: u64, links: &[(NodeId, Link)], max: usize) -> Vec<Vec<u8>> {
     let each = (max.saturating_sub(REPORT_HEAD) / ENTRY).max(1);
     let links = &links[..links.len().min(each * usize::from(u8::MAX))];

@@ -1,5 +1,7 @@
-//! Finds out which members reach each other. Every member sends a token to every other one, and reports which tokens
-//! were acknowledged and whose tokens came. The reports together show the links that carry in one direction only.
+//! Reachability tests, which find out which members can reach each other.
+//!
+//! In a *round*, every member sends a probe (*token*) to every other, and reports which of its tokens were acknowledged
+//! and whose tokens it received. Together, the reports reveal one-way links.
 //!
 //! ```text
 //! asker ── question (broadcast) ──> all        so that it arrives by way of others, too
@@ -7,8 +9,9 @@
 //! each  ── report (direct message) > asker     or a broadcast, if nothing gets through to the asker
 //! ```
 //!
-//! A member asks for one round at a time, and for one a second. It takes part in four. In each it sends a report of a few
-//! datagrams, and [`MAX_TARGETS`] tokens of 9 bytes, repeated until they are acknowledged or fail.
+//! A member initiates one round at a time and at most one per second, and takes part in up to four. In each round it
+//! sends a report of a few datagrams, and up to [`MAX_TARGETS`] 9-byte tokens, which are retransmitted until they are
+//! acknowledged or fail.
 
 mod answer;
 mod ask;
@@ -27,18 +30,18 @@ pub use findings::{Broken, Findings, Relayed};
 
 use message::{Message, Question};
 
-/// Maximum number of members that a member sends tokens to. If there are more, they are drawn at random.
+/// Maximum number of members that a member sends tokens to. In larger clusters they are sampled at random.
 pub const MAX_TARGETS: usize = 64;
 /// Maximum numbers of senders remembered in a round, and of members reported as down.
 const MAX_SENDERS: usize = 512;
 const MAX_DOWN: usize = 64;
-/// Minimum time between two rounds of one asking member.
+/// Minimum interval between two rounds from one initiator.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The reachability tests that a member asks for and takes part in.
+/// The reachability tests that a member initiates and takes part in.
 #[derive(Debug, Default)]
 pub struct Reach {
-    /// Id of this member's next round. It also draws the targets.
+    /// The id of this member's next round. It also seeds the sampling of targets.
     next_round: u64,
     asking: Option<ask::Asking>,
     /// The earliest time for this member's next round.
@@ -49,14 +52,14 @@ pub struct Reach {
     begun: Vec<Instant>,
     /// The senders of tokens, by round.
     heard: BTreeMap<u64, answer::Heard>,
-    /// Messages on their way. A token holds its round.
+    /// Messages in flight, with the round of each token.
     sent: BTreeMap<DirectId, Option<u64>>,
     /// Parts of reports that are not acknowledged yet, and when they are broadcast instead.
     reports: BTreeMap<DirectId, (Instant, Vec<u8>)>,
 }
 
 impl Reach {
-    /// Creates the layer. The ids of its rounds follow from `seed`, which must be random in each generation.
+    /// Creates the layer. Round ids are derived from `seed`, which must be random in each generation.
     pub fn new(seed: u64) -> Self {
         Self { next_round: seed, ..Self::default() }
     }

@@ -1,11 +1,12 @@
-//! Measures for how long members of the committee have been unable to vote.
+//! Measures how long committee seats have been unable to vote, so that dead ones can be replaced.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
-/// Longest pause between two observations. A member may have been back during a longer one.
+/// Maximum gap between observations. After a longer one the timers restart, because a member may have been back in
+/// between.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
@@ -15,7 +16,7 @@ pub(super) struct Absences {
 }
 
 impl Absences {
-    /// Notes all members that are absent now.
+    /// Records the members that are currently absent.
     pub(super) fn observe(&mut self, now: Instant, absent: &[NodeId]) {
         let is_continuous = now.since(self.observed_at) <= MAX_PAUSE;
         self.observed_at = now;
@@ -25,7 +26,7 @@ impl Absences {
         }
     }
 
-    /// The members that have been absent for at least this time.
+    /// Returns the members that have been absent for at least `time`.
     pub(super) fn lasting(&self, time: Duration) -> Vec<NodeId> {
         self.since.iter().filter(|(_, since)| self.observed_at.since(**since) >= time).map(|(id, _)| *id).collect()
     }

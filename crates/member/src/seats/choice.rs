@@ -1,4 +1,5 @@
-//! The order in which members get seats. Members with the same member table make the same choice.
+//! Ranks candidates for committee seats. The ranking is deterministic, so members with the same member table choose the
+//! same seats.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +26,7 @@ impl Candidate {
         suited.map(|member| Self::of(&member)).filter(|candidate| !candidate.placement.is_draining).collect()
     }
 
-    /// The lowest rank is the best beside these seats.
+    /// Ranks this candidate given the existing `seats`. Lower is better.
     fn rank(&self, seats: &[Placement]) -> impl Ord + use<> {
         let own = &self.placement;
         let disk = match own.has_disk {
@@ -39,7 +40,7 @@ impl Candidate {
     }
 }
 
-/// Adds the best candidates until the list has this size, or none is left.
+/// Adds the best candidates until the list has `size` entries or none are left.
 pub(super) fn choose<P: Peer>(members: &Members<'_, P>, list: &mut Vec<NodeId>, candidates: &[Candidate], size: usize) {
     while list.len() < size {
         let seats: Vec<Placement> = list.iter().filter_map(|id| Some(Placement::of(&members.get(*id)?))).collect();

@@ -1,4 +1,4 @@
-//! The hand-over of this member's seat before it stops.
+//! Hands off this member's committee seat during a graceful shutdown, so that the committee keeps its quorum.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use super::intent::Intent;
 use super::plan::{Goal, Plan};
 use super::review::Review;
 
-/// Maximum time for the hand-over.
+/// Maximum duration of the handoff.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time for a successor to take its seat. After it the committee shrinks, and grows again later.
+/// Time for a successor to take its seat. After that the committee shrinks, and grows again later.
 const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum wait while too few seats seem to be live. The news of a restart may be on its way.
+/// Maximum wait while too few seats appear to be live. A restart may still be propagating.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(1);
-/// Time for another stopping seat to name a successor that this member has not heard of yet.
+/// Time for another stopping seat to nominate a successor that this member does not know yet.
 const NEWS_TIME: Duration = Duration::from_millis(100);
 /// Maximum wait for this member's last commands, such as the release of a lock.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
@@ -25,27 +25,27 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Departure {
     began: Instant,
-    /// Whether nothing more is done about the seat.
+    /// Whether no further action on the seat is needed or possible.
     is_settled: bool,
-    /// Whether the hand-over has found no majority. A seat with a disk has to come back then.
+    /// Whether the handoff failed for lack of a majority. In that case a seat with a disk must be restarted.
     has_failed: bool,
-    /// Whether another seat is absent, and the rest are no majority without this one.
+    /// Whether another seat is absent, so that the remaining ones would not be a majority without this one.
     ends_majority: bool,
-    /// Whether the other members lose a vote that they may need.
+    /// Whether stopping deprives the committee of a vote that it may need.
     pub(super) owes_seat: bool,
-    /// When the claims that wait for locks were given up. Each would block its lock for a lease.
+    /// When the waiting lock requests were withdrawn. Otherwise each would block its lock for one lease.
     withdrawn_at: Option<Instant>,
     pub(super) is_over: bool,
-    /// The members that have said that they stop. They are no successors.
+    /// The members that have reported that they are stopping, and so cannot be successors.
     retiring: Vec<NodeId>,
-    /// A check after the seat has gone. It shows that a majority of the new seats runs.
+    /// A freshness check after the seat was given up, which confirms that a majority of the new seats is running.
     check: Option<Check>,
 }
 
 impl Departure {
     pub(super) fn new<P: Peer>(cx: &Cx<'_, P>) -> Self {
         let is_named = Intent::of(cx.committee()).named().contains(&cx.me());
-        // Only the operator decides whom a committee of named members trusts not to lie.
+        // In Byzantine mode, only the operator may choose whom a committee of named members trusts.
         let stays = is_named && (cx.has_disk || cx.committee().faults() == Faults::Lies);
         let is_settled = stays || !has_seat(cx.client);
         Self {
@@ -79,7 +79,7 @@ impl Departure {
         self.owes_seat = has_seat(cx.client) && is_missed && cx.node.members().since_start().len() > 1;
     }
 
-    /// Takes the next step. Returns whether the seat needs nothing more.
+    /// Advances the handoff. Returns whether it is complete.
     fn hand_over<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) -> bool {
         if !has_seat(cx.client) {
             let check = *self.check.get_or_insert_with(|| cx.client.check(cx.node, cx.now));
@@ -103,7 +103,7 @@ impl Departure {
         let list = |goal| Plan::new(cx, goal).after_roll_call(&self.retiring).list();
         let is_late = !cx.has_disk && cx.now.since(self.began) >= SUCCESSOR_TIMEOUT;
         let Some(list) = is_late.then(|| list(Goal::StepOut)).flatten().or_else(|| list(Goal::HandOver)) else {
-            // Nobody remains to take the seat, unless a silent seat answers the next roll call.
+            // No member is left to take the seat, unless an unresponsive seat answers the next roll call.
             return cx.has_disk || !cx.has_silent_seat() && (seats.len() == 1 || cx.now.since(self.began) >= NEWS_TIME);
         };
         if super::are_same(&list, committee.wanted()) {

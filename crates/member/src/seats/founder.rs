@@ -1,7 +1,7 @@
-//! Decides when a declaration or a wish founds a committee.
+//! Decides when to bootstrap (*found*) a committee that the configuration declares or the operator has requested.
 //!
-//! Consent excludes two foundings only if they share a member. So a founder waits until it knows the cluster, and until its
-//! choice has stopped changing. Other founders have made the same choice by then.
+//! The consent protocol only prevents two foundings if they share a member. A founder therefore waits until it knows
+//! the cluster and its choice of members is stable, by which time other founders have made the same choice.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,23 +13,23 @@ use super::{Cx, Declared, Growth};
 use crate::placement::Placement;
 use crate::profile::Profile;
 
-/// Time for which a choice by size has to stay the same.
+/// Time for which a selection by size must be stable.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
-/// Time in which a cluster finds a restarted member whose only contact is itself.
+/// Time within which a cluster rediscovers a restarted member whose only contact is itself.
 const DISCOVERY_TIME: Duration = Duration::from_secs(8);
 
 #[derive(Debug, Default)]
 pub(super) struct Founder {
-    /// The chosen members, and since when they are the same.
+    /// The chosen members, and when the choice last changed.
     choice: Option<(Vec<NodeId>, Instant)>,
-    /// Whether these members were asked for their consent.
+    /// Whether these members have been asked for their consent.
     pub(super) has_invited: bool,
-    /// The foundings without an answer. The client limits their number.
+    /// Founding requests without a result yet. The client bounds their number.
     pub(super) tickets: BTreeSet<Ticket>,
 }
 
 impl Founder {
-    /// Founds a declared committee once all its members are there. A restarted part of a cluster is not enough.
+    /// Founds a declared committee once all of its members are live. A restarted subset of a cluster is not enough.
     pub(super) fn by_declaration<P: Peer>(&mut self, cx: &mut Cx<'_, P>, declared: &Declared, joined: Instant) {
         let members = cx.node.members();
         let (list, settle_time) = match declared {
@@ -43,7 +43,7 @@ impl Founder {
         self.found(cx, list, Faults::Crashes, settle_time);
     }
 
-    /// Founds a committee of the members that are there. It grows later.
+    /// Founds a committee from the members that are live. It grows to the requested size later.
     pub(super) fn by_wish<P: Peer>(&mut self, cx: &mut Cx<'_, P>, wish: &Growth, faults: Faults, joined: Instant) {
         let members = cx.node.members();
         let list = wish.fill(&[], &members);
@@ -56,7 +56,7 @@ impl Founder {
     }
 
     fn found<P: Peer>(&mut self, cx: &mut Cx<'_, P>, list: Vec<NodeId>, faults: Faults, settle_time: Duration) {
-        // One of the refused keys may announce a committee.
+        // One of the dropped keys may announce a committee.
         if cx.node.has_refused_keys() {
             return self.withdraw(cx);
         }
@@ -65,7 +65,7 @@ impl Founder {
         }
         let (list, since) = self.choice.get_or_insert((list, cx.now));
         if !self.has_invited && cx.now.since(*since) >= settle_time {
-            // Only an invalid declaration is refused, and the health check reports that.
+            // Only an invalid declaration is rejected, and the health check reports that.
             self.tickets.extend(cx.client.found(cx.node, cx.now, list, faults));
             self.has_invited = true;
         }
@@ -79,14 +79,15 @@ impl Founder {
     }
 }
 
-/// Whether the live members may be newcomers that have met only each other.
+/// Returns whether the live members may be new ones that have only met each other.
 fn lacks_contact<P: Peer>(cx: &Cx<'_, P>) -> bool {
     let members = cx.node.members();
     let has_unknown = members.iter().any(|member| member.status.is_live() && members.awaits_metadata(member.id));
     cx.awaits_contact || has_unknown || find_waiting(&members).is_some()
 }
 
-/// A member that waits for a silent contact. One that has gone meanwhile still counts, and comes first.
+/// Finds a member that is waiting for an unresponsive contact. One that has since left or failed still counts, and is
+/// preferred.
 pub(crate) fn find_waiting<'a, P: Peer>(members: &Members<'a, P>) -> Option<Member<'a, P>> {
     members
         .since_start()

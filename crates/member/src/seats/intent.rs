@@ -1,4 +1,5 @@
-//! The committee that the operator has asked for: a size, or certain members. One agreed key holds either.
+//! The desired committee membership: either a size or a list of named members. It is stored in a single key in the
+//! committee's own store.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +12,10 @@ use siphasher::sip::SipHasher24;
 
 use super::choice::{Candidate, choose};
 
-/// Number of interim lists that are remembered. Several members may hand their seats over at once.
+/// Maximum number of interim member lists that are remembered. Several members may hand off their seats concurrently.
 const MAX_INTERIM: usize = 32;
 
-/// The wish for a committee of a certain size. It is an agreed key. A committee without it keeps its named members.
+/// A desired committee size, stored as an agreed key. A committee without one keeps its named members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Growth {
     /// The number of seats.
@@ -24,20 +25,23 @@ pub struct Growth {
 }
 
 impl Growth {
-    /// Returns the command that sets the wish, or removes it.
+    /// Returns the command that sets or removes the desired size.
     pub fn command(wish: Option<&Self>) -> Command {
         let value = wish.and_then(|wish| serde_json::to_vec(wish).ok());
         Command::Write { key: GROWTH.into(), value, condition: Condition::Always }
     }
 
-    /// The wish that a committee has stored, as far as this member knows.
+    /// Returns the desired size stored in a committee, according to this member's state.
     pub fn of(committee: &Committee<Registry>) -> Option<Self> {
         let wish: Self = serde_json::from_slice(&committee.machine()?.keys.get(GROWTH)?.value).ok()?;
         Some(Self { size: wish.size.min(MAX_SEATS), ..wish })
     }
 
-    /// Fills a committee up. Members that have left give way, and those that are down keep their seats. New ones are
-    /// chosen by their disk, then by the fewest seats in their zone and on their host, and then by the age of their disk.
+    /// Fills a committee's vacant seats. Members that have left are replaced, while those that are down keep their
+    /// seats.
+    ///
+    /// New members are ranked by whether they have a disk, then by the fewest seats in their zone and on their host,
+    /// and then by the age of their disk.
     pub fn fill<P: Peer>(&self, seats: &[NodeId], members: &Members<'_, P>) -> Vec<NodeId> {
         let has_left = |id| members.get(id).is_some_and(|member| member.status == Status::Left);
         let mut chosen: Vec<NodeId> = seats.iter().copied().filter(|id| !has_left(*id)).collect();
@@ -46,11 +50,12 @@ impl Growth {
     }
 }
 
-/// The named members, stored when the first of them hands its seat over. Released members find no size in it.
+/// The named members, stored when the first of them hands off its seat. Released versions read it as having no size.
 #[derive(Debug, Serialize, Deserialize)]
 struct Named {
     members: Vec<String>,
-    /// Fingerprints of the lists that stand in for these members. Any other list is a new choice of the operator.
+    /// Fingerprints of the interim lists that substitute for these members. Any other list is a new choice by the
+    /// operator.
     interim: Vec<u64>,
 }
 
@@ -100,7 +105,7 @@ impl Intent {
         }
     }
 
-    /// The command that keeps the names through a change to this list. A size needs none.
+    /// Returns the command that preserves the named members across a change to `list`. A size needs none.
     pub(super) fn preserve(&self, committee: &Committee<Registry>, list: &[NodeId]) -> Option<Command> {
         let Self::Members(members) = self else { return None };
         let mut interim = vec![fingerprint(list), fingerprint(committee.wanted())];

@@ -1,7 +1,7 @@
-//! Keeps the committee as the operator wants it, while members start and stop.
+//! Reconciles the committee's membership with the desired one as members start, stop and fail.
 //!
-//! `intent` is the wanted committee, `plan` the next list of members, and `review` has that list decided. The other
-//! files say when that is done.
+//! [`intent`] holds the desired membership, [`plan`] computes the next list of members, and [`review`] commits it. The
+//! other modules decide when to do that.
 
 mod absences;
 mod arrival;
@@ -35,15 +35,17 @@ use resize::Resize;
 use review::Review;
 use upkeep::Upkeep;
 
-/// The next step comes after this part of the time that a job has taken, within these limits.
+/// The delay between steps is the job's elapsed time divided by this, within the limits below.
 const PAUSE_SHARE: u32 = 16;
 const MIN_PAUSE: Duration = Duration::from_millis(5);
 const MAX_PAUSE: Duration = Duration::from_millis(250);
-/// Time between two searches for vacant seats.
+/// Interval between checks for vacant seats.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A committee that the configuration declares, the same at every member. It is founded once all its members are live,
-/// unless the cluster has a committee. A declaration never changes a committee: a difference is reported as a problem.
+/// A committee declared in the configuration, which must be the same on every member.
+///
+/// It is founded once all of its members are live, unless the cluster already has a committee. A declaration never
+/// changes an existing committee, but a mismatch is reported as a problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Declared {
@@ -54,7 +56,7 @@ pub enum Declared {
 }
 
 impl Declared {
-    /// Whether it has 1 to 13 members, and no name twice. Any other declaration is never founded.
+    /// Returns whether it has 1 to 13 members and no duplicate names. An invalid declaration is never founded.
     pub fn is_valid(&self) -> bool {
         let repeats = |names: &[String]| names.iter().enumerate().any(|(index, name)| names[..index].contains(name));
         is_valid_size(self.size()) && !matches!(self, Self::Names(names) if repeats(names))
@@ -71,9 +73,9 @@ impl Declared {
 #[derive(Debug)]
 pub(crate) struct Seats {
     pub(crate) declared: Option<Declared>,
-    /// Since when the member knows its cluster.
+    /// When this member first knew its cluster.
     joined: Option<Instant>,
-    /// Since when the member knows a committee.
+    /// When this member learned of the committee.
     known_since: Option<Instant>,
     founder: Founder,
     arrival: Option<Arrival>,
@@ -106,7 +108,7 @@ impl Seats {
         self.arrival.as_ref().map(|arrival| if arrival.has_state() { Awaited::Vote } else { Awaited::Committee })
     }
 
-    /// The contacts that a founding needs.
+    /// Returns which contacts must have responded before a founding.
     pub(crate) fn wanted_contacts(&self, has_contacts: bool) -> Heard {
         match self.declared {
             Some(Declared::Size(_)) => Heard::All,
@@ -128,7 +130,7 @@ impl Seats {
         self.departure.as_ref().is_some_and(|departure| departure.owes_seat)
     }
 
-    /// The answer to a founding comes when the other members know the committee.
+    /// Includes a pending founding, which only completes once the other members know of the committee.
     pub(crate) fn is_resizing(&self) -> bool {
         self.resize.is_some() || self.known_since.is_some() && !self.founder.tickets.is_empty()
     }
@@ -153,7 +155,7 @@ impl Seats {
         self.step_at
     }
 
-    /// Handles the end of a command. Returns whether it was one of the seats.
+    /// Handles a command's result. Returns whether this module submitted it.
     pub(crate) fn handle_answer<P: Peer>(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -165,7 +167,7 @@ impl Seats {
             || self.review.handle_answer(cx, ticket, answer)
     }
 
-    /// Takes the next step if it is due. Other calls are cheap, so one may follow each decision.
+    /// Runs the next step if it is due. Otherwise the call is cheap, so it can follow every decision.
     pub(crate) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, knows_cluster: bool, is_draining: bool) {
         if knows_cluster && self.joined.is_none() {
             self.joined = Some(cx.now);
@@ -196,7 +198,7 @@ impl Seats {
         self.step_at = Some(at);
     }
 
-    /// Stores a declared size in the new committee. The founder writes both to its log at once.
+    /// Stores a declared size in the new committee. The founder logs both in the same write.
     fn end_founding<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
         if let Some(Declared::Size(wish)) = &self.declared
             && self.founder.has_invited
@@ -207,7 +209,7 @@ impl Seats {
         self.founder.withdraw(cx);
     }
 
-    /// Returns whether a job needs more steps.
+    /// Runs one step of the current job. Returns whether more are needed.
     fn step<P: Peer>(&mut self, cx: &mut Cx<'_, P>) -> bool {
         if let Some(departure) = &mut self.departure {
             if !departure.is_over {

@@ -1,4 +1,4 @@
-//! The members that the committee should have next.
+//! Computes the committee's next membership from the desired one and the state of each member.
 
 use std::collections::BTreeMap;
 
@@ -11,31 +11,31 @@ use super::choice::{Candidate, choose, has_tags};
 use super::intent::Intent;
 use crate::placement::Placement;
 
-/// The occasion of a plan.
+/// The purpose of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Goal {
-    /// Fills vacant seats, and gives named members their seats back.
+    /// Fills vacant seats, and returns seats to named members.
     Fill,
-    /// Also replaces seats whose grace time is over, and moves seats to lasting members.
+    /// Also replaces seats whose grace period has expired, and moves seats to members with disks.
     Replace,
-    /// Carries out the operator's wish. Only this goal removes running seats because they are too many.
+    /// Applies a size requested by the operator. This is the only goal that removes surplus running seats.
     Resize,
-    /// Gives this member's seat to a successor.
+    /// Hands this member's seat to a successor.
     HandOver,
-    /// Gives this member's seat up, because no successor has come.
+    /// Gives up this member's seat, because no successor has taken over.
     StepOut,
 }
 
-/// The claim of a member to its place in the list.
+/// A member's eligibility for the next list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
-    /// It votes, or is about to.
+    /// It is voting, or is about to.
     Sound,
-    /// It does not vote now, and keeps its seat.
+    /// It is not voting at the moment, but keeps its seat.
     Away,
     /// It keeps its seat until there is a successor.
     Replaceable,
-    /// It has no seat to keep, or its vote ends for good. Such a seat only makes the majority harder to reach.
+    /// It has no seat to keep, or will never vote again. Such a seat only makes a majority harder to reach.
     Out,
 }
 
@@ -43,18 +43,18 @@ pub(super) struct Plan<'a, P: Peer> {
     committee: &'a Committee<Registry>,
     members: Members<'a, P>,
     me: NodeId,
-    /// Whether this member has a disk. Its metadata may have no room to say so.
+    /// Whether this member has a disk. That may not fit in its metadata.
     has_own_disk: bool,
     intent: Intent,
     goal: Goal,
-    /// The members that have said in roll calls that they stop. `None` before a roll call.
+    /// The members that reported in roll calls that they are stopping. `None` before a roll call.
     retiring: Option<&'a [NodeId]>,
-    /// The seats that have been unable to vote for the grace time.
+    /// The seats that have been unable to vote for the whole grace period.
     dead: &'a [NodeId],
 }
 
 impl<'a, P: Peer> Plan<'a, P> {
-    /// A plan by the member table alone. It tells whether a roll call is worth its packets.
+    /// Creates a plan from the member table alone, which shows whether a roll call is worthwhile.
     pub(super) fn new(cx: &'a Cx<'_, P>, goal: Goal) -> Self {
         let committee = cx.committee();
         let intent = Intent::of(committee);
@@ -78,21 +78,21 @@ impl<'a, P: Peer> Plan<'a, P> {
         Self { retiring: Some(retiring), ..self }
     }
 
-    /// The next list of members. `None` if no list is better than the present one.
+    /// Returns the next list of members, or `None` if the current one cannot be improved.
     pub(super) fn change(&self) -> Option<Vec<NodeId>> {
-        // A list that the operator has named stays, even while some of its members cannot take their seats.
+        // Keep a list that the operator named, even while some of its members cannot take their seats.
         if super::are_same(self.intent.named(), self.committee.wanted()) {
             return None;
         }
         self.list().filter(|list| !super::are_same(list, self.committee.wanted()))
     }
 
-    /// The best list of members. `None` if too few members remain for a committee.
+    /// Returns the best list of members, or `None` if too few remain for a committee.
     pub(super) fn list(&self) -> Option<Vec<NodeId>> {
         let present = self.committee.wanted().len();
         let limit = if self.goal == Goal::Resize { self.intent.size() } else { self.intent.size().max(present) };
         let is_leaving = matches!(self.goal, Goal::HandOver | Goal::StepOut);
-        // A member that is not named gets a seat only from another member.
+        // A member that is not named only gets a seat through a handoff.
         let size = if is_leaving || self.intent.named().is_empty() { limit } else { present };
 
         let mut list = self.kept(limit);
@@ -114,7 +114,7 @@ impl<'a, P: Peer> Plan<'a, P> {
         }
         // Seats without a log need a majority to vote again, and there would never be one.
         list.retain(|id| self.standing(*id) == Standing::Sound || self.has_disk(*id) != Some(false));
-        // Waiting for stopped seats keeps the state on disks only if the disks are a majority.
+        // Waiting for stopped seats only keeps the state durable if the seats with disks are a majority.
         if list.iter().filter(|id| self.has_disk(**id) != Some(false)).count() < faults.quorum(list.len()) {
             list.retain(|id| self.standing(*id) != Standing::Replaceable);
         }
@@ -136,7 +136,7 @@ impl<'a, P: Peer> Plan<'a, P> {
         list
     }
 
-    /// Adds successors. Seats that find none stay.
+    /// Adds successors. Seats without a successor are kept.
     fn fill(&self, list: &mut Vec<NodeId>, size: usize) {
         let mut former = self.committee.seats();
         former.retain(|id| !list.contains(id) && self.standing(*id) != Standing::Out);
@@ -145,7 +145,7 @@ impl<'a, P: Peer> Plan<'a, P> {
 
         let mut candidates = Candidate::all(&self.members, self.tags());
         candidates.retain(|candidate| self.standing(candidate.id) == Standing::Sound);
-        // The state must not drift from disks into memory, where a stop of all members would lose it.
+        // Seats must not drift to diskless members, where a full cluster shutdown would lose the state.
         let disks = former.iter().filter(|id| self.goal != Goal::Resize && self.is_lasting(**id)).count();
         let lasting: Vec<_> = candidates.iter().filter(|it| it.placement.has_disk != Some(false)).cloned().collect();
         let before = list.len();
@@ -157,7 +157,7 @@ impl<'a, P: Peer> Plan<'a, P> {
         append(list, former.into_iter(), size);
     }
 
-    /// Replaces the members without a disk, if there is one with a disk for each of them.
+    /// Replaces the diskless members if there is a candidate with a disk for each of them.
     fn move_to_disks(&self, list: &mut Vec<NodeId>) {
         let mut lasting = list.clone();
         lasting.retain(|id| self.has_disk(*id) != Some(false));
@@ -172,7 +172,8 @@ impl<'a, P: Peer> Plan<'a, P> {
         }
     }
 
-    /// Gives the seat with the newest disk to a better member with an older one, such as one that is back from a long reboot.
+    /// Moves the seat with the newest disk to a better-ranked member with an older one, such as a member that is back
+    /// from a long reboot.
     fn move_to_older_disk(&self, list: &mut Vec<NodeId>) {
         let is_steady =
             super::are_same(list, &self.committee.seats()) && super::are_same(list, self.committee.wanted());
@@ -196,8 +197,8 @@ impl<'a, P: Peer> Plan<'a, P> {
 
     /// The generation that created a seat's data directory, if it is known.
     ///
-    /// A directory from version 0.1.4 or earlier advertises its last start before the upgrade instead. A log that predates
-    /// the advertised generation reveals this, and such a directory may be older than any other.
+    /// A directory from version 0.1.4 or earlier advertises its last start before the upgrade instead. A log that
+    /// predates the advertised generation reveals this, and such a directory may be older than any other.
     fn disk_created(&self, seat: NodeId) -> Option<u64> {
         let advertised = Placement::of(&self.members.get(seat)?).first_generation?;
         (advertised <= self.committee.seat_generation(seat)?).then_some(advertised)
@@ -218,14 +219,15 @@ impl<'a, P: Peer> Plan<'a, P> {
         let is_awaited = self.awaits_stopped_seats() && !is_overdue;
         if is_stopping {
             return match self.has_disk(id) {
-                // Fewer seats would tolerate fewer liars.
+                // Fewer seats would tolerate fewer Byzantine faults.
                 Some(false) if self.committee.faults() == Faults::Crashes => Standing::Out,
                 Some(true) if is_awaited => Standing::Away,
                 _ if is_named => Standing::Away,
                 _ => Standing::Replaceable,
             };
         }
-        // A member does not hear of those that left before it joined. Released seats do not replace them in time.
+        // A member never learns of members that left before it joined, and seats running older versions do not replace
+        // them in time.
         if member.is_none() && !is_named && (!is_awaited || self.has_released_seat()) {
             return Standing::Replaceable;
         }
@@ -236,8 +238,10 @@ impl<'a, P: Peer> Plan<'a, P> {
         if is_live && votes { Standing::Sound } else { Standing::Away }
     }
 
-    /// A member that arrives with a new disk may be the replacement of a stopped seat, as in a rollout under new names.
-    /// If that seat returns after all, its older disk gets it back.
+    /// Returns whether stopped seats are kept until their grace period ends.
+    ///
+    /// A member that starts with a new disk does not wait, because it may be the replacement for a stopped seat, as in
+    /// a rollout with new names. If that member does return, its older disk wins the seat back.
     fn awaits_stopped_seats(&self) -> bool {
         let has_new_disk =
             self.members.get(self.me).is_some_and(|me| Placement::of(&me).first_generation == Some(me.generation));
@@ -249,7 +253,7 @@ impl<'a, P: Peer> Plan<'a, P> {
         known.any(|seat| seat.status.is_live() && self.has_disk(seat.id).is_none())
     }
 
-    /// Whether a seat is thought to have a disk. An unknown one is taken to be like this member.
+    /// Returns whether a seat is believed to have a disk. If unknown, it is assumed to match this member.
     fn is_lasting(&self, id: NodeId) -> bool {
         self.has_disk(id).unwrap_or(self.has_own_disk)
     }
@@ -264,7 +268,7 @@ impl<'a, P: Peer> Plan<'a, P> {
     }
 }
 
-/// Adds the members that the list lacks, up to a size.
+/// Appends the members that are not yet in the list, up to `size` entries.
 fn append(list: &mut Vec<NodeId>, ids: impl Iterator<Item = NodeId>, size: usize) {
     for id in ids {
         if list.len() < size && !list.contains(&id) {

@@ -1,4 +1,4 @@
-//! Carries out a wish for a size, once there is a committee.
+//! Resizes an existing committee: stores the requested size, and waits until the membership matches it.
 
 use gossip_committee::registry::Reply;
 use gossip_committee::{Answer, Faults, Ticket};
@@ -27,7 +27,7 @@ impl Resize {
         Self { wish, faults, step: Step::Unasked }
     }
 
-    /// Takes the next step. Returns whether nothing is left to do.
+    /// Advances the resize. Returns whether it is complete.
     pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) -> bool {
         if !cx.can_sign() || self.faults == Faults::Lies && cx.committee().faults() != Faults::Lies {
             return true;
@@ -45,7 +45,7 @@ impl Resize {
             || review.pursue(cx, Goal::Resize) && super::are_same(&cx.committee().seats(), cx.committee().wanted())
     }
 
-    /// Handles the answer to a command. Returns whether it was the write of the wish.
+    /// Handles a command's result. Returns whether it was the write of the requested size.
     pub(super) fn handle_answer(&mut self, ticket: Ticket, answer: Option<&Answer<Reply>>) -> bool {
         let is_ours = self.step == Step::Storing(ticket);
         if is_ours {

@@ -1,7 +1,8 @@
-//! One change of the seats: a roll call, a plan, and the commands that carry it out.
+//! Performs one reconfiguration of the committee: polls the seats (a *roll call*), computes a plan, and submits the
+//! commands.
 //!
-//! The last decided list wins, so two members can undo each other's change. That costs only time. Each list takes effect
-//! by consensus, and a member that hands its seat over stays until it has none.
+//! The last decided list wins, so two members can undo each other's change. That only costs time, because every list
+//! takes effect through consensus, and a member that is handing off its seat stays until it no longer has one.
 
 use std::time::Duration;
 
@@ -13,11 +14,11 @@ use super::Cx;
 use super::intent::Intent;
 use super::plan::{Goal, Plan};
 
-/// Time for the other seats to answer a roll call, after a majority has.
+/// Time to wait for the remaining seats after a majority has responded to a roll call.
 const STRAGGLER_TIME: Duration = Duration::from_millis(300);
-/// Pause between two reviews, unless the list has changed.
+/// Delay between two reconfiguration attempts, unless the list has changed.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Time after which the answers to a roll call are too old for a plan.
+/// Time after which the responses to a roll call are too stale to plan with.
 const ROLL_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
@@ -33,7 +34,7 @@ pub(super) enum Review {
         began: Instant,
         confirmed: Option<Instant>,
     },
-    /// The names are being stored, before `list` replaces `wanted`.
+    /// The named members are being persisted before `list` replaces `wanted`.
     Preserving {
         ticket: Ticket,
         wanted: Vec<NodeId>,
@@ -47,19 +48,19 @@ impl Review {
         matches!(self, Self::Preserving { .. } | Self::Deciding(_))
     }
 
-    /// Forgets a roll call. Commands in flight cannot be taken back.
+    /// Discards a roll call. Commands in flight cannot be cancelled.
     pub(super) fn reset(&mut self) {
         if !self.has_command() {
             *self = Self::Idle;
         }
     }
 
-    /// Takes the next step towards a goal. Returns whether the list needs no change.
+    /// Advances towards `goal`. Returns true if the list needs no change.
     pub(super) fn pursue<P: Peer>(&mut self, cx: &mut Cx<'_, P>, goal: Goal) -> bool {
         self.pursue_replacing(cx, goal, &[])
     }
 
-    /// As [`Self::pursue`], with the seats whose grace time is over.
+    /// Like [`Self::pursue`], but also replaces the `dead` seats, whose grace period has expired.
     pub(super) fn pursue_replacing<P: Peer>(&mut self, cx: &mut Cx<'_, P>, goal: Goal, dead: &[NodeId]) -> bool {
         if Plan::new(cx, goal).replacing(dead).change().is_none() {
             return !self.has_command();
@@ -70,7 +71,8 @@ impl Review {
         false
     }
 
-    /// Begins a roll call, or goes on with it. Once it is over and the state is current, returns the members that stop.
+    /// Starts or continues a roll call. Once it is complete and the local state is current, returns the members that
+    /// are stopping.
     pub(super) fn call_roll<P: Peer>(&mut self, cx: &mut Cx<'_, P>) -> Option<Vec<NodeId>> {
         match self {
             Self::Preserving { .. } | Self::Deciding(_) => None,
@@ -96,7 +98,7 @@ impl Review {
         }
     }
 
-    /// Asks for this list of members. If the committee is busy, the next review tries again.
+    /// Proposes this list of members. If the committee is busy, the next attempt retries.
     pub(super) fn propose<P: Peer>(&mut self, cx: &mut Cx<'_, P>, list: Vec<NodeId>) {
         let Some(command) = Intent::of(cx.committee()).preserve(cx.committee(), &list) else {
             return self.change(cx, &list);
@@ -107,7 +109,7 @@ impl Review {
         }
     }
 
-    /// Handles the answer to a command. Returns whether it was a command of this review.
+    /// Handles a command's result. Returns whether this reconfiguration submitted it.
     pub(super) fn handle_answer<P: Peer>(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -116,7 +118,7 @@ impl Review {
     ) -> bool {
         match std::mem::take(self) {
             Self::Preserving { ticket, wanted, list } if ticket == answered => {
-                // Without room for the names, the majority still has to be saved.
+                // Preserve the majority even if the store has no space for the names.
                 let may_go_on = matches!(answer, Some(Answer::Machine(Reply::Done(_) | Reply::Full)));
                 if may_go_on && wanted == cx.committee().wanted() {
                     self.change(cx, &list);

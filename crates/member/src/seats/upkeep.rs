@@ -1,5 +1,7 @@
-//! Fills seats that no starting or stopping member has taken care of, and replaces dead ones. The first running seat
-//! does that.
+//! Periodic maintenance of the committee: replaces dead seats, and fills vacancies that no starting or stopping member
+//! has filled.
+//!
+//! The first running seat is responsible for this.
 
 use std::time::Duration;
 
@@ -12,22 +14,23 @@ use super::plan::{Goal, Plan};
 use super::review::Review;
 use crate::placement::Placement;
 
-/// Time for which a vacancy is left to the members that hand over.
+/// Time for which a vacancy is left for the members that are handing off to fill.
 const VACANCY_TIME: Duration = Duration::from_secs(1);
-/// Time for a seat to come back after a stop, a crash or a fault of its disk.
+/// Grace period for a seat to return after a stop, a crash or a disk failure.
 const GRACE_TIME: Duration = Duration::from_secs(30);
-/// Time after which all seats act on such a seat. The first one may restart again and again, or have an older version.
+/// Time after which any seat may replace an absent one. The responsible seat may be in a crash loop, or run an older
+/// version.
 const TAKEOVER_TIME: Duration = Duration::from_secs(40);
 
 #[derive(Debug, Default)]
 pub(super) struct Upkeep {
-    /// The wanted members that should stay, and since when the list needs this change.
+    /// The current members that should stay, and when this change first became necessary.
     vacancy: Option<(Vec<NodeId>, Instant)>,
     absences: Absences,
 }
 
 impl Upkeep {
-    /// Takes the next step. Returns whether a review runs.
+    /// Advances maintenance. Returns whether a reconfiguration is in progress.
     pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) -> bool {
         self.absences.observe(cx.now, &absent_seats(cx));
         let dead = self.absences.lasting(GRACE_TIME);
@@ -44,7 +47,8 @@ impl Upkeep {
     }
 }
 
-/// The seats that cannot vote. A member without a majority names none, since it may be the one that is cut off.
+/// Returns the seats that cannot vote. A member without a majority returns none, because it may be the one that is
+/// partitioned.
 fn absent_seats<P: Peer>(cx: &Cx<'_, P>) -> Vec<NodeId> {
     let committee = cx.committee();
     if committee.mode(cx.node) != Mode::Normal {
@@ -56,7 +60,7 @@ fn absent_seats<P: Peer>(cx: &Cx<'_, P>) -> Vec<NodeId> {
 
 fn is_in_charge<P: Peer>(cx: &Cx<'_, P>) -> bool {
     let members = cx.node.members();
-    // A released member does not tell whether it has a disk, and gives no seat back.
+    // Older versions do not advertise whether they have a disk, and never return a seat to its member.
     let is_able = |id: &NodeId| {
         let placement = members.get(*id).filter(|it| it.status.is_live()).map(|it| Placement::of(&it));
         placement.is_some_and(|placement| (placement.has_disk.is_some() || *id == cx.me()) && !placement.is_draining)

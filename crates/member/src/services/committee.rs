@@ -1,4 +1,4 @@
-//! The rules between the committee and the member's phases.
+//! Integrates the committee with the member's lifecycle: bootstrapping, resizing, readiness and seat handoff.
 
 use std::time::Duration;
 
@@ -13,12 +13,14 @@ use crate::lifecycle::{Awaited, Owed, Part, Phase};
 use crate::output::Output;
 use crate::seats::{Cx, Growth, Seats, find_waiting, is_valid_size};
 
-/// Time in which the other members hear of a committee. The mark of an awaited contact stays at least as long.
+/// Time for other members to learn of a committee. The `awaits_contact` flag stays set for at least this long.
 const SPREAD_TIME: Duration = Duration::from_secs(30);
 
 impl<P: Peer> Services<P> {
-    /// Founds a committee by this wish, or lets the committee grow or shrink to it. It begins once the member knows its
-    /// cluster, and replaces an earlier call. A wish with [`Faults::Lies`] leaves a committee of the other kind as it is.
+    /// Founds a committee of the requested size, or grows or shrinks the existing one.
+    ///
+    /// The work starts once the member knows its cluster, and supersedes any earlier call. A request with
+    /// [`Faults::Lies`] leaves a crash-tolerant committee unchanged.
     ///
     /// # Errors
     /// [`Refused::Members`], [`Refused::NoKey`].
@@ -33,28 +35,29 @@ impl<P: Peer> Services<P> {
         Ok(())
     }
 
-    /// Whether [`Self::resize_committee`] still has work. [`Growth::of`] shows the outcome afterwards.
+    /// Returns whether [`Self::resize_committee`] is still in progress. Afterwards, [`Growth::of`] shows the result.
     pub fn is_resizing_committee(&self) -> bool {
         self.seats.is_resizing()
     }
 
-    /// Ends the work of [`Self::resize_committee`]. Commands in flight are still decided.
+    /// Cancels [`Self::resize_committee`]. Commands in flight are still decided.
     pub fn cancel_resize(&mut self, node: &mut Node<P>, now: Instant) {
         self.with_seats(node, now, Seats::cancel_resize);
     }
 
-    /// Waits for the committee's state and this member's vote again, as a joining member does. The phase stays.
+    /// Waits again for the committee's state and this member's vote, as a joining member does. The phase does not
+    /// change.
     pub fn await_committee(&mut self, now: Instant) {
         self.seats.arrive_again(now);
     }
 
-    /// Whether the member waits for the committee's state or for its vote. That also ends without a majority.
+    /// Returns whether the member is waiting for the committee's state or its vote. The wait ends even without a
+    /// majority.
     pub fn awaits_committee(&self) -> bool {
         self.seats.awaited().is_some()
     }
 
-    /// Runs after news of the committee and of members, once the member knows the cluster, when it begins to drain, and
-    /// at the timeout of the seats.
+    /// Runs on committee and membership events, when the member has joined or starts draining, and on the seats' timer.
     pub(super) fn advance_seats(&mut self, node: &mut Node<P>, now: Instant) {
         let knows_cluster = self.knows_cluster();
         let is_draining = self.phase() >= Phase::Draining;
@@ -62,20 +65,20 @@ impl<P: Peer> Services<P> {
         self.contacts.set_has_seat(self.committee.committee().has_vote());
         self.contacts.handle_timeout(node, now);
         self.announce_awaited_contact(node, now);
-        // A founding needs more contacts than being ready does.
+        // Founding requires responses from more contacts than readiness does.
         if knows_cluster && self.awaits_contact() {
             self.readiness.resume(now);
         }
     }
 
-    /// Keeps members that have joined through this one from founding a committee.
+    /// Advertises an unresponsive contact, so that members that joined through this one do not found a committee.
     fn announce_awaited_contact(&mut self, node: &mut Node<P>, now: Instant) {
         let known_since = self.seats.known_since();
         if !self.readiness.has_heard(Heard::Nobody) || known_since.is_some_and(|since| now < since + SPREAD_TIME) {
             return;
         }
         let has_late_contact = self.placement.awaits_contact || self.contacts.silent().next().is_some();
-        // Members that join later cannot read the mark of one that has gone.
+        // Members that join later cannot read the flag of a member that is gone.
         let inherits_mark =
             || self.seats.declared.is_some() && find_waiting(&node.members()).is_some_and(|it| !it.status.is_live());
         let awaits_contact = known_since.is_none() && (has_late_contact && self.awaits_contact() || inherits_mark());
@@ -175,7 +178,7 @@ impl<P: Peer> Part<P> for CommitteePart<'_, P> {
 }
 
 impl<P: Peer> Services<P> {
-    /// Whether a committee of the other seats would lack a live majority.
+    /// Returns whether the other seats would lack a live majority without this one.
     pub(super) fn is_seat_needed(&self, node: &Node<P>) -> bool {
         let committee = self.committee.committee();
         let mut others = committee.seats();
@@ -184,7 +187,8 @@ impl<P: Peer> Services<P> {
         committee.has_vote() && live.count() < committee.faults().quorum(others.len())
     }
 
-    /// Asks a committee of named members to drop those that the last change has expelled. One with a size replaces them.
+    /// Removes the members that the last access change expelled from a committee of named members. A committee with a
+    /// size replaces them itself.
     #[cfg(feature = "access")]
     #[doc(hidden)]
     pub fn drop_expelled_seats(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), Refused> {

@@ -1,4 +1,4 @@
-//! Collects the problems and the limits of all parts.
+//! Collects the health problems and resource limits of all of a member's components, for `status` and metrics.
 
 use gossip_core::{Instant, Node, Peer};
 
@@ -9,15 +9,15 @@ use crate::health::{self, Kind, Problem, limits};
 use crate::lifecycle::{Awaited, Phase};
 
 impl<P: Peer> Services<P> {
-    /// Everything that is wrong with this member or its cluster. The list is empty if it is ready and all parts work.
+    /// Returns all problems with this member or its cluster. The list is empty if the member is ready and healthy.
     pub fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
         let mut problems = self.all_problems(node, now);
         problems.retain(|problem| !problem.is_implied);
         problems
     }
 
-    /// The same with the problems that others imply. Metrics and logs need them, or a problem would seem to end when it
-    /// gets worse.
+    /// Like [`Self::problems`], but includes problems that others imply. Metrics and logs need these, because a problem
+    /// would otherwise appear to end when it gets worse.
     pub fn all_problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
         if self.phase() == Phase::Stopped {
             return vec![health::stopped()];
@@ -29,7 +29,7 @@ impl<P: Peer> Services<P> {
             Some(Awaited::Contact) if blames_contact && !self.readiness.is_stranded() => {
                 problems.push(Problem { is_implied: true, ..health::joining(Awaited::Contact, self.started) });
             }
-            // A member without contacts only waits to be found.
+            // A member without contacts is only waiting to be discovered.
             Some(Awaited::Contact) if self.contacts.names().next().is_none() => {}
             // The last contact was removed a moment ago.
             Some(Awaited::Contact) if self.readiness.has_failed(node, now) && !self.contacts.has_missing() => {}
@@ -43,8 +43,9 @@ impl<P: Peer> Services<P> {
         problems
     }
 
-    /// The limits that ordinary use can reach, with their use. Each is a problem from 80 % on. Only seats report the
-    /// limits of the committee, because other members may have an old state.
+    /// Returns the limits that can be reached in normal use, with their usage. Each is reported as a problem at 80 %.
+    ///
+    /// Only seats report the committee's limits, because other members may have a stale state.
     #[cfg_attr(not(feature = "tasks"), allow(unused_variables))]
     pub fn limits(&self, node: &Node<P>, now: Instant) -> Vec<Limit> {
         let mut all = limits::of_node(node);
@@ -59,20 +60,21 @@ impl<P: Peer> Services<P> {
         all
     }
 
-    /// Handles the outcome of reading the configuration again. A refusal is a problem until a reload succeeds.
+    /// Records the result of a configuration reload. A failure is reported as a problem until a reload succeeds.
     pub fn handle_reload(&mut self, now: Instant, has_succeeded: bool) {
         let since = self.symptoms.reload_refused_at.unwrap_or(now);
         self.symptoms.reload_refused_at = (!has_succeeded).then_some(since);
     }
 
-    /// Tells whether this member has no key although its data directory was used with one. That is a problem.
+    /// Records whether this member runs without a key although its data directory was used with one, which is reported
+    /// as a problem.
     pub fn handle_missing_key(&mut self, now: Instant, is_missing: bool) {
         let since = self.symptoms.unencrypted_since.unwrap_or(now);
         self.symptoms.unencrypted_since = is_missing.then_some(since);
     }
 
-    /// Tells why packets cannot reach a contact, if the driver knows a reason. It becomes the next step of that
-    /// contact's problem.
+    /// Records the driver's explanation of why packets cannot reach a contact. It becomes the advice in that contact's
+    /// problem.
     pub fn handle_obstacle(&mut self, contact: &str, obstacle: Option<String>) {
         let obstacles = &mut self.symptoms.obstacles;
         obstacles.retain(|name, _| name != contact && self.contacts.names().any(|known| known == name));

@@ -1,4 +1,4 @@
-//! The rules between the inbox and the disk.
+//! Connects the inbox of direct messages to the disk, so that messages are acknowledged only once they are persisted.
 
 use gossip_core::reserved::port;
 use gossip_core::{Instant, Node, Peer};
@@ -9,12 +9,14 @@ use crate::inbox::Inbox;
 use crate::output::Output;
 
 impl<P: Peer> Services<P> {
-    /// The inbox, if [`Settings::inbox`](crate::Settings::inbox) asks for one. [`Output::Letters`] tells of new messages.
+    /// Returns the inbox, if [`Settings::inbox`](crate::Settings::inbox) enables it. [`Output::Letters`] signals new
+    /// messages.
     pub fn inbox(&mut self) -> Option<&mut Inbox> {
         self.inbox.as_mut()
     }
 
-    /// Handles the outcome of an [`Output::WriteInbox`]. A driver that calls [`Self::handle_room`] does so before this.
+    /// Handles the result of an [`Output::WriteInbox`]. A driver that calls [`Self::handle_room`] should call that
+    /// first.
     pub fn handle_inbox_written(&mut self, now: Instant, result: Result<(), String>) {
         if let Some(disk) = &mut self.disk {
             disk.handle_inbox_written(now, result);
@@ -36,7 +38,7 @@ impl<P: Peer> Services<P> {
         self.disk.as_mut()?.inbox.poll_write(now, inbox).map(Output::WriteInbox)
     }
 
-    /// Refuses further messages. Returns whether all senders have got the acknowledgements that they can get.
+    /// Rejects new messages. Returns whether all acknowledgements that can be sent have been sent.
     pub(super) fn close_inbox(&self, node: &mut Node<P>) -> bool {
         let Some(inbox) = &self.inbox else { return true };
         node.close_port(port::MESSAGES);

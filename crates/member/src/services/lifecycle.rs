@@ -1,4 +1,4 @@
-//! Moves a member from phase to phase, by the answers of its parts.
+//! Moves a member through its lifecycle phases, from joining to a graceful shutdown, by polling its components.
 
 use std::time::Duration;
 
@@ -13,20 +13,20 @@ use crate::profile::{Metadata, Profile, ProfileError};
 
 /// The default of [`Services::set_drain_time`].
 pub(super) const DRAIN_TIME: Duration = Duration::from_secs(5);
-/// Maximum further time for tasks, requests and the seat to end or move.
+/// Maximum additional time for tasks, requests and the seat to finish or be handed off.
 const MOVE_TIME: Duration = Duration::from_secs(3);
-/// Maximum time after that for the others to get the writes and messages.
+/// Maximum time after that for other members to receive the writes and messages.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// The part of that time for which a member that has just started waits for its first contact.
+/// How much of that time a newly started member spends waiting for its first contact.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(4);
-/// Time after which a draining member tells the others so. Most members have said goodbye by then.
+/// Delay before a member advertises that it is draining. Most shutdowns complete sooner.
 const ANNOUNCE_DELAY: Duration = Duration::from_millis(20);
-/// The parts are asked again after this part of the time that they have taken, within these limits.
+/// The components are polled again after the elapsed time divided by this, within the limits below.
 const CHECK_SHARE: u32 = 16;
 const MIN_CHECK_PAUSE: Duration = Duration::from_millis(5);
 const MAX_CHECK_PAUSE: Duration = Duration::from_secs(1);
 
-/// The phase, with the steps of draining.
+/// The phase, with draining split into stages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Joining,
@@ -36,11 +36,11 @@ pub(super) enum Step {
     Suspended {
         since: Instant,
     },
-    /// Tasks, requests and the seat end or move. They may still write and publish.
+    /// Tasks, requests and the seat are finishing or being handed off. They may still write and publish.
     Finishing {
         since: Instant,
     },
-    /// The node hands its writes and messages over.
+    /// The node is handing off its writes and messages.
     Delivering {
         since: Instant,
         work_until: Instant,
@@ -50,7 +50,7 @@ pub(super) enum Step {
 }
 
 impl<P: Peer> Services<P> {
-    /// The phase of the member. [`Output::Ready`] and [`Output::HandedOver`] tell of changes.
+    /// Returns the member's phase. [`Output::Ready`] and [`Output::HandedOver`] signal changes.
     pub fn phase(&self) -> Phase {
         match self.step {
             Step::Joining | Step::Suspended { .. } => Phase::Joining,
@@ -60,12 +60,13 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// Whether the member has met another one, or has no contact but itself, and has the cluster's keys.
+    /// Returns whether the member has the cluster's keys, after meeting another member or finding that it is its own
+    /// only contact.
     pub fn knows_cluster(&self) -> bool {
         self.readiness.knows_cluster()
     }
 
-    /// The things that a joining member still needs.
+    /// Returns what a joining member is still waiting for.
     pub fn awaited(&self, node: &Node<P>) -> Vec<Awaited> {
         match self.step {
             Step::Joining => self.ask_parts(|part| part.awaited(node)),
@@ -74,18 +75,21 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// The work that the member has not handed over. Ask after [`Output::HandedOver`], or after the node has left.
+    /// Returns the work that the member has not handed off. Call it after [`Output::HandedOver`], or after the node has
+    /// left.
     pub fn owed(&self, node: &Node<P>) -> Vec<Owed> {
         self.ask_parts(|part| part.owed(node))
     }
 
-    /// Sets the time that running tasks get to end after [`Self::leave`]. Default 5 s.
+    /// Sets how long running tasks have to finish after [`Self::leave`]. Default 5 s.
     pub fn set_drain_time(&mut self, time: Duration) {
         self.drain_time = time;
     }
 
-    /// Begins to drain: the member finishes or hands over all that it has accepted. [`Output::HandedOver`] follows
-    /// within 20 s, or 15 s after a longer drain time, and [`Self::owed`] then tells what is left.
+    /// Starts draining: the member finishes or hands off all accepted work.
+    ///
+    /// [`Output::HandedOver`] follows within 20 s, or within 15 s of the end of a longer drain time. [`Self::owed`]
+    /// then reports what remains.
     pub fn leave(&mut self, node: &mut Node<P>, now: Instant) {
         if self.phase() >= Phase::Draining {
             return;
@@ -99,8 +103,11 @@ impl<P: Peer> Services<P> {
         self.advance(node, now);
     }
 
-    /// As [`Self::leave`], for a member that will not return. It gives its seat in the committee up, even if it has a disk.
-    /// It keeps a seat without which the live ones would be no majority, so that its disk can still restore that.
+    /// Like [`Self::leave`], for a member that is being decommissioned. It gives up its committee seat even if it has a
+    /// disk.
+    ///
+    /// It keeps the seat if the other live seats would not be a majority, so that its disk can still restore the
+    /// quorum.
     pub fn leave_for_good(&mut self, node: &mut Node<P>, now: Instant) {
         #[cfg(feature = "committee")]
         if self.is_seat_needed(node) {
@@ -117,12 +124,12 @@ impl<P: Peer> Services<P> {
     /// Encodes name and tags for [`Node::set_metadata`], with this member's [`Placement`](crate::Placement).
     ///
     /// # Errors
-    /// If they are longer than `membership.max_metadata`.
+    /// Fails if they are longer than `membership.max_metadata`.
     pub fn metadata(&self, node: &Node<P>, profile: &Profile) -> Result<Vec<u8>, ProfileError> {
         profile.encode_with(&self.placement, node.config().membership.max_metadata)
     }
 
-    /// Takes all steps that the parts allow, and plans the next look at them.
+    /// Makes all transitions that the components allow, and schedules the next check.
     pub(crate) fn advance(&mut self, node: &mut Node<P>, now: Instant) {
         self.check_at = None;
         if self.readiness.is_arriving() {
@@ -202,13 +209,13 @@ impl<P: Peer> Services<P> {
         if awaits_cluster && !node.is_handing_over() {
             node.hand_over(now);
         }
-        // Others may have given this member more work meanwhile.
+        // Other members may have assigned more work in the meantime.
         let is_busy = if now < work_until { self.is_busy(node) } else { node.is_handing_over() };
         if (awaits_cluster || is_busy) && now < since + DELIVERY_TIMEOUT {
             return self.check_later(since, now);
         }
 
-        // A message that the node acknowledged from now on would be lost.
+        // A message that the node acknowledged after this point would be lost.
         if !self.close_inbox(node) && now < since + DELIVERY_TIMEOUT {
             return self.check_later(since, now);
         }
@@ -225,7 +232,7 @@ impl<P: Peer> Services<P> {
             metadata.has_disk = metadata.has_disk.and(self.placement.has_disk);
             metadata.is_draining = self.placement.is_draining;
             metadata.awaits_contact = self.placement.awaits_contact;
-            // It may not fit. The parts also refuse new work by themselves.
+            // The flags may not fit in the metadata, but the components also reject new work themselves.
             _ = node.set_metadata(now, &metadata.encode());
         }
     }

@@ -1,7 +1,7 @@
-//! Computes how long the holder of a distributed lock may go on working.
+//! Computes how long the holder of a distributed lock may keep working.
 //!
-//! All locks of a member share one time limit, its *lease*. The member renews the lease with the committee (the members
-//! that vote). Once the lease ends, another member may get those locks. So a holder is told to stop a little earlier.
+//! All locks of a member share one *lease*, which it renews with the committee. Once the lease expires, another member
+//! may acquire those locks, so holders are told to stop slightly earlier.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use super::Services;
 pub const TIME_TO_STOP: Duration = Duration::from_secs(3);
 
 impl<P: Peer> Services<P> {
-    /// The time for which the holders of locks at this member may go on working. It is zero without a lease.
+    /// Returns how long lock holders on this member may keep working, or zero without a lease.
     ///
-    /// Each renewal of the lease extends this time. When it reaches zero, the holders have [`TIME_TO_STOP`] to stop.
-    /// After that another member may get their locks.
+    /// Each lease renewal extends this time. When it reaches zero, the holders have [`TIME_TO_STOP`] to stop, after
+    /// which another member may acquire their locks.
     pub fn time_to_work(&self, now: Instant) -> Duration {
         let Some(lease_end) = self.committee.valid_until() else { return Duration::ZERO };
         lease_end.since(now).saturating_sub(TIME_TO_STOP)

@@ -1,4 +1,5 @@
-//! Everything above the node, as one layer.
+//! [`Services`]: combines everything above the node (tasks, the committee, queries and persistence) into a single
+//! layer.
 
 #[cfg(feature = "committee")]
 mod committee;
@@ -45,17 +46,19 @@ use lifecycle::Step;
 #[cfg(feature = "committee")]
 pub use locks::TIME_TO_STOP;
 
-/// The parts of a member above its node, and the rules between them. It is one [`Layer`], from
-/// [`Member::open`](crate::Member::open). Whenever it [has news](Layer::has_news), call [`Services::poll`] until `None`.
+/// A member's components above the node, and the logic that connects them.
+///
+/// [`Member::open`](crate::Member::open) creates it as a single [`Layer`]. Whenever it [has output](Layer::has_news),
+/// call [`Services::poll`] until it returns `None`.
 #[derive(Debug)]
 pub struct Services<P: Peer> {
     started: Instant,
     step: Step,
     drain_time: Duration,
-    /// Whether the member has started without a cluster, at an address that nobody knows.
+    /// Whether the member started without a cluster, at an address that no other member knows.
     #[cfg_attr(not(feature = "tasks"), allow(dead_code))]
     pub(crate) is_unknown: bool,
-    /// When the parts are asked again whether the member may take the next step.
+    /// When to poll the components again for a lifecycle transition.
     check_at: Option<Instant>,
     placement: Placement,
     readiness: Readiness<P>,
@@ -137,23 +140,24 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// The queries, for commands. Their news come from [`Self::poll`].
+    /// Returns the query service. Its events are delivered by [`Self::poll`].
     pub fn queries(&mut self) -> &mut Queries {
         &mut self.queries
     }
 
-    /// The reachability tests, for commands. Their findings come from [`Self::poll`].
+    /// Returns the reachability test service. Its results are delivered by [`Self::poll`].
     pub fn reach(&mut self) -> &mut Reach {
         &mut self.reach
     }
 
-    /// The committee, for commands. Its news and writes come from [`Self::poll`].
+    /// Returns the committee client. Its events and writes are delivered by [`Self::poll`].
     #[cfg(feature = "committee")]
     pub fn committee(&mut self) -> &mut Client {
         &mut self.committee
     }
 
-    /// The tasks, for commands. Their news and writes come from [`Self::poll`]. Permits are obtained without the caller.
+    /// Returns the task service. Its events and writes are delivered by [`Self::poll`], and permits are obtained
+    /// automatically.
     #[cfg(feature = "tasks")]
     pub fn tasks(&mut self) -> &mut Tasks {
         &mut self.tasks
@@ -165,7 +169,7 @@ impl<P: Peer> Services<P> {
         self.check_at = Some(now);
     }
 
-    /// The contacts, as they were configured.
+    /// Returns the contacts as they were configured.
     pub fn contacts(&self) -> impl Iterator<Item = &str> {
         self.contacts.names()
     }
@@ -176,32 +180,32 @@ impl<P: Peer> Services<P> {
         self.advance(node, now);
     }
 
-    /// The reason why the disk cannot store a write of a key now. The application must not make one then.
+    /// Returns why key writes cannot currently be persisted. The application must not write keys while this is `Some`.
     pub fn disk_refusal(&self) -> Option<&str> {
         Some(&self.disk.as_ref()?.key_refusal()?.reason)
     }
 
-    /// Tells whether the disk has room. A driver that can know this calls it before [`Self::disk_refusal`], so that a write
-    /// is refused as a whole, before the disk is really full.
+    /// Reports whether the disk has free space. A driver that can check this should call it before
+    /// [`Self::disk_refusal`], so that a write is rejected as a whole before the disk is actually full.
     pub fn handle_room(&mut self, now: Instant, room: Result<(), String>) {
         if let Some(disk) = &mut self.disk {
             disk.handle_room(now, room);
         }
     }
 
-    /// Asks for the writes of keys so far to go to the disk at once. Without it they go there within a second. Returns the
-    /// ticket that [`Output::Saved`] names, or `None` if the member has no disk.
+    /// Requests that all key writes so far be persisted immediately, rather than within a second. Returns the ticket
+    /// that [`Output::Saved`] refers to, or `None` if the member has no disk.
     pub fn save(&mut self) -> Option<u64> {
         Some(self.disk.as_mut()?.keys.save())
     }
 
-    /// The counters of the disk, if the member has one.
+    /// Returns the disk statistics, if the member has a disk.
     pub fn disk_stats(&self) -> Option<DiskStats> {
         Some(self.disk.as_ref()?.keys.stats())
     }
 
-    /// Handles the outcome of an [`Output::Write`]: the number of the last batch for a journal, the length of the node's
-    /// snapshot, 0 for any other file, or the reason of a failure.
+    /// Handles the result of an [`Output::Write`]. On success it holds the number of the last batch for a journal, the
+    /// length for the node's snapshot, or 0 for any other file.
     pub fn handle_written(&mut self, node: &mut Node<P>, now: Instant, file: File, result: Result<u64, String>) {
         let Some(disk) = &mut self.disk else { return };
         match file {
@@ -229,8 +233,8 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// Asks for the last writes, after the node has left. The member may end when [`Self::poll`] returns `None` and no write
-    /// is in flight.
+    /// Requests the final writes after the node has left. The member can exit once [`Self::poll`] returns `None` and no
+    /// write is in flight.
     pub fn close(&mut self) {
         self.step = Step::Stopped;
         if let Some(disk) = &mut self.disk {
@@ -239,7 +243,7 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// Returns the next job or news.
+    /// Returns the next I/O request or event.
     #[cfg_attr(not(any(feature = "tasks", feature = "committee")), allow(clippy::never_loop))]
     pub fn poll(&mut self, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
         #[cfg(feature = "tasks")]
@@ -281,7 +285,7 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// Runs the timers of the disk. Nobody waits for a write that hangs: it counts as refused.
+    /// Runs the disk's timers. A hung write is treated as failed, so that nothing waits for it.
     fn handle_disk_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         let Some(disk) = &mut self.disk else { return };
         disk.handle_timeout(node, now);

@@ -1,4 +1,4 @@
-//! The rules between the tasks, the disk and the committee.
+//! Integrates the task queue with the member's lifecycle, its disk and the committee's start permits.
 
 use std::time::Duration;
 
@@ -14,13 +14,15 @@ use crate::output::Output;
 #[cfg(feature = "committee")]
 use crate::permits::Cx;
 
-/// Time after the start of a member in which other members give it its tasks back.
+/// Time after startup within which other members return this member's tasks to it.
 const RETURN_TIME: Duration = Duration::from_secs(6);
 
 impl<P: Peer> Services<P> {
-    /// Whether a task can be submitted now without the risk of a duplicate. A member that has just started may not have
-    /// its earlier tasks back yet. So a task with an idempotency key waits until the member knows one with that key, or
-    /// is six seconds old. It does not wait at a lone member that knows nobody, and that nobody can find.
+    /// Returns whether a task can be submitted now without risking a duplicate.
+    ///
+    /// A member that has just started may not have recovered its earlier tasks yet. A task with an idempotency key
+    /// therefore waits until the member knows a task with that key, or has run for six seconds. It does not wait on a
+    /// standalone member that knows no others and cannot be discovered.
     pub fn may_submit(&self, now: Instant, extras: &Extras) -> bool {
         now >= self.started + RETURN_TIME
             || self.is_unknown
@@ -31,7 +33,7 @@ impl<P: Peer> Services<P> {
             || extras.without_idempotency_key() == *extras
     }
 
-    /// Cancels a task, wherever it is. [`Output::Cancelled`] follows, once for all calls that overlap.
+    /// Cancels a task, wherever it is. [`Output::Cancelled`] follows, once for all concurrent calls.
     pub fn cancel_task(&mut self, node: &mut Node<P>, now: Instant, id: TaskId) {
         self.cancels.begin(&mut self.tasks, node, now, id);
     }
@@ -45,7 +47,7 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// Tells the tasks whether the member knows its cluster.
+    /// Notifies the task layer of whether the member knows its cluster.
     pub(super) fn advance_tasks(&mut self, node: &mut Node<P>, now: Instant) {
         match (self.knows_cluster(), self.tasks.is_joining()) {
             (false, false) => self.tasks.begin_joining(now),
@@ -54,7 +56,7 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// Ends the hand-over. From now on, the members that have taken tasks over answer for them.
+    /// Ends the handoff. From now on, the members that took over the tasks are responsible for them.
     pub(super) fn close_tasks(&mut self, node: &mut Node<P>) {
         node.close_port(port::TASKS);
         self.leaving = Leaving::Closed(self.count_owed_tasks(node));
@@ -62,7 +64,8 @@ impl<P: Peer> Services<P> {
 
     fn count_owed_tasks(&self, node: &Node<P>) -> usize {
         let mut owed = self.tasks.owed();
-        // A cluster of one is not expected to hand anything over. Without a disk it still loses its unfinished tasks.
+        // A single-member cluster is not expected to hand anything off, but without a disk it still loses its
+        // unfinished tasks.
         if node.members().since_start().len() == 1 && self.knows_cluster() {
             owed.retain(|id| self.disk.is_none() && self.tasks.get(*id).is_some_and(|record| !record.has_ended()));
         }
@@ -82,7 +85,7 @@ impl<P: Peer> Services<P> {
         self.leaving.is_done(&self.tasks)
     }
 
-    /// Whether no change of the tasks is on its way to the disk.
+    /// Returns whether no task change is being written to disk.
     pub(super) fn are_tasks_saved(&self) -> bool {
         self.disk.as_ref().is_none_or(|disk| !disk.tasks.is_writing())
     }
@@ -94,7 +97,7 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// Handles one piece of news of the tasks, whose changes must be saved. Returns whether there was any.
+    /// Handles one task event, whose changes must already be persisted. Returns whether there was one.
     pub(super) fn take_task_news(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         if let Some(news) = self.tasks.poll_news() {
             self.handle_task_news(node, now, news);
@@ -119,7 +122,7 @@ impl<P: Peer> Services<P> {
                 let cx = &mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee };
                 self.permits.obtain(cx, id, start);
             }
-            // The run was stopped while this waited for the disk.
+            // The run was stopped while this event waited for the disk.
             (News::Run { id, .. }, _) if !self.tasks.is_running(id) => {}
             (News::Kept(id), Some(refusal)) => {
                 self.outputs.push_back(Output::TaskNotSaved { id, reason: refusal.reason.clone() });

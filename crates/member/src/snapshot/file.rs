@@ -1,4 +1,4 @@
-//! The bytes of a snapshot. `docs/backup.md` describes them.
+//! The file format of a cluster backup, as specified in `docs/backup.md`.
 
 use std::fmt;
 
@@ -15,23 +15,23 @@ const FORMAT: u8 = 1;
 /// The magic bytes, the format, and the length of the whole file.
 const HEADER: usize = MAGIC.len() + 1 + 8;
 const CHECKSUM: usize = 32;
-/// Follows the member's name in a partial snapshot. No name has a space. Versions up to 0.1.4 read such a file, and show
-/// the mark with the name.
+/// Suffix of the member's name in a partial snapshot. Names cannot contain spaces. Versions up to 0.1.4 can read such a
+/// file, and show the suffix as part of the name.
 const PARTIAL_MARK: &str = " (partial)";
 
-/// Why bytes are no snapshot.
+/// The reason why a file is not a valid snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FileError {
-    /// They do not begin like one.
+    /// The file does not start with the magic bytes.
     NoSnapshot,
-    /// A later version has written this format.
+    /// The file has this format, from a later version.
     Format(u8),
-    /// They have another length than the header says.
+    /// The file's length does not match its header.
     Length {
-        /// The length that the header says.
+        /// The length in the header.
         expected: u64,
-        /// The length of the bytes.
+        /// The actual length.
         found: u64,
     },
     /// The checksum is wrong, or the content is invalid.
@@ -56,7 +56,7 @@ impl fmt::Display for FileError {
 impl std::error::Error for FileError {}
 
 impl Snapshot {
-    /// The content of a snapshot file.
+    /// Encodes the snapshot as a file.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = [&MAGIC[..], &[FORMAT], &[0; 8]].concat();
         out.put_integer(self.unix_ms);
@@ -74,12 +74,13 @@ impl Snapshot {
         out
     }
 
-    /// Whether the first bytes of a file show that [`Self::from_bytes`] refuses it, so that the rest need not be read.
+    /// Returns whether the start of a file shows that [`Self::from_bytes`] would reject it, so that the rest need not
+    /// be read.
     pub fn has_wrong_header(beginning: &[u8]) -> bool {
         MAGIC.iter().chain([&FORMAT]).zip(beginning).any(|(expected, found)| expected != found)
     }
 
-    /// Reads and checks the content of a snapshot file.
+    /// Decodes and verifies a snapshot file.
     ///
     /// # Errors
     /// See [`FileError`].
@@ -188,7 +189,7 @@ mod tests {
         Snapshot { unix_ms: 1 << 40, by: "a".into(), shared: vec![key], committee: Some(committee), is_partial: false }
     }
 
-    /// The file has the bytes of format 1, and never changes.
+    /// The golden file pins format 1, and must never change.
     #[test]
     fn format_1_is_written_and_read() {
         let golden = include_bytes!("format-1.snapshot");

@@ -1,6 +1,6 @@
-//! A backup of a cluster's data: its shared keys, its agreed keys and the highest token.
+//! Backups of a cluster's data: its shared keys, the committee's agreed keys, and the highest fencing token.
 //!
-//! It has no identities, addresses or votes, so it can be restored into any cluster, and any number of times.
+//! A snapshot contains no identities, addresses or votes, so it can be restored into any cluster, any number of times.
 
 mod file;
 mod restoring;
@@ -23,7 +23,7 @@ pub use restoring::RestoreError;
 /// Number of shared keys that [`Snapshot::add_shared`] reads in one call.
 const PAGE: usize = 1024;
 
-/// The data of a cluster at one time, as one member had it.
+/// A backup of a cluster's data, as seen by one member.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Snapshot {
@@ -31,11 +31,12 @@ pub struct Snapshot {
     pub unix_ms: u64,
     /// The name of the member that saved it.
     pub by: String,
-    /// The shared keys, ascending.
+    /// The shared keys, in ascending order.
     pub shared: Vec<SharedKey>,
     /// The committee's data, if the cluster had one.
     pub committee: Option<SavedCommittee>,
-    /// Whether the member had refused keys for one of its limits. Shared keys and the committee may be missing then.
+    /// Whether the member had dropped keys because of a limit, in which case shared keys and the committee may be
+    /// missing.
     pub is_partial: bool,
 }
 
@@ -54,7 +55,7 @@ pub struct SharedKey {
 /// The value of a [`SharedKey`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum SharedValue {
-    /// Bytes. Of several siblings it is the one that readers saw.
+    /// A plain value. If there were concurrent values, this is the one that readers saw.
     Plain(Vec<u8>),
     /// A counter, a set or any other type.
     Typed(Box<Content>),
@@ -64,17 +65,17 @@ pub enum SharedValue {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SavedCommittee {
-    /// Whether a majority confirmed that no decision was missing.
+    /// Whether a majority confirmed that the saved state was up to date.
     pub is_confirmed: bool,
-    /// The highest token or version that was given out.
+    /// The highest fencing token or key version issued.
     pub highest_token: u64,
     /// The faults that it tolerated.
     pub faults: Faults,
-    /// The names of the members that were to have a seat.
+    /// The names of the members in the target membership.
     pub seats: Vec<String>,
-    /// The size that it kept, if it kept one.
+    /// The desired size, if the committee had one.
     pub growth: Option<Growth>,
-    /// The agreed keys, ascending, with the permits of tasks.
+    /// The agreed keys in ascending order, including task permits.
     pub keys: Vec<(String, Agreed)>,
 }
 
@@ -86,10 +87,10 @@ impl SavedCommittee {
 }
 
 impl Snapshot {
-    /// Begins a snapshot with the committee's state at this member. `is_confirmed` is the outcome of a
-    /// [check](gossip_committee::registry::Client::check). [`Self::add_shared`] completes it.
+    /// Starts a snapshot from this member's committee state. `is_confirmed` is the result of a
+    /// [check](gossip_committee::registry::Client::check). Call [`Self::add_shared`] to complete it.
     ///
-    /// `None` if the cluster has a committee whose state this member lacks.
+    /// Returns `None` if the cluster has a committee but this member does not have its state.
     pub fn begin<P: Peer>(
         services: &mut Services<P>,
         node: &Node<P>,
@@ -121,7 +122,8 @@ impl Snapshot {
         (snapshot.committee.is_some() || !committee.exists()).then_some(snapshot)
     }
 
-    /// Adds the next shared keys, and returns whether there may be more. The member can go on between two calls.
+    /// Adds the next page of shared keys, and returns whether there may be more. The member can keep running between
+    /// calls.
     pub fn add_shared<P: Peer>(&mut self, node: &Node<P>, now: Instant) -> bool {
         let is_saved = |holding: &Holding<'_>| !is_internal_key(Scope::Shared, holding.key());
         let read = |holding| SharedKey::read(holding, node.wall_clock(now));

@@ -1,4 +1,4 @@
-//! Puts a snapshot back: its shared keys as new writes, and its agreed keys as a new committee.
+//! Restores a cluster backup: its shared keys as new writes, and its agreed keys as a new committee.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::lifecycle::Phase;
 use crate::seats::{Intent, find};
 use crate::services::Services;
 
-/// Why a committee was not restored. Nothing has changed then.
+/// The reason why a committee was not restored. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RestoreError {
@@ -24,7 +24,7 @@ pub enum RestoreError {
     NotReady,
     /// The agreed keys exceed a limit.
     Limits,
-    /// The seats are invalid, this member lacks a key pair, or it may have missed the present committee.
+    /// The seats are invalid, this member has no key pair, or it may be unaware of an existing committee.
     Refused(Refused),
 }
 
@@ -41,15 +41,15 @@ impl fmt::Display for RestoreError {
 impl std::error::Error for RestoreError {}
 
 impl SharedKey {
-    /// Whether its time is over at this Unix time in milliseconds.
+    /// Returns whether the key has expired at this Unix time in milliseconds.
     pub fn has_expired(&self, unix_ms: u64) -> bool {
         self.expires_ms.is_some_and(|at| at <= unix_ms)
     }
 
-    /// Checks that it can be written after `ahead` other new writes. Returns the number of its own.
+    /// Checks that the key can be written after `ahead` other new writes. Returns the number of writes that it needs.
     ///
     /// # Errors
-    /// As [`KvMut::check_update`].
+    /// The same as [`KvMut::check_update`].
     pub fn check<P: Peer>(&self, kv: &mut KvMut<'_, P>, ahead: u64) -> Result<u64, KvError> {
         match &self.value {
             SharedValue::Plain(bytes) => kv.check(Scope::Shared, &self.name, bytes.len()).map(|()| 1),
@@ -59,7 +59,7 @@ impl SharedKey {
         }
     }
 
-    /// Writes it, with the rest of its time.
+    /// Writes the key with its remaining TTL.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -79,11 +79,11 @@ impl SharedKey {
 }
 
 impl SavedCommittee {
-    /// Begins a new committee with these agreed keys. It replaces the cluster's present one. The ticket is answered with
-    /// its first decision.
+    /// Starts a new committee with these agreed keys, replacing the cluster's current one. The ticket resolves with its
+    /// first decision.
     ///
-    /// Without `seats` it is like the present committee. If there is none, it is like the saved one, as far as members
-    /// with those names are live, and otherwise it has only this member.
+    /// Without `seats`, the membership is that of the current committee. If there is none, it is that of the saved
+    /// committee, limited to the members that are live, or just this member if none are.
     ///
     /// # Errors
     /// See [`RestoreError`].
@@ -98,7 +98,7 @@ impl SavedCommittee {
             return Err(RestoreError::NotReady);
         }
         let present = services.committee().committee();
-        // The leases and permits of a committee that this member has missed would be ignored.
+        // The leases and permits of a committee unknown to this member would be ignored.
         if !present.exists() && node.has_refused_keys() {
             return Err(RestoreError::Refused(Refused::PartialView));
         }
@@ -106,7 +106,7 @@ impl SavedCommittee {
         let intent = seats.map_or_else(|| self.intent(present, node), |seats| Intent::Members(seats.to_vec()));
 
         let mut keys: BTreeMap<String, Agreed> = self.keys.into_iter().collect();
-        // A task that has started since the save must not get a second permit.
+        // A task that started after the backup must not get a second permit.
         let known = present.machine().into_iter().flat_map(|registry| registry.keys.iter());
         for (name, permit) in known.filter(|(name, _)| is_permit(name)) {
             if keys.get(name).is_none_or(|saved| saved.version < permit.version) {
