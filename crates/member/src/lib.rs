@@ -2,13 +2,11 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "tasks")]
-mod cancels;
+mod cancellations;
 mod disk;
 mod health;
 mod inbox;
 mod internal;
-#[cfg(feature = "tasks")]
-mod leaving;
 mod lifecycle;
 mod member;
 mod output;
@@ -28,9 +26,11 @@ mod seats;
 mod services;
 #[cfg(feature = "committee")]
 pub mod snapshot;
+#[cfg(feature = "tasks")]
+mod task_handoff;
 
 #[cfg(feature = "tasks")]
-pub use cancels::CancelError;
+pub use cancellations::CancelError;
 pub use disk::{Batch, DiskStats, File, Pieces, Stored, Write};
 pub use gossip_core::lifecycle::{ContactFault, ContactTrouble, Contacts};
 #[doc(hidden)]

@@ -15,39 +15,40 @@ use crate::placement::Placement;
 use crate::profile::Profile;
 
 /// TTL of the key. The remaining TTL gives the key's age without relying on synchronised clocks.
-const LIFETIME: Duration = Duration::from_secs(24 * 3600);
+const OPINIONS_TTL: Duration = Duration::from_secs(24 * 3600);
 /// Space reserved in a value for its signature.
-const SIGNATURE: usize = 128;
+const SIGNATURE_BYTES: usize = 128;
 /// Delay before non-urgent observations are published, so that they are batched.
-const GATHER_TIME: Duration = Duration::from_secs(10);
+const BATCH_DELAY: Duration = Duration::from_secs(10);
 /// Minimum interval between writes, multiplied by the number of members, so that a member's incoming traffic does not
 /// grow with the cluster.
-const PAUSE: Duration = Duration::from_secs(10);
-const URGENT_PAUSE: Duration = Duration::from_millis(100);
+const WRITE_INTERVAL_PER_MEMBER: Duration = Duration::from_secs(10);
+const URGENT_WRITE_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(100);
 /// Delay between a change in scores and the update of weights.
-const WEIGH_DELAY: Duration = Duration::from_secs(2);
+const WEIGHT_UPDATE_DELAY: Duration = Duration::from_secs(2);
 /// Interval at which lowered weights are updated as scores decay.
-const WEIGH_INTERVAL: Duration = Duration::from_secs(60);
+const WEIGHT_UPDATE_INTERVAL: Duration = Duration::from_secs(60);
 /// The node's default weight. A score below neutral lowers it in steps of a quarter, to a minimum of one quarter.
 const FULL_WEIGHT: u16 = 100;
 
 #[derive(Debug, Default)]
 pub(crate) struct Reputation {
     /// When each other member was first seen. `joined` is the earliest of these times.
-    met: BTreeMap<NodeId, Instant>,
+    first_seen: BTreeMap<NodeId, Instant>,
     joined: Option<Instant>,
     written: Option<Instant>,
     write_at: Option<Instant>,
-    /// The lowered weights. `weighed` is the score revision that they reflect.
+    /// The lowered weights. `weights_revision` is the score revision that they reflect.
     weights: BTreeMap<NodeId, u16>,
-    weighed: u64,
-    weigh_at: Option<Instant>,
+    weights_revision: u64,
+    update_weights_at: Option<Instant>,
 }
 
 impl Reputation {
     /// Loads all members, the opinions of former members, and this member's own opinions from before its restart.
     pub(crate) fn read_all<P: Peer>(&mut self, tasks: &mut Tasks, node: &Node<P>, now: Instant) {
-        let ids: Vec<NodeId> = node.members().iter().map(|member| member.id).chain(self.met.keys().copied()).collect();
+        let ids: Vec<NodeId> =
+            node.members().iter().map(|member| member.id).chain(self.first_seen.keys().copied()).collect();
         ids.into_iter().for_each(|id| self.read_member(tasks, node, now, id));
 
         // A member's keys outlive its entry in the member table.
@@ -71,8 +72,8 @@ impl Reputation {
         match event {
             Event::Members(changes) => {
                 changes.iter().for_each(|change| self.read_member(tasks, node, now, change.id));
-                if self.met.len() > 2 * node.members().len() {
-                    self.met.retain(|id, _| node.members().get(*id).is_some());
+                if self.first_seen.len() > 2 * node.members().len() {
+                    self.first_seen.retain(|id, _| node.members().get(*id).is_some());
                 }
             }
             Event::Kv(change) if &*change.key == OPINIONS => {
@@ -90,7 +91,7 @@ impl Reputation {
         let live = node.members().get(id).filter(|member| member.status.is_live());
         describe_member(tasks, node, id);
         if live.is_some() && id != node.identity().id {
-            self.met.entry(id).or_insert(now);
+            self.first_seen.entry(id).or_insert(now);
             self.joined.get_or_insert(now);
         }
         self.read_opinions(tasks, node, now, id);
@@ -98,7 +99,7 @@ impl Reputation {
 
     fn read_opinions<P: Peer>(&self, tasks: &mut Tasks, node: &Node<P>, now: Instant, id: NodeId) {
         let held = node.kv().key(Scope::Own(id), OPINIONS);
-        let found = held.and_then(|held| Some((held.entry()?.value, LIFETIME.saturating_sub(held.expires_in()?))));
+        let found = held.and_then(|held| Some((held.entry()?.value, OPINIONS_TTL.saturating_sub(held.expires_in()?))));
         let Some((bytes, age)) = found else { return tasks.trust_mut().forget(id) };
         if id == node.identity().id {
             return tasks.trust_mut().restore(now, bytes, age);
@@ -106,8 +107,8 @@ impl Reputation {
 
         // An author that this member never saw must have been a member when it wrote.
         let written = Instant::ZERO + now.since(Instant::ZERO).saturating_sub(age);
-        let met = self.met.get(&id).copied().unwrap_or(written);
-        tasks.trust_mut().hear(now, id, bytes, age, met, self.joined.unwrap_or(now));
+        let first_seen = self.first_seen.get(&id).copied().unwrap_or(written);
+        tasks.trust_mut().hear(now, id, bytes, age, first_seen, self.joined.unwrap_or(now));
         if !node.members().get(id).is_some_and(|member| member.status.is_live()) {
             tasks.trust_mut().note_gone(now, id);
         }
@@ -115,7 +116,7 @@ impl Reputation {
 
     /// Whether the scores have changed since [`Self::plan`].
     pub(crate) fn is_behind(&self, tasks: &Tasks) -> bool {
-        self.weighed != tasks.trust().revision()
+        self.weights_revision != tasks.trust().revision()
     }
 
     /// Sets the deadlines after a change of the scores.
@@ -123,12 +124,17 @@ impl Reputation {
         if !self.is_behind(tasks) {
             return;
         }
-        self.weighed = tasks.trust().revision();
-        self.weigh_at = Some(self.weigh_at.map_or(now + WEIGH_DELAY, |at| at.min(now + WEIGH_DELAY)));
+        self.weights_revision = tasks.trust().revision();
+        self.update_weights_at =
+            Some(self.update_weights_at.map_or(now + WEIGHT_UPDATE_DELAY, |at| at.min(now + WEIGHT_UPDATE_DELAY)));
         self.write_at = tasks.trust().unpublished().map(|(since, is_urgent)| {
-            let (delay, pause) = if is_urgent { (Duration::ZERO, URGENT_PAUSE) } else { (GATHER_TIME, PAUSE) };
+            let (delay, interval) = if is_urgent {
+                (Duration::ZERO, URGENT_WRITE_INTERVAL_PER_MEMBER)
+            } else {
+                (BATCH_DELAY, WRITE_INTERVAL_PER_MEMBER)
+            };
             let members = u32::try_from(node.members().len()).unwrap_or(u32::MAX);
-            self.written.map_or(since, |at| at + pause * members).max(since + delay)
+            self.written.map_or(since, |at| at + interval * members).max(since + delay)
         });
     }
 
@@ -137,21 +143,21 @@ impl Reputation {
         if self.write_at.is_some_and(|at| at <= now) {
             self.write(tasks, node, now);
         }
-        if self.weigh_at.is_some_and(|at| at <= now) {
-            self.weigh(tasks, node, now);
+        if self.update_weights_at.is_some_and(|at| at <= now) {
+            self.update_weights(tasks, node, now);
         }
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.write_at.into_iter().chain(self.weigh_at).min()
+        self.write_at.into_iter().chain(self.update_weights_at).min()
     }
 
     /// Publishes this member's opinions if it has new observations.
     pub(crate) fn write<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) {
         self.write_at = None;
         if tasks.trust().unpublished().is_some() {
-            let bytes = tasks.trust_mut().publish(now, node.config().kv.max_value.saturating_sub(SIGNATURE));
-            let options = WriteOptions { expires: Some(LIFETIME), ..WriteOptions::default() };
+            let bytes = tasks.trust_mut().publish(now, node.config().kv.max_value.saturating_sub(SIGNATURE_BYTES));
+            let options = WriteOptions { expires: Some(OPINIONS_TTL), ..WriteOptions::default() };
             let me = Scope::Own(node.identity().id);
             // A full store is reported separately, and the next write includes all observations again.
             _ = node.kv_mut(now).set_with(me, OPINIONS, &bytes, &options);
@@ -160,9 +166,9 @@ impl Reputation {
     }
 
     /// Lowers the weights of members with a low score. Other weights keep the values that the application set.
-    fn weigh<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) {
+    fn update_weights<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) {
         let before = std::mem::take(&mut self.weights);
-        for id in self.met.keys() {
+        for id in self.first_seen.keys() {
             let quarters = (tasks.trust_mut().score(now, *id).value / Score::NEUTRAL * 4.0).round().clamp(1.0, 4.0);
             let weight = FULL_WEIGHT / 4 * quarters as u16;
             let is_known =
@@ -171,8 +177,8 @@ impl Reputation {
                 self.weights.insert(*id, weight);
             }
         }
-        self.weighed = tasks.trust().revision();
-        self.weigh_at = (!self.weights.is_empty()).then(|| now + WEIGH_INTERVAL);
+        self.weights_revision = tasks.trust().revision();
+        self.update_weights_at = (!self.weights.is_empty()).then(|| now + WEIGHT_UPDATE_INTERVAL);
     }
 }
 

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use gossip_core::Instant;
 
-use super::Refusal;
+use super::WriteFailure;
 use super::journal::{WRITE_RETRY_DELAY, WRITE_TIMEOUT};
 use crate::inbox::{Inbox, Letter};
 
 /// Minimum pause between two writes of the inbox.
-const MIN_PAUSE_BETWEEN_WRITES: Duration = Duration::from_millis(20);
+const MIN_WRITE_INTERVAL: Duration = Duration::from_millis(20);
 /// The pause after a write, as a multiple of its duration. This limits a consumer to a fifth of the disk's time.
 const PAUSE_PER_WRITE_TIME: u32 = 4;
 
@@ -39,7 +39,7 @@ pub(crate) struct InboxFile {
     in_flight: Option<WriteInFlight>,
     paused_until: Option<Instant>,
     /// Why the last write failed or timed out. `None` if it succeeded.
-    refusal: Option<Refusal>,
+    failure: Option<WriteFailure>,
     /// Whether the member is stopping.
     is_closing: bool,
     is_final_write_done: bool,
@@ -51,7 +51,7 @@ impl InboxFile {
     /// While the inbox rejects new messages, it is rewritten even without a change, to detect when the disk recovers.
     pub(crate) fn is_due(&self, inbox: &Inbox) -> bool {
         let is_needed = inbox.revision() != self.saved_revision || (inbox.is_refusing() && !self.is_closing);
-        let is_awaited = inbox.remote_revision() > self.saved_revision && self.refusal.is_none();
+        let is_awaited = inbox.remote_revision() > self.saved_revision && self.failure.is_none();
         let is_pause_over = self.paused_until.is_none() || self.is_closing || is_awaited;
         is_needed && is_pause_over && self.in_flight.is_none() && !self.is_final_write_done
     }
@@ -72,16 +72,20 @@ impl InboxFile {
 
     /// Handles the result of the write in flight, and starts the pause. The pause is longer while the disk is failing
     /// or full.
-    pub(crate) fn handle_written(&mut self, now: Instant, result: Result<(), String>, out_of_space: Option<&Refusal>) {
+    pub(crate) fn handle_written(
+        &mut self,
+        now: Instant,
+        result: Result<(), String>,
+        out_of_space: Option<&WriteFailure>,
+    ) {
         let Some(write) = self.in_flight.take() else { return };
         if result.is_ok() {
             self.saved_revision = write.revision;
             self.saved = write.arrived;
         }
-        let min_pause =
-            if result.is_err() || out_of_space.is_some() { WRITE_RETRY_DELAY } else { MIN_PAUSE_BETWEEN_WRITES };
+        let min_pause = if result.is_err() || out_of_space.is_some() { WRITE_RETRY_DELAY } else { MIN_WRITE_INTERVAL };
         self.paused_until = Some(now + now.since(write.started_at).saturating_mul(PAUSE_PER_WRITE_TIME).max(min_pause));
-        self.refusal = Refusal::after_write(self.refusal.take(), now, result);
+        self.failure = WriteFailure::after_write(self.failure.take(), now, result);
         self.is_final_write_done = write.is_final;
     }
 
@@ -95,8 +99,8 @@ impl InboxFile {
     }
 
     /// Whether a sender waits for a write that has not failed.
-    pub(crate) fn owes_acknowledgements(&self, inbox: &Inbox) -> bool {
-        inbox.arrived() > self.acknowledged && self.refusal.is_none()
+    pub(crate) fn has_pending_acks(&self, inbox: &Inbox) -> bool {
+        inbox.arrived() > self.acknowledged && self.failure.is_none()
     }
 
     /// Cancels the pause because the member is stopping. One more write follows if the inbox has unsaved changes.
@@ -107,7 +111,7 @@ impl InboxFile {
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         self.paused_until = self.paused_until.filter(|end| *end > now);
         if self.write_deadline().is_some_and(|at| at <= now) {
-            self.refusal = self.in_flight.as_ref().map(|write| Refusal::timed_out(write.started_at));
+            self.failure = self.in_flight.as_ref().map(|write| WriteFailure::timed_out(write.started_at));
         }
     }
 
@@ -117,10 +121,10 @@ impl InboxFile {
 
     /// Returns when the write in flight times out, or `None` if there is none or a failure is already recorded.
     fn write_deadline(&self) -> Option<Instant> {
-        self.in_flight.as_ref().filter(|_| self.refusal.is_none()).map(|write| write.started_at + WRITE_TIMEOUT)
+        self.in_flight.as_ref().filter(|_| self.failure.is_none()).map(|write| write.started_at + WRITE_TIMEOUT)
     }
 
-    pub(crate) fn refusal(&self) -> Option<&Refusal> {
-        self.refusal.as_ref()
+    pub(crate) fn failure(&self) -> Option<&WriteFailure> {
+        self.failure.as_ref()
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use gossip_core::Instant;
 
-use super::{Batch, Refusal};
+use super::{Batch, WriteFailure};
 
 /// Minimum length of a journal in bytes for a snapshot to replace it at startup. Without such a snapshot, a member with
 /// few writes would keep overwritten values on disk for weeks.
@@ -31,7 +31,7 @@ pub(super) struct Journal {
     /// The number of the last batch on disk. It is 0 until the first append after the member's start has succeeded.
     pub(super) last_batch_number: u64,
     /// Why the last append failed or timed out. `None` if it succeeded.
-    pub(super) refusal: Option<Refusal>,
+    pub(super) failure: Option<WriteFailure>,
 }
 
 impl Journal {
@@ -73,7 +73,7 @@ impl Journal {
     pub(super) fn handle_written(&mut self, now: Instant, result: &Result<u64, String>) {
         self.writing_since = None;
         self.is_hung = false;
-        self.refusal = Refusal::after_write(self.refusal.take(), now, result.as_ref());
+        self.failure = WriteFailure::after_write(self.failure.take(), now, result.as_ref());
         match result {
             Ok(last_batch_number) => {
                 self.last_batch_number = *last_batch_number;
@@ -89,7 +89,7 @@ impl Journal {
         let Some(started_at) = self.writing_since else { return };
         if !self.is_hung && started_at + WRITE_TIMEOUT <= now {
             self.is_hung = true;
-            self.refusal = Some(Refusal::timed_out(started_at));
+            self.failure = Some(WriteFailure::timed_out(started_at));
         }
     }
 

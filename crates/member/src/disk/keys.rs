@@ -16,7 +16,7 @@ use gossip_core::{Instant, Node, Peer};
 
 use super::journal::{Journal, MIN_JOURNAL_BYTES_FOR_STARTUP_SNAPSHOT};
 use super::member_record::MemberRecord;
-use super::{Batch, DiskStats, Pieces, Refusal, Write};
+use super::{Batch, DiskStats, Pieces, Write, WriteFailure};
 use crate::OpenError;
 
 /// Interval between checks for unsaved changes. Changes that no caller waits for may stay unpersisted for this long.
@@ -88,7 +88,7 @@ pub(crate) struct KeyFiles {
     /// The earliest time at which a failed snapshot is retried.
     snapshot_retry_at: Instant,
     /// Why the last snapshot failed. `None` if it succeeded.
-    snapshot_refusal: Option<Refusal>,
+    snapshot_failure: Option<WriteFailure>,
 
     stats: DiskStats,
 }
@@ -248,15 +248,15 @@ impl KeyFiles {
         if !self.journal.is_hung() || self.last_issued_ticket <= self.last_timed_out_ticket {
             return None;
         }
-        let refusal = self.journal.refusal.as_ref()?;
+        let failure = self.journal.failure.as_ref()?;
         self.last_timed_out_ticket = self.last_issued_ticket;
-        Some((self.last_timed_out_ticket, refusal.reason.clone()))
+        Some((self.last_timed_out_ticket, failure.reason.clone()))
     }
 
     /// Handles the result of writing a snapshot: its length in bytes, or why it failed.
     pub(crate) fn handle_snapshot(&mut self, now: Instant, result: &Result<u64, String>) {
         let Some(snapshot) = self.snapshot_in_flight.take() else { return };
-        self.snapshot_refusal = Refusal::after_write(self.snapshot_refusal.take(), now, result.as_ref());
+        self.snapshot_failure = WriteFailure::after_write(self.snapshot_failure.take(), now, result.as_ref());
         let Ok(snapshot_bytes) = result else {
             self.saved_ids = None;
             self.snapshot_retry_at = now + now.since(snapshot.started_at).saturating_mul(SNAPSHOT_RETRY_DELAY_FACTOR);
@@ -291,7 +291,7 @@ impl KeyFiles {
         }
         self.next_check_at = Some(now + CHANGE_CHECK_INTERVAL);
 
-        if self.journal.refusal.is_none() {
+        if self.journal.failure.is_none() {
             self.is_background_batch_due |= node.has_changes();
             self.is_background_batch_due |= self.member_record.refresh(node, now);
         } else if self.unsubmitted_ticket_count() == 0 && self.snapshot_in_flight.is_none() {
@@ -314,13 +314,13 @@ impl KeyFiles {
     }
 
     /// Returns why the last append to the journal failed or timed out. `None` if it succeeded.
-    pub(crate) fn refusal(&self) -> Option<&Refusal> {
-        self.journal.refusal.as_ref()
+    pub(crate) fn failure(&self) -> Option<&WriteFailure> {
+        self.journal.failure.as_ref()
     }
 
     /// Returns why the last snapshot failed. `None` if it succeeded.
-    pub(crate) fn snapshot_refusal(&self) -> Option<&Refusal> {
-        self.snapshot_refusal.as_ref()
+    pub(crate) fn snapshot_failure(&self) -> Option<&WriteFailure> {
+        self.snapshot_failure.as_ref()
     }
 
     pub(crate) fn stats(&self) -> DiskStats {

@@ -6,7 +6,7 @@
 //! drop the batch.
 //!
 //! Anything that depends on a write waits for its result, and concurrent changes share a write. A failed write is
-//! retried, and a [`Refusal`] records the failure until a write succeeds.
+//! retried, and a [`WriteFailure`] records the failure until a write succeeds.
 
 mod contract;
 mod inbox;
@@ -32,7 +32,7 @@ pub(crate) struct Disk {
     pub(crate) tasks: TaskFiles,
     pub(crate) inbox: InboxFile,
     /// Set while the driver reports that the disk has too little free space.
-    out_of_space: Option<Refusal>,
+    out_of_space: Option<WriteFailure>,
 }
 
 impl Disk {
@@ -50,13 +50,13 @@ impl Disk {
     }
 
     /// Records the result of the driver's check for free disk space.
-    pub(crate) fn handle_room(&mut self, now: Instant, room: Result<(), String>) {
-        self.out_of_space = Refusal::after_write(self.out_of_space.take(), now, room);
+    pub(crate) fn handle_free_space(&mut self, now: Instant, free_space: Result<(), String>) {
+        self.out_of_space = WriteFailure::after_write(self.out_of_space.take(), now, free_space);
     }
 
     /// Returns why new key writes must be rejected: their journal is failing, or the disk is out of space.
-    pub(crate) fn key_refusal(&self) -> Option<&Refusal> {
-        self.keys.refusal().or(self.out_of_space.as_ref())
+    pub(crate) fn key_failure(&self) -> Option<&WriteFailure> {
+        self.keys.failure().or(self.out_of_space.as_ref())
     }
 
     pub(crate) fn handle_inbox_written(&mut self, now: Instant, result: Result<(), String>) {
@@ -64,29 +64,29 @@ impl Disk {
     }
 
     /// Whether new direct messages must be rejected, because the inbox file is failing or the disk is out of space.
-    pub(crate) fn refuses_letters(&self) -> bool {
-        self.inbox.refusal().is_some() || self.out_of_space.is_some()
+    pub(crate) fn rejects_messages(&self) -> bool {
+        self.inbox.failure().is_some() || self.out_of_space.is_some()
     }
 
     /// Returns why keys, tasks or direct messages cannot be saved, if any of them cannot.
-    pub(crate) fn refusal(&self) -> Option<&Refusal> {
-        let refusals = [
-            self.key_refusal(),
+    pub(crate) fn failure(&self) -> Option<&WriteFailure> {
+        let failures = [
+            self.key_failure(),
             #[cfg(feature = "tasks")]
-            self.tasks.refusal(),
-            self.inbox.refusal(),
+            self.tasks.failure(),
+            self.inbox.failure(),
         ];
-        refusals.into_iter().flatten().next()
+        failures.into_iter().flatten().next()
     }
 
     /// Returns why the last snapshot of the keys or of the tasks failed, if one did.
-    pub(crate) fn snapshot_refusal(&self) -> Option<&Refusal> {
-        let refusals = [
-            self.keys.snapshot_refusal(),
+    pub(crate) fn snapshot_failure(&self) -> Option<&WriteFailure> {
+        let failures = [
+            self.keys.snapshot_failure(),
             #[cfg(feature = "tasks")]
-            self.tasks.snapshot_refusal(),
+            self.tasks.snapshot_failure(),
         ];
-        refusals.into_iter().flatten().next()
+        failures.into_iter().flatten().next()
     }
 
     /// Cancels all delays because the member is stopping, so that every file with changes is written once more.
@@ -117,14 +117,14 @@ impl Disk {
 
 /// An ongoing failure to write a file: its cause, and when it began.
 #[derive(Clone, Debug)]
-pub(crate) struct Refusal {
+pub(crate) struct WriteFailure {
     /// The error message of the latest failure.
     pub(crate) reason: String,
     /// When the failures began.
     pub(crate) since: Instant,
 }
 
-impl Refusal {
+impl WriteFailure {
     /// Returns the failure for a write that began at `started_at` and has timed out.
     fn timed_out(started_at: Instant) -> Self {
         let reason = format!("a write has not ended for {} s", journal::WRITE_TIMEOUT.as_secs());

@@ -9,7 +9,7 @@ use gossip_core::{Instant, Node, Peer};
 use gossip_tasks::{Age, Damaged, News, Tasks};
 
 use super::journal::{Journal, MIN_JOURNAL_BYTES_FOR_STARTUP_SNAPSHOT, WRITE_RETRY_DELAY};
-use super::{Batch, Refusal, Stored, Write};
+use super::{Batch, Stored, Write, WriteFailure};
 
 /// Minimum size of the journal in bytes before its growth triggers a snapshot. It must also be as large as the last
 /// snapshot. The same value limits the memory held by batches whose append failed.
@@ -26,12 +26,12 @@ pub(crate) struct TaskFiles {
     journal_bytes: usize,
     snapshot_bytes: usize,
     /// The disk failure that caused unsaved changes to be discarded. It is cleared once a snapshot has saved them.
-    unsaved_changes_cause: Option<Refusal>,
+    unsaved_changes_cause: Option<WriteFailure>,
     /// Whether a snapshot is needed whatever the length of the journal.
     needs_snapshot: bool,
     is_snapshot_in_flight: bool,
     snapshot_retry_at: Option<Instant>,
-    snapshot_refusal: Option<Refusal>,
+    snapshot_failure: Option<WriteFailure>,
 }
 
 impl TaskFiles {
@@ -86,7 +86,7 @@ impl TaskFiles {
         let is_wanted =
             self.needs_snapshot || self.journal_bytes >= self.snapshot_bytes.max(MIN_JOURNAL_BYTES_FOR_SNAPSHOT);
         let is_last_batch_known =
-            self.journal.last_batch_number > 0 && self.journal.refusal.is_none() && !self.journal.is_writing();
+            self.journal.last_batch_number > 0 && self.journal.failure.is_none() && !self.journal.is_writing();
         is_wanted && is_last_batch_known && !self.is_snapshot_in_flight && self.snapshot_retry_at.is_none()
     }
 
@@ -104,7 +104,7 @@ impl TaskFiles {
         if self.journal.is_hung() && tasks.save_changes(now).is_some() {
             // Discard the changes, so that they do not pile up behind a hung append. The next snapshot saves them.
             self.needs_snapshot = true;
-            self.unsaved_changes_cause.clone_from(&self.journal.refusal);
+            self.unsaved_changes_cause.clone_from(&self.journal.failure);
         }
         if self.journal.is_writing() {
             return None;
@@ -123,7 +123,7 @@ impl TaskFiles {
         // Batches must not pile up while appends fail. A snapshot saves the discarded changes once an append succeeds.
         if self.journal.discard_if_larger_than(MIN_JOURNAL_BYTES_FOR_SNAPSHOT) {
             self.needs_snapshot = true;
-            self.unsaved_changes_cause.clone_from(&self.journal.refusal);
+            self.unsaved_changes_cause.clone_from(&self.journal.failure);
         }
         std::mem::take(&mut self.held_events)
     }
@@ -141,7 +141,7 @@ impl TaskFiles {
 
     pub(crate) fn handle_snapshot(&mut self, now: Instant, result: &Result<u64, String>) {
         self.is_snapshot_in_flight = false;
-        self.snapshot_refusal = Refusal::after_write(self.snapshot_refusal.take(), now, result.as_ref());
+        self.snapshot_failure = WriteFailure::after_write(self.snapshot_failure.take(), now, result.as_ref());
         if result.is_err() {
             self.needs_snapshot = true;
             self.snapshot_retry_at = Some(now + WRITE_RETRY_DELAY);
@@ -160,11 +160,11 @@ impl TaskFiles {
     }
 
     /// Returns the disk failure that keeps task changes from being saved, if any.
-    pub(crate) fn refusal(&self) -> Option<&Refusal> {
-        self.journal.refusal.as_ref().or(self.unsaved_changes_cause.as_ref())
+    pub(crate) fn failure(&self) -> Option<&WriteFailure> {
+        self.journal.failure.as_ref().or(self.unsaved_changes_cause.as_ref())
     }
 
-    pub(crate) fn snapshot_refusal(&self) -> Option<&Refusal> {
-        self.snapshot_refusal.as_ref()
+    pub(crate) fn snapshot_failure(&self) -> Option<&WriteFailure> {
+        self.snapshot_failure.as_ref()
     }
 }

@@ -8,10 +8,10 @@ use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
 use super::{Kind, Problem, count, names};
 use crate::placement::Placement;
-use crate::seats::{Declared, Intent, find, find_waiting};
+use crate::seats::{Declared, Desired, find, find_waiting};
 
 /// Time without a majority before a committee counts as lost. A reconfiguration may still be propagating.
-const LOSS_TIME: Duration = Duration::from_secs(10);
+const QUORUM_LOSS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reports a permanent loss of quorum, if too few seats can ever vote again. A seat that is down does not count,
 /// because it may only be partitioned.
@@ -28,7 +28,7 @@ pub(crate) fn lost<P: Peer>(
     let seats = committee.seats();
     let mut gone = seats.clone();
     gone.retain(|id| committee.has_lost_vote(*id) || has_left_without_disk(*id));
-    if now.since(since) < LOSS_TIME || seats.len() - gone.len() >= committee.faults().quorum(seats.len()) {
+    if now.since(since) < QUORUM_LOSS_TIMEOUT || seats.len() - gone.len() >= committee.faults().quorum(seats.len()) {
         return None;
     }
 
@@ -55,17 +55,17 @@ pub(crate) fn seats<P: Peer>(
     }
 
     // A non-voting member's state may be stale. Only its list of members is kept current, by the key-value store.
-    let intent =
-        if committee.has_vote() { Intent::of(committee) } else { Intent::Members(committee.wanted().to_vec()) };
+    let desired =
+        if committee.has_vote() { Desired::of(committee) } else { Desired::Members(committee.wanted().to_vec()) };
     let seats = committee.seats();
-    let mut missing = [&seats, intent.named()].concat();
+    let mut missing = [&seats, desired.named()].concat();
     missing.retain(|id| !committee.reaches(node, *id));
     missing.sort_unstable();
     missing.dedup();
     if !missing.is_empty() {
         let spare = count(committee.spare(node).unwrap_or(0), "more seat", "more seats");
         let message = format!("the committee lacks {}; {spare} may fail", names(node, &missing));
-        let next = if matches!(intent, Intent::Size(_)) {
+        let next = if matches!(desired, Desired::Size(_)) {
             "start the missing members, or wait until a spare member has taken the seat"
         } else {
             "start the missing members; `gossip committee --size N` lets spare members take their seats, \
@@ -73,24 +73,24 @@ pub(crate) fn seats<P: Peer>(
         };
         return warning(message, next).map(|problem| problem.with_extent(missing.len()));
     }
-    let mut voteless = seats.clone();
-    voteless
+    let mut unable_to_vote = seats.clone();
+    unable_to_vote
         .retain(|id| *id != node.identity().id && (committee.has_lost_vote(*id) || committee.has_failing_disk(*id)));
-    if !voteless.is_empty() {
-        let message = format!("the committee lacks the vote of {}", names(node, &voteless));
+    if !unable_to_vote.is_empty() {
+        let message = format!("the committee lacks the vote of {}", names(node, &unable_to_vote));
         let next = "`gossip status` there names the cause: a failing disk, or a lost log";
-        return warning(message, next).map(|problem| problem.with_extent(voteless.len()));
+        return warning(message, next).map(|problem| problem.with_extent(unable_to_vote.len()));
     }
     if !committee.has_vote() {
         return None;
     }
 
     let taken = committee.wanted().iter().filter(|id| seats.contains(id)).count();
-    if taken < intent.size() {
-        let message = format!("the committee has {taken} of {} wanted seats", intent.size());
+    if taken < desired.size() {
+        let message = format!("the committee has {taken} of {} wanted seats", desired.size());
         return warning(message, "start more members, or choose a smaller committee with `gossip committee`");
     }
-    if is_as_declared(node, &intent, declared?) {
+    if is_as_declared(node, &desired, declared?) {
         return None;
     }
     let message = "the committee differs from the one that the configuration declares";
@@ -117,7 +117,7 @@ fn unfounded<P: Peer>(node: &Node<P>, declared: &Declared, silent_contact: Optio
 
     let reason = match declared {
         _ if !declared.is_valid() => format!("it needs 1 to {MAX_SEATS} different members"),
-        Declared::Size(wish) => format!("{} of {} members are live", wish.fill(&[], &members).len(), wish.size),
+        Declared::Size(growth) => format!("{} of {} members are live", growth.fill(&[], &members).len(), growth.size),
         Declared::Names(named) => {
             let live = named.iter().filter_map(|name| find(&members, name)).count();
             format!("{live} of {} are live", named.join(", "))
@@ -126,10 +126,10 @@ fn unfounded<P: Peer>(node: &Node<P>, declared: &Declared, silent_contact: Optio
     warning(reason, "start the missing members, or correct the declaration")
 }
 
-fn is_as_declared<P: Peer>(node: &Node<P>, intent: &Intent, declared: &Declared) -> bool {
-    match (intent, declared) {
-        (Intent::Size(wish), Declared::Size(declared)) => wish == declared,
-        (Intent::Members(ids), Declared::Names(named)) => {
+fn is_as_declared<P: Peer>(node: &Node<P>, desired: &Desired, declared: &Declared) -> bool {
+    match (desired, declared) {
+        (Desired::Size(growth), Declared::Size(declared)) => growth == declared,
+        (Desired::Members(ids), Declared::Names(named)) => {
             ids.len() == named.len()
                 && named.iter().all(|name| find(&node.members(), name).is_some_and(|id| ids.contains(&id)))
         }
@@ -156,7 +156,7 @@ pub(crate) fn problem<P: Peer>(node: &Node<P>, trouble: &Trouble) -> Problem {
             (Kind::CommitteeLog, text(), "repair the disk of the data directory; this seat votes again once it answers")
         }
         Trouble::OtherHistory { members, is_outvoted, .. } => {
-            return other_history(node, trouble, members, *is_outvoted);
+            return forked_history(node, trouble, members, *is_outvoted);
         }
         Trouble::Unproven { .. } => {
             let next = "stop this agent, delete committee.log from its data directory, and start it again";
@@ -209,7 +209,7 @@ pub(crate) fn problem<P: Peer>(node: &Node<P>, trouble: &Trouble) -> Problem {
     Problem::warning(kind, Some(trouble.since()), message, next)
 }
 
-fn other_history<P: Peer>(node: &Node<P>, trouble: &Trouble, members: &[NodeId], is_outvoted: bool) -> Problem {
+fn forked_history<P: Peer>(node: &Node<P>, trouble: &Trouble, members: &[NodeId], is_outvoted: bool) -> Problem {
     let effect = if is_outvoted { "so this agent has stopped answering" } else { "so this agent ignores them" };
     let message = format!(
         "the committee's decisions here differ from those of {}, {effect}; seats were started from old copies",

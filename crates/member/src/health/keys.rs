@@ -41,7 +41,7 @@ fn way_back<P: Peer>(node: &Node<P>, usual: &'static str) -> &'static str {
 pub(super) fn count_limit<P: Peer>(node: &Node<P>) -> Limit {
     Limit::new("keys", "keys, deleted counters included", (used_keys(node), node.config().kv.max_entries))
         .with_effect("new keys are refused")
-        .with_way_back(way_back(node, advice_on_full_store(node)))
+        .with_way_back(advice(node, advice_on_full_store(node)))
         .with_failure(Kind::KeysFull)
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn byte_limit<P: Peer>(node: &Node<P>) -> Option<Limit> {
     node.memory_of_keys().map(|(used, share)| {
         Limit::new("key_bytes", "bytes of the key-value store", (used, share / 16 * WRITABLE_SIXTEENTHS))
             .with_effect("own writes are refused, and keys of other members soon after")
-            .with_way_back(way_back(node, RAISE_MEMORY))
+            .with_way_back(advice(node, RAISE_MEMORY))
             .with_failure(Kind::KeysFull)
     })
 }

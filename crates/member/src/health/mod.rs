@@ -5,6 +5,7 @@
 pub(crate) mod access;
 #[cfg(feature = "committee")]
 pub(crate) mod committee;
+mod event_problems;
 mod flow;
 pub(crate) mod keys;
 pub(crate) mod limit;
@@ -12,15 +13,14 @@ pub(crate) mod limits;
 pub(crate) mod node;
 mod partition;
 mod routes;
-mod symptoms;
 
 use gossip_core::lifecycle::{ContactFault, ContactTrouble};
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use crate::disk::{Disk, Refusal};
+use crate::disk::{Disk, WriteFailure};
 use crate::lifecycle::Awaited;
 use crate::profile::Profile;
-pub(crate) use symptoms::Symptoms;
+pub(crate) use event_problems::EventProblems;
 
 /// Maximum number of members that a problem names.
 const MAX_NAMED: usize = 20;
@@ -210,15 +210,15 @@ pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool, obstacle: Opti
 }
 
 pub(crate) fn disk(disk: &Disk) -> impl Iterator<Item = Problem> {
-    let refusal = disk.refusal().map(|Refusal { reason, since }| {
+    let failure = disk.failure().map(|WriteFailure { reason, since }| {
         let message = format!("the disk does not accept writes, so this agent refuses them: {reason}");
         Problem::failure(Kind::Disk, Some(*since), message, disk_advice(reason))
     });
-    let snapshot = disk.snapshot_refusal().map(|Refusal { reason, since }| {
+    let snapshot = disk.snapshot_failure().map(|WriteFailure { reason, since }| {
         let message = format!("the disk does not accept a snapshot, so the journal grows: {reason}");
         Problem::warning(Kind::Snapshot, Some(*since), message, disk_advice(reason))
     });
-    refusal.into_iter().chain(snapshot)
+    failure.into_iter().chain(snapshot)
 }
 
 /// Returns advice for a write that failed with this operating system error.

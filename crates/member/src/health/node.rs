@@ -11,7 +11,7 @@ use super::{Kind, Problem, count, keys, names};
 const MIN_SAMPLE: usize = 8;
 /// How long to warn after this member has returned from an absence longer than the retention period for departed
 /// writers.
-const HORIZON_SHOWN: Duration = Duration::from_secs(24 * 3600);
+const HORIZON_REPORT_TTL: Duration = Duration::from_secs(24 * 3600);
 
 pub(crate) fn problems<P: Peer>(node: &Node<P>, now: Instant) -> Vec<Problem> {
     let (members, me) = (node.members(), node.identity().id);
@@ -31,14 +31,14 @@ pub(crate) fn problems<P: Peer>(node: &Node<P>, now: Instant) -> Vec<Problem> {
 fn down<P: Peer>(node: &Node<P>) -> Option<Problem> {
     let members = node.members();
     let down: Vec<NodeId> = members.iter().filter(|it| it.status == Status::Down).map(|it| it.id).collect();
-    let verdicts = down.iter().filter_map(|id| Some(members.why(*id)?.at));
+    let declared_down_at = down.iter().filter_map(|id| Some(members.why(*id)?.at));
     if down.is_empty() {
         None
-    } else if members.live() == 1 && verdicts.clone().next().is_some() {
+    } else if members.live() == 1 && declared_down_at.clone().next().is_some() {
         Some(
             Problem::failure(
                 Kind::Isolated,
-                verdicts.max(),
+                declared_down_at.max(),
                 format!("this agent hears none of the {} other members", down.len()),
                 "check its network; if the others have other addresses now, run `gossip join ADDR`",
             )
@@ -48,7 +48,7 @@ fn down<P: Peer>(node: &Node<P>) -> Option<Problem> {
         Some(
             Problem::warning(
                 Kind::MembersDown,
-                verdicts.min(),
+                declared_down_at.min(),
                 format!("{} down: {}", count(down.len(), "member is", "members are"), names(node, &down)),
                 "`gossip members --why --status down` shows why; for a member that will not come back, run `gossip \
              force-leave NAME`",
@@ -73,7 +73,7 @@ fn retirement<P: Peer>(node: &Node<P>, now: Instant) -> impl Iterator<Item = Pro
             "upgrade it; if it is gone for good, run `gossip force-leave NAME` and wait ten minutes",
         )
     });
-    let horizon = writers.missed_horizon_at.filter(|at| now < *at + HORIZON_SHOWN).map(|at| {
+    let horizon = writers.missed_horizon_at.filter(|at| now < *at + HORIZON_REPORT_TTL).map(|at| {
         Problem::warning(
             Kind::Horizon,
             Some(at),
@@ -164,15 +164,15 @@ fn coverage<P: Peer>(node: &Node<P>) -> Option<Problem> {
 /// Warns if the round-trip time to most members exceeds the probe timeout.
 fn slow_paths(mut round_trips: Vec<Duration>, probe_timeout: Duration) -> Option<Problem> {
     round_trips.sort_unstable();
-    let usual = round_trips.get(round_trips.len().checked_sub(1)? / 2).filter(|usual| **usual > probe_timeout)?;
+    let median = round_trips.get(round_trips.len().checked_sub(1)? / 2).filter(|median| **median > probe_timeout)?;
     Some(
         Problem::warning(
             Kind::SlowPaths,
             None,
-            format!("crashes are detected later than configured, since round trips take {} ms", usual.as_millis()),
+            format!("crashes are detected later than configured, since round trips take {} ms", median.as_millis()),
             "`gossip rtt` shows them; if that is normal here, use the preset `wan` or raise membership.probe_timeout",
         )
-        .with_extent(usual.as_millis()),
+        .with_extent(median.as_millis()),
     )
 }
 

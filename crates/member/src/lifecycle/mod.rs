@@ -3,7 +3,7 @@
 //!
 //! The transitions are in `services/lifecycle.rs`.
 
-mod parts;
+mod components;
 mod unsaved;
 
 use std::fmt;
@@ -11,7 +11,7 @@ use std::fmt;
 use gossip_core::{Instant, Node, Peer};
 
 use crate::health::{Problem, count};
-pub(crate) use parts::{InboxPart, NodePart};
+pub(crate) use components::{InboxComponent, NodeComponent};
 pub(crate) use unsaved::UnsavedWrites;
 
 /// A member's lifecycle phases, in order.
@@ -125,7 +125,7 @@ impl fmt::Display for Owed {
 }
 
 /// The lifecycle hooks of a member's component. They have no defaults, so that a new component must consider each one.
-pub(crate) trait Part<P: Peer> {
+pub(crate) trait Component<P: Peer> {
     /// Returns what the component is waiting for before the member can be ready.
     fn awaited(&self, node: &Node<P>) -> Option<Awaited>;
 

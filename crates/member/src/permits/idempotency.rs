@@ -13,7 +13,7 @@ use gossip_core::Peer;
 use gossip_tasks::TaskId;
 
 use super::Cx;
-use super::stored::{self, Dated};
+use super::stored::{self, Timestamped};
 
 /// Separates a holder that has needs from the timestamp. Version 0.1.4 writes only the slash, and parses the rest as
 /// part of the timestamp.
@@ -27,7 +27,7 @@ pub(super) enum KeyHolder {
     ThisTask,
     Other(TaskId),
     /// No task holds the key. `writes` would acquire it for this task.
-    Nobody {
+    Vacant {
         writes: Vec<Command>,
     },
 }
@@ -44,8 +44,8 @@ impl<'a> Entry<'a> {
     fn read<P: Peer>(cx: &'a Cx<'_, P>, hash: u128, id: TaskId) -> Self {
         let key = stored::idempotency_key(hash);
         let (value, version) = cx.get(&key).unwrap_or_default();
-        let holder = match Dated::read(value).and_then(|it| TaskId::partial(it.text)) {
-            Some(holder) if stored::mark_key(holder) != stored::mark_key(id) => Some(holder),
+        let holder = match Timestamped::read(value).and_then(|it| TaskId::partial(it.text)) {
+            Some(holder) if stored::watermark_key(holder) != stored::watermark_key(id) => Some(holder),
             Some(holder) if holder.number == id.number => Some(id),
             // A submitting member accepts a key again once it has forgotten the first task.
             _ => None,
@@ -78,5 +78,5 @@ pub(super) fn holder<P: Peer>(cx: &Cx<'_, P>, id: TaskId) -> KeyHolder {
 
     let separator = if has_needs { WITH_NEEDS } else { WITHOUT_NEEDS };
     let value = format!("{id}{separator}{}", cx.time().decided_ms);
-    KeyHolder::Nobody { writes: missing.iter().map(|entry| entry.write(&value)).collect() }
+    KeyHolder::Vacant { writes: missing.iter().map(|entry| entry.write(&value)).collect() }
 }

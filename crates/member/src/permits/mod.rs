@@ -23,11 +23,11 @@ pub(crate) use self::stored::is_reservation;
 use self::sweep::Sweep;
 
 /// Delay before retrying a request that the committee did not accept.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Time within which another holder of the permit usually reports the task or returns the permit.
-const REPORT_TIME: Duration = Duration::from_secs(5);
+const HOLDER_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long after a response this member trusts its estimate of the committee's clock.
-const TIME_VALIDITY: Duration = Duration::from_secs(600);
+const CLOCK_ESTIMATE_TTL: Duration = Duration::from_secs(600);
 
 /// A request for the permit for one start.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +41,7 @@ struct Request {
     claim: Option<Claim>,
     /// The version of the unused permit or the reservation that it replaces, or 0.
     replaces: u64,
-    is_exempt_from_marks: bool,
+    is_exempt_from_watermarks: bool,
     /// Whether the request was retried because its idempotency key had no holder.
     has_asked_for_key: bool,
 }
@@ -55,7 +55,7 @@ impl Request {
     fn holder<P: Peer>(&self, node: &Node<P>) -> String {
         let me = node.identity();
         let claim = self.claim.map(|claim| format!(":{claim}")).unwrap_or_default();
-        let exemption = if self.is_exempt_from_marks { ":reserved" } else { "" };
+        let exemption = if self.is_exempt_from_watermarks { ":reserved" } else { "" };
         format!("{}.{} {}{claim}{exemption} ", me.id, me.generation, self.serial)
     }
 
@@ -95,9 +95,9 @@ impl<P: Peer> Cx<'_, P> {
 #[derive(Debug)]
 pub(crate) struct Permits {
     /// The commands in flight. A write of an idempotency key has no request, because the permit's write follows it.
-    asked: BTreeMap<Ticket, Option<Request>>,
+    in_flight: BTreeMap<Ticket, Option<Request>>,
     /// Requests to retry, by due time.
-    paused: BTreeMap<Instant, Vec<Request>>,
+    retries: BTreeMap<Instant, Vec<Request>>,
     /// Unused permits, with their versions, whose deletion has not been submitted yet.
     returned: VecDeque<(String, u64)>,
     requests: u64,
@@ -108,8 +108,8 @@ pub(crate) struct Permits {
 impl Permits {
     pub(crate) fn new(now: Instant, horizons: NonZeroU32) -> Self {
         Self {
-            asked: BTreeMap::new(),
-            paused: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
+            retries: BTreeMap::new(),
             returned: VecDeque::new(),
             requests: 0,
             knows_time_until: now,
@@ -118,7 +118,7 @@ impl Permits {
     }
 
     /// Requests a permit to start a task on this member, and retries for as long as the task is waiting for it.
-    pub(crate) fn obtain<P: Peer>(&mut self, cx: &mut Cx<'_, P>, id: TaskId, start: u32) {
+    pub(crate) fn acquire<P: Peer>(&mut self, cx: &mut Cx<'_, P>, id: TaskId, start: u32) {
         self.requests += 1;
         let request = Request {
             id,
@@ -127,7 +127,7 @@ impl Permits {
             refused_for: None,
             claim: cx.tasks.claim(id),
             replaces: 0,
-            is_exempt_from_marks: false,
+            is_exempt_from_watermarks: false,
             has_asked_for_key: false,
         };
         self.ask(cx, request);
@@ -139,33 +139,33 @@ impl Permits {
         }
         // Without a quorum, a queued request could be granted after this member has crashed, which would lose the task.
         if cx.committee.committee().mode(cx.node) == Mode::ReadOnly {
-            return self.pause(cx.now + RETRY_PAUSE, request);
+            return self.retry_at(cx.now + RETRY_DELAY, request);
         }
         // The key expires by the committee's clock, which a non-voting member only learns from its first response.
         let knows_time = cx.committee.committee().has_vote() || cx.now < self.knows_time_until;
-        if let KeyHolder::Nobody { writes } = idempotency::holder(cx, request.id)
+        if let KeyHolder::Vacant { writes } = idempotency::holder(cx, request.id)
             && knows_time
         {
             for write in writes {
-                self.asked.extend(cx.committee.ask(cx.node, cx.now, &write).map(|ticket| (ticket, None)));
+                self.in_flight.extend(cx.committee.ask(cx.node, cx.now, &write).map(|ticket| (ticket, None)));
             }
         }
 
         let (present, version) = cx.get(&request.key()).unwrap_or_default();
         if version == 0 || cx.is_unused(request.id, present) {
             request.replaces = version;
-            request.is_exempt_from_marks = stored::is_exempt_from_marks(present);
+            request.is_exempt_from_watermarks = stored::is_exempt_from_watermarks(present);
         }
         let value = Some(Permit::value(&request.holder(cx.node), cx.time()));
         let write = Command::Write { key: request.key(), value, condition: Condition::Version(request.replaces) };
         match cx.committee.ask(cx.node, cx.now, &write) {
-            Ok(ticket) => _ = self.asked.insert(ticket, Some(request)),
-            Err(_) => self.pause(cx.now + RETRY_PAUSE, request),
+            Ok(ticket) => _ = self.in_flight.insert(ticket, Some(request)),
+            Err(_) => self.retry_at(cx.now + RETRY_DELAY, request),
         }
     }
 
-    fn pause(&mut self, until: Instant, request: Request) {
-        self.paused.entry(until).or_default().push(request);
+    fn retry_at(&mut self, until: Instant, request: Request) {
+        self.retries.entry(until).or_default().push(request);
     }
 
     /// Handles a command's result. Returns false if the command was not about a permit. The outcome is read from the
@@ -179,19 +179,19 @@ impl Permits {
         if self.sweep.handle_answer(cx, ticket, answer) {
             return true;
         }
-        let Some(request) = self.asked.remove(&ticket) else { return false };
+        let Some(request) = self.in_flight.remove(&ticket) else { return false };
         let Some(request) = request else { return true };
         if answer.is_some() {
-            self.knows_time_until = cx.now + TIME_VALIDITY;
+            self.knows_time_until = cx.now + CLOCK_ESTIMATE_TTL;
         }
         let (value, version) = cx.get(&request.key()).unwrap_or_default();
         if value.starts_with(request.holder(cx.node).as_bytes()) {
             self.use_permit(cx, request, version);
         } else if version == 0 || cx.is_unused(request.id, value) {
-            let pause = if version == request.replaces { RETRY_PAUSE } else { Duration::ZERO };
-            self.pause(cx.now + pause, request);
+            let pause = if version == request.replaces { RETRY_DELAY } else { Duration::ZERO };
+            self.retry_at(cx.now + pause, request);
         } else if request.refused_for != Some(version) {
-            self.pause(cx.now + REPORT_TIME, Request { refused_for: Some(version), ..request });
+            self.retry_at(cx.now + HOLDER_REPORT_TIMEOUT, Request { refused_for: Some(version), ..request });
         } else if request.is_wanted(cx.tasks) {
             cx.tasks.permit(cx.node, cx.now, request.id, request.start, false);
         }
@@ -201,31 +201,31 @@ impl Permits {
     /// Handles a permit that the committee granted to this request.
     fn use_permit<P: Peer>(&mut self, cx: &mut Cx<'_, P>, request: Request, version: u64) {
         let Request { id, start, .. } = request;
-        let is_granted = request.is_exempt_from_marks || !self.sweep.may_have_deleted(cx, id);
+        let is_granted = request.is_exempt_from_watermarks || !self.sweep.may_have_deleted(cx, id);
         let is_taken = match idempotency::holder(cx, id) {
             _ if cx.tasks.claim(id) != request.claim => false,
             KeyHolder::ThisTask => cx.tasks.permit(cx.node, cx.now, id, start, is_granted),
-            KeyHolder::Nobody { .. } if !request.has_asked_for_key => {
+            KeyHolder::Vacant { .. } if !request.has_asked_for_key => {
                 return self.ask(cx, Request { has_asked_for_key: true, ..request });
             }
-            KeyHolder::Nobody { .. } => return self.pause(cx.now + RETRY_PAUSE, request),
+            KeyHolder::Vacant { .. } => return self.retry_at(cx.now + RETRY_DELAY, request),
             KeyHolder::Other(first) => {
                 let reason = format!("it has not started, because the task {first} has the same idempotency key");
                 return cx.tasks.refuse_start(cx.node, cx.now, id, &reason);
             }
         };
         // Returning the permit would lose its exemption from the watermarks.
-        if is_granted && !is_taken && !request.is_exempt_from_marks {
+        if is_granted && !is_taken && !request.is_exempt_from_watermarks {
             self.returned.push_back((request.key(), version));
         }
-        self.give_back(cx);
+        self.release_unused(cx);
     }
 
     /// Returns unused permits, because another owner of the task may request them.
-    fn give_back<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
+    fn release_unused<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
         while let Some((key, version)) = self.returned.front() {
             if !delete(cx, key.clone(), *version) {
-                self.paused.entry(cx.now + RETRY_PAUSE).or_default();
+                self.retries.entry(cx.now + RETRY_DELAY).or_default();
                 return;
             }
             self.returned.pop_front();
@@ -234,15 +234,15 @@ impl Permits {
 
     pub(crate) fn handle_timeout<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
         self.sweep.handle_timeout(cx, self.requests > 0);
-        while let Some(due) = self.paused.first_entry().filter(|first| *first.key() <= cx.now) {
+        while let Some(due) = self.retries.first_entry().filter(|first| *first.key() <= cx.now) {
             let requests = due.remove();
-            self.give_back(cx);
+            self.release_unused(cx);
             requests.into_iter().for_each(|request| self.ask(cx, request));
         }
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.paused.keys().next().copied().into_iter().chain(self.sweep.poll_timeout()).min()
+        self.retries.keys().next().copied().into_iter().chain(self.sweep.poll_timeout()).min()
     }
 }
 

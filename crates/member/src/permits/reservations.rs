@@ -12,7 +12,7 @@ use gossip_core::Peer;
 use gossip_tasks::{State, TaskId};
 
 use super::Cx;
-use super::stored::{Dated, RESERVED, UNCHECKED, is_exempt_from_marks, mark_key, permit_key};
+use super::stored::{RESERVED, Timestamped, UNCHECKED, is_exempt_from_watermarks, permit_key, watermark_key};
 
 /// Returns the waiting tasks that need a permit, each with the key of its next permit.
 pub(super) fn waiting<P: Peer>(cx: &Cx<'_, P>) -> impl Iterator<Item = (TaskId, String)> {
@@ -24,30 +24,33 @@ pub(super) fn waiting<P: Peer>(cx: &Cx<'_, P>) -> impl Iterator<Item = (TaskId, 
 pub(super) fn first_unreserved<P: Peer>(cx: &Cx<'_, P>) -> BTreeMap<String, u64> {
     let mut first = BTreeMap::new();
     for (id, key) in waiting(cx) {
-        if cx.get(&key).is_none_or(|(value, _)| !is_exempt_from_marks(value)) {
-            first.entry(mark_key(id)).or_insert(id.number);
+        if cx.get(&key).is_none_or(|(value, _)| !is_exempt_from_watermarks(value)) {
+            first.entry(watermark_key(id)).or_insert(id.number);
         }
     }
     first
 }
 
-/// Returns the next command that creates, confirms or renews a reservation. `is_marked` means that a watermark has
-/// passed the task.
+/// Returns the next command that creates, confirms or renews a reservation. `is_below_watermark` means that a watermark
+/// has passed the task.
 pub(super) fn next_command<P: Peer>(
     cx: &Cx<'_, P>,
     (id, key): &(TaskId, String),
     renewal: Duration,
-    is_marked: bool,
+    is_below_watermark: bool,
 ) -> Option<Command> {
     let decided_ms = cx.time().decided_ms;
     let (value, version) = cx.get(key).unwrap_or_default();
-    let is_fresh = |it: Dated<'_>| {
+    let is_fresh = |it: Timestamped<'_>| {
         it.text == RESERVED && Duration::from_millis(decided_ms.saturating_sub(it.decided_ms)) < renewal
     };
     let is_taken = version > 0 && !cx.is_unused(*id, value);
-    if is_taken || Dated::read(value).is_some_and(is_fresh) || is_marked && !is_exempt_from_marks(value) {
+    if is_taken
+        || Timestamped::read(value).is_some_and(is_fresh)
+        || is_below_watermark && !is_exempt_from_watermarks(value)
+    {
         return None;
     }
-    let value = Dated { text: if version == 0 { UNCHECKED } else { RESERVED }, decided_ms }.value();
+    let value = Timestamped { text: if version == 0 { UNCHECKED } else { RESERVED }, decided_ms }.value();
     Some(Command::Write { key: key.clone(), value: Some(value), condition: Condition::Version(version) })
 }

@@ -29,7 +29,7 @@ pub(super) fn permit_key(id: TaskId, start: u32) -> String {
     format!("{PERMITS}{id}/{start}")
 }
 
-pub(super) fn mark_key(id: TaskId) -> String {
+pub(super) fn watermark_key(id: TaskId) -> String {
     let text = id.to_string();
     format!("{PERMITS}{}", text.rsplit_once(".t").map_or("", |(origin, _)| origin))
 }
@@ -52,12 +52,12 @@ pub(super) const UNCHECKED: &str = "unchecked";
 
 /// A timestamped value: a reservation, or the task that holds an idempotency key.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Dated<'a> {
+pub(super) struct Timestamped<'a> {
     pub(super) text: &'a str,
     pub(super) decided_ms: u64,
 }
 
-impl<'a> Dated<'a> {
+impl<'a> Timestamped<'a> {
     pub(super) fn value(self) -> Vec<u8> {
         format!("{}/{}", self.text, self.decided_ms).into_bytes()
     }
@@ -69,12 +69,12 @@ impl<'a> Dated<'a> {
 }
 
 pub(crate) fn is_reservation(value: &[u8]) -> bool {
-    Dated::read(value).is_some_and(|it| [RESERVED, UNCHECKED].contains(&it.text))
+    Timestamped::read(value).is_some_and(|it| [RESERVED, UNCHECKED].contains(&it.text))
 }
 
 /// Returns whether a value is a confirmed reservation, or a permit that replaced one.
-pub(super) fn is_exempt_from_marks(value: &[u8]) -> bool {
-    Dated::read(value).is_some_and(|it| it.text == RESERVED) || request_parts(value).any(|part| part == RESERVED)
+pub(super) fn is_exempt_from_watermarks(value: &[u8]) -> bool {
+    Timestamped::read(value).is_some_and(|it| it.text == RESERVED) || request_parts(value).any(|part| part == RESERVED)
 }
 
 /// Returns the claim under which a permit was granted.
@@ -111,12 +111,12 @@ impl Permit {
 
 /// A watermark for one origin's permits, or the global floor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Mark {
+pub(super) struct Watermark {
     pub(super) through: u64,
     pub(super) decided_ms: u64,
 }
 
-impl Mark {
+impl Watermark {
     pub(super) fn value(self) -> Vec<u8> {
         format!("{}/{}", self.through, self.decided_ms).into_bytes()
     }
@@ -143,8 +143,8 @@ mod tests {
         let (key, given) = (permit_key(task, 1), Time { decided_ms: 5, unix_s: 9 });
         assert_eq!(Permit::read(&key, &Permit::value("ab.17 3 ", given)), Some(Permit { task, given }));
         assert_eq!(Permit::read(&key, b"ab.17 9").unwrap().given, Time { decided_ms: 0, unix_s: 9 });
-        assert_eq!(Mark::generation(&mark_key(task)), Some(17));
-        assert!([key, mark_key(task), floor_key(), idempotency_key(7)].iter().all(|key| is_internal(key)));
+        assert_eq!(Watermark::generation(&watermark_key(task)), Some(17));
+        assert!([key, watermark_key(task), floor_key(), idempotency_key(7)].iter().all(|key| is_internal(key)));
         assert!(!is_internal("started/backup"));
     }
 }

@@ -2,7 +2,7 @@
 //! a direct message to its sender.
 //!
 //! ```text
-//! question = one line of JSON (Head), then the data
+//! question = one line of JSON (Header), then the data
 //! request  = 5, then a question: a direct message to the one member that is asked
 //! reply    = kind (1 byte), id of the query (8 bytes, big-endian), the rest by kind
 //! ```
@@ -25,7 +25,7 @@ const CLOCK_TOLERANCE_MS: u64 = 30_000;
 
 /// The header of a query, which precedes its data.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub(super) struct Head {
+pub(super) struct Header {
     /// Id of the query.
     pub(super) id: u64,
     /// Name of the query, which selects the handler.
@@ -39,7 +39,7 @@ pub(super) struct Head {
     pub(super) tags: BTreeMap<String, String>,
 }
 
-impl Head {
+impl Header {
     pub(super) fn encode(&self, data: &[u8]) -> Vec<u8> {
         let mut bytes = serde_json::to_vec(self).expect("a map with texts as keys is JSON");
         bytes.push(b'\n');
@@ -54,7 +54,7 @@ impl Head {
     }
 
     /// Returns whether the query has expired.
-    pub(super) fn is_over(&self, unix_ms: u64) -> bool {
+    pub(super) fn is_expired(&self, unix_ms: u64) -> bool {
         self.until.saturating_add(CLOCK_TOLERANCE_MS) < unix_ms
     }
 
@@ -117,28 +117,29 @@ mod tests {
 
     #[test]
     fn a_question_survives_its_bytes_with_any_data() {
-        let head = Head { id: 7, name: "load".into(), ms: 5, until: 9, tags: [("role".into(), "web\n".into())].into() };
-        let bytes = head.encode(b"a\n\xff");
+        let header =
+            Header { id: 7, name: "load".into(), ms: 5, until: 9, tags: [("role".into(), "web\n".into())].into() };
+        let bytes = header.encode(b"a\n\xff");
         assert!(bytes.starts_with(br#"{"id":7,"name":"load","ms":5,"until":9,"tags":{"role":"web\n"}}"#));
-        assert_eq!(Head::decode(&bytes), Some((head, &b"a\n\xff"[..])));
+        assert_eq!(Header::decode(&bytes), Some((header, &b"a\n\xff"[..])));
         for bad in [&b""[..], b"{}\n", b"no json\n", b"{\"id\":1}"] {
-            assert_eq!(Head::decode(bad), None);
+            assert_eq!(Header::decode(bad), None);
         }
     }
 
     #[test]
     fn a_question_is_over_some_time_after_its_deadline() {
-        let head = Head { id: 7, name: "load".into(), ms: 5_000, until: 6_000, tags: BTreeMap::new() };
-        assert!(!head.is_over(36_000) && head.is_over(36_001));
+        let header = Header { id: 7, name: "load".into(), ms: 5_000, until: 6_000, tags: BTreeMap::new() };
+        assert!(!header.is_expired(36_000) && header.is_expired(36_001));
     }
 
     /// These are the bytes of version 0.1.2. They never change.
     #[test]
     fn questions_and_replies_have_their_released_bytes() {
-        let head = Head { id: 7, name: "load".into(), ms: 5, until: 9, tags: BTreeMap::new() };
+        let header = Header { id: 7, name: "load".into(), ms: 5, until: 9, tags: BTreeMap::new() };
         let request = b"\x05{\"id\":7,\"name\":\"load\",\"ms\":5,\"until\":9}\ndata";
-        assert_eq!([&[REQUEST], &head.encode(b"data")[..]].concat(), request);
-        assert_eq!(Head::decode(&request[1..]), Some((head, &b"data"[..])));
+        assert_eq!([&[REQUEST], &header.encode(b"data")[..]].concat(), request);
+        assert_eq!(Header::decode(&request[1..]), Some((header, &b"data"[..])));
         for (reply, bytes) in [
             (Reply::Acknowledged, &b"\x01\0\0\0\0\0\0\x01\x02"[..]),
             (Reply::Answer(b"0.25".to_vec()), b"\x02\0\0\0\0\0\0\x01\x020.25"),

@@ -7,9 +7,9 @@
 //! A *request* is a query sent to one member as a direct message. It needs no acknowledgement, and may be as large as a
 //! frame.
 
-mod answer;
-mod ask;
+mod initiator;
 mod message;
+mod responder;
 #[cfg(feature = "tasks")]
 mod workload;
 
@@ -19,20 +19,20 @@ use gossip_core::direct::DirectId;
 use gossip_core::reserved::{port, topic};
 use gossip_core::{Event, Instant, Layer, Node, NodeId, Peer};
 
-pub use answer::{Limits, Question};
-pub use ask::{AskError, Counts, Query, max_question};
+pub use initiator::{AskError, Counts, Query, max_question};
 pub use message::{Reply, max_answer};
+pub use responder::{Limits, Question};
 #[cfg(feature = "tasks")]
 pub use workload::Workload;
 
 /// Maximum number of events queued for the application. Further queries and replies are dropped.
-const MAX_NEWS: usize = 4096;
+const MAX_EVENTS: usize = 4096;
 
 /// The queries that a member sends and responds to.
 #[derive(Debug)]
 pub struct Queries {
     next_id: u64,
-    asking: BTreeMap<u64, ask::Asking>,
+    pending: BTreeMap<u64, initiator::Pending>,
     /// Requests in flight, with their query ids.
     requests: BTreeMap<DirectId, u64>,
     limits: Limits,
@@ -113,7 +113,7 @@ impl Queries {
     pub fn new(seed: u64) -> Self {
         Self {
             next_id: seed,
-            asking: BTreeMap::new(),
+            pending: BTreeMap::new(),
             requests: BTreeMap::new(),
             limits: Limits::default(),
             waiting: VecDeque::new(),
@@ -157,17 +157,18 @@ impl<P: Peer> Layer<P> for Queries {
                 return true;
             }
             Event::Sent { id, result } => {
-                return self.settle_request(*id, result.err()) || self.settle(node, now, *id, result.is_ok());
+                return self.on_request_send_result(*id, result.err())
+                    || self.on_send_result(node, now, *id, result.is_ok());
             }
             Event::Broadcast(message) if message.topic() == topic::QUERY => {
                 self.handle_question(node, now, Some(message), message.payload());
             }
-            Event::Left => Vec::from_iter(self.asking.keys().copied()).into_iter().for_each(|id| self.end(id)),
+            Event::Left => Vec::from_iter(self.pending.keys().copied()).into_iter().for_each(|id| self.end(id)),
             Event::Lagged(_) => {
                 self.requests.retain(|id, _| node.directs().is_pending(*id));
                 let over: Vec<DirectId> =
                     self.sent.keys().copied().filter(|id| !node.directs().is_pending(*id)).collect();
-                over.into_iter().for_each(|id| _ = self.settle(node, now, id, false));
+                over.into_iter().for_each(|id| _ = self.on_send_result(node, now, id, false));
             }
             _ => {}
         }
@@ -175,13 +176,13 @@ impl<P: Peer> Layer<P> for Queries {
     }
 
     fn handle_timeout(&mut self, _: &mut Node<P>, now: Instant) {
-        let over = self.asking.iter().filter(|(_, asking)| asking.deadline <= now);
+        let over = self.pending.iter().filter(|(_, pending)| pending.deadline <= now);
         let over: Vec<u64> = over.map(|(id, _)| *id).collect();
         over.into_iter().for_each(|id| self.end(id));
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        self.asking.values().map(|asking| asking.deadline).min()
+        self.pending.values().map(|pending| pending.deadline).min()
     }
 
     fn has_news(&self) -> bool {

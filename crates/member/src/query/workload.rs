@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{Queries, Question, Reply};
 
 /// Maximum number of skills in backoff that a response lists, so that it fits in a datagram.
-const MAX_RESTS: usize = 8;
+const MAX_BACKOFFS: usize = 8;
 
 /// The state of one member's workers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -31,13 +31,13 @@ impl Workload {
     pub fn of(tasks: &Tasks, me: NodeId, now: Instant) -> Self {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let skills = tasks.workers().filter(|(id, ..)| *id == me).flat_map(|(_, advert, _)| advert.skills.iter());
-        let rests = skills.map(|skill| (skill.to_string(), millis(tasks.rest_left(now, skill))));
-        Self { busy: tasks.running(), rests_ms: rests.filter(|(_, left)| *left > 0).take(MAX_RESTS).collect() }
+        let backoffs = skills.map(|skill| (skill.to_string(), millis(tasks.rest_left(now, skill))));
+        Self { busy: tasks.running(), rests_ms: backoffs.filter(|(_, left)| *left > 0).take(MAX_BACKOFFS).collect() }
     }
 
     /// Decodes a response. Returns `None` if it is malformed.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        serde_json::from_slice(bytes).ok().filter(|workload: &Self| workload.rests_ms.len() <= MAX_RESTS)
+        serde_json::from_slice(bytes).ok().filter(|workload: &Self| workload.rests_ms.len() <= MAX_BACKOFFS)
     }
 
     /// Responds immediately, even if all handlers are busy or the member is draining.

@@ -63,10 +63,10 @@ impl Findings {
         findings.down = down.into_iter().filter(|id| !answered(id)).collect();
         let mut heard: BTreeSet<NodeId> = BTreeSet::new();
         for (a, b) in pairs(reports) {
-            let (there, back) = (carries(reports, a, b), carries(reports, b, a));
-            findings.working += [there, back].iter().filter(|carries| **carries == Some(true)).count();
+            let (there, back) = (delivers(reports, a, b), delivers(reports, b, a));
+            findings.working += [there, back].iter().filter(|delivers| **delivers == Some(true)).count();
             heard.extend(
-                [(there, a), (back, b)].iter().filter(|(carries, _)| *carries == Some(true)).map(|(_, id)| *id),
+                [(there, a), (back, b)].iter().filter(|(delivers, _)| *delivers == Some(true)).map(|(_, id)| *id),
             );
             match (there, back) {
                 (Some(false), _) => findings.broken.push(Broken { from: a, to: b, back }),
@@ -111,7 +111,7 @@ fn pairs(reports: &BTreeMap<NodeId, Report>) -> BTreeSet<(NodeId, NodeId)> {
 }
 
 /// Returns whether packets from `from` reach `to`, or `None` if their reports are inconclusive.
-fn carries(reports: &BTreeMap<NodeId, Report>, from: NodeId, to: NodeId) -> Option<bool> {
+fn delivers(reports: &BTreeMap<NodeId, Report>, from: NodeId, to: NodeId) -> Option<bool> {
     let link = |by, of| reports.get(&by).map(|report| report.get(&of).copied().unwrap_or_default());
     let (theirs, ours) = (link(from, to), link(to, from));
     let (sender, receiver) = (theirs.unwrap_or_default(), ours.unwrap_or_default());

@@ -19,14 +19,14 @@ pub(super) const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 const TOKEN: u8 = 1;
 const REPORT: u8 = 2;
 /// Sizes of an entry and of a report's header.
-const ENTRY: usize = 17;
-const REPORT_HEAD: usize = 11;
+const ENTRY_BYTES: usize = 17;
+const REPORT_HEADER_BYTES: usize = 11;
 /// Maximum clock skew that does not make a current request look expired.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
 
 /// Asks all members to take part in a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Question {
+pub(super) struct RoundRequest {
     pub(super) round: u64,
     /// Time that each member waits for acknowledgements and tokens.
     pub(super) window: Duration,
@@ -34,7 +34,7 @@ pub(super) struct Question {
     until: u64,
 }
 
-impl Question {
+impl RoundRequest {
     /// Creates the request for a new round.
     pub(super) fn new(round: u64, unix_ms: u64, timeout: Duration) -> Self {
         // The remaining time is for reports, which may have to be resent as broadcasts.
@@ -54,7 +54,7 @@ impl Question {
     }
 
     /// Whether the round is over.
-    pub(super) fn is_over(&self, unix_ms: u64) -> bool {
+    pub(super) fn is_expired(&self, unix_ms: u64) -> bool {
         self.until.saturating_add(ms(CLOCK_TOLERANCE)) < unix_ms
     }
 }
@@ -120,12 +120,12 @@ impl Message {
         let round = u64::from_be_bytes(*round);
         match (*kind, rest) {
             (TOKEN, []) => Some(Self::Token(round)),
-            (REPORT, [number, of, entries @ ..]) if number < of && entries.len() % ENTRY == 0 => {
+            (REPORT, [number, of, entries @ ..]) if number < of && entries.len() % ENTRY_BYTES == 0 => {
                 let link = |entry: &[u8]| {
                     let (id, bits) = entry.split_first_chunk()?;
                     Some((NodeId::from_bytes(*id), Link::from_bits(*bits.first()?)))
                 };
-                let links = entries.chunks(ENTRY).map(link).collect::<Option<_>>()?;
+                let links = entries.chunks(ENTRY_BYTES).map(link).collect::<Option<_>>()?;
                 Some(Self::Report(round, Part { number: *number, of: *of, links }))
             }
             _ => None,
@@ -139,7 +139,7 @@ pub(super) fn token(round: u64) -> Vec<u8> {
 
 /// Splits a report into parts of at most `max` bytes. Links that do not fit in 255 parts are omitted.
 pub(super) fn report(round: u64, links: &[(NodeId, Link)], max: usize) -> Vec<Vec<u8>> {
-    let each = (max.saturating_sub(REPORT_HEAD) / ENTRY).max(1);
+    let each = (max.saturating_sub(REPORT_HEADER_BYTES) / ENTRY_BYTES).max(1);
     let links = &links[..links.len().min(each * usize::from(u8::MAX))];
     let parts: Vec<_> = if links.is_empty() { vec![links] } else { links.chunks(each).collect() };
     let of = u8::try_from(parts.len()).unwrap_or(u8::MAX);
@@ -164,11 +164,11 @@ mod tests {
 
     #[test]
     fn a_question_survives_its_bytes_and_is_over_some_time_after_its_deadline() {
-        let question = Question::new(7, 1_000, Duration::from_secs(5));
+        let question = RoundRequest::new(7, 1_000, Duration::from_secs(5));
         assert_eq!(question.window, Duration::from_secs(2));
-        assert_eq!(Question::decode(&question.encode()), Some(question));
-        assert!(!question.is_over(36_000) && question.is_over(36_001));
-        assert!(Question::decode(&question.encode()[1..]).is_none());
+        assert_eq!(RoundRequest::decode(&question.encode()), Some(question));
+        assert!(!question.is_expired(36_000) && question.is_expired(36_001));
+        assert!(RoundRequest::decode(&question.encode()[1..]).is_none());
     }
 
     #[test]

@@ -13,10 +13,10 @@
 //! sends a report of a few datagrams, and up to [`MAX_TARGETS`] 9-byte tokens, which are retransmitted until they are
 //! acknowledged or fail.
 
-mod answer;
-mod ask;
 mod findings;
+mod initiator;
 mod message;
+mod responder;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,10 +25,10 @@ use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::reserved::{port, topic};
 use gossip_core::{Event, Instant, Layer, Node, NodeId, Peer};
 
-pub use ask::AskError;
 pub use findings::{Broken, Findings, Relayed};
+pub use initiator::AskError;
 
-use message::{Message, Question};
+use message::{Message, RoundRequest};
 
 /// Maximum number of members that a member sends tokens to. In larger clusters they are sampled at random.
 pub const MAX_TARGETS: usize = 64;
@@ -36,22 +36,22 @@ pub const MAX_TARGETS: usize = 64;
 const MAX_SENDERS: usize = 512;
 const MAX_DOWN: usize = 64;
 /// Minimum interval between two rounds from one initiator.
-const INTERVAL: Duration = Duration::from_secs(1);
+const MIN_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The reachability tests that a member initiates and takes part in.
 #[derive(Debug, Default)]
 pub struct Reach {
     /// The id of this member's next round. It also seeds the sampling of targets.
     next_round: u64,
-    asking: Option<ask::Asking>,
+    pending: Option<initiator::Pending>,
     /// The earliest time for this member's next round.
     next_start: Instant,
     findings: Option<(u64, Findings)>,
-    rounds: Vec<answer::Round>,
+    rounds: Vec<responder::Round>,
     /// Times at which the last rounds began.
     begun: Vec<Instant>,
     /// The senders of tokens, by round.
-    heard: BTreeMap<u64, answer::Heard>,
+    heard: BTreeMap<u64, responder::ReceivedTokens>,
     /// Messages in flight, with the round of each token.
     sent: BTreeMap<DirectId, Option<u64>>,
     /// Parts of reports that are not acknowledged yet, and when they are broadcast instead.
@@ -89,9 +89,9 @@ impl<P: Peer> Layer<P> for Reach {
                 self.handle_message(now, direct.from.id, &direct.data);
                 return true;
             }
-            Event::Sent { id, result } => return self.settle(node, now, *id, *result),
+            Event::Sent { id, result } => return self.on_send_result(node, now, *id, *result),
             Event::Broadcast(message) if message.topic() == topic::REACH => {
-                if let Some(question) = Question::decode(message.payload()) {
+                if let Some(question) = RoundRequest::decode(message.payload()) {
                     self.begin(node, now, message.id.origin, question);
                 }
             }
@@ -102,7 +102,7 @@ impl<P: Peer> Layer<P> for Reach {
             Event::Lagged(_) => {
                 let over: Vec<DirectId> =
                     self.sent.keys().copied().filter(|id| !node.directs().is_pending(*id)).collect();
-                over.into_iter().for_each(|id| _ = self.settle(node, now, id, Err(Undelivered::NoAnswer)));
+                over.into_iter().for_each(|id| _ = self.on_send_result(node, now, id, Err(Undelivered::NoAnswer)));
             }
             _ => {}
         }
@@ -112,7 +112,7 @@ impl<P: Peer> Layer<P> for Reach {
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         self.report_ended(node, now);
         self.broadcast_overdue(node, now);
-        if self.asking.as_ref().is_some_and(|asking| asking.deadline <= now) {
+        if self.pending.as_ref().is_some_and(|pending| pending.deadline <= now) {
             self.end();
         }
     }
@@ -120,7 +120,7 @@ impl<P: Peer> Layer<P> for Reach {
     fn poll_timeout(&self) -> Option<Instant> {
         let rounds = self.rounds.iter().map(|round| round.until);
         let reports = self.reports.values().map(|(at, _)| *at);
-        rounds.chain(reports).chain(self.asking.as_ref().map(|asking| asking.deadline)).min()
+        rounds.chain(reports).chain(self.pending.as_ref().map(|pending| pending.deadline)).min()
     }
 
     fn has_news(&self) -> bool {

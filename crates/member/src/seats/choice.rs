@@ -22,8 +22,8 @@ impl Candidate {
 
     /// The members with these tags that can take a new seat.
     pub(super) fn all<P: Peer>(members: &Members<'_, P>, tags: &BTreeMap<String, String>) -> Vec<Self> {
-        let suited = members.iter().filter(|member| member.status == Status::Alive && has_tags(member, tags));
-        suited.map(|member| Self::of(&member)).filter(|candidate| !candidate.placement.is_draining).collect()
+        let matching = members.iter().filter(|member| member.status == Status::Alive && has_tags(member, tags));
+        matching.map(|member| Self::of(&member)).filter(|candidate| !candidate.placement.is_draining).collect()
     }
 
     /// Ranks this candidate given the existing `seats`. Lower is better.

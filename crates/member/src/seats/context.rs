@@ -32,7 +32,7 @@ impl<P: Peer> Cx<'_, P> {
     }
 
     /// Returns whether another seat is live but has not responded to the last roll call.
-    pub(super) fn has_silent_seat(&self) -> bool {
+    pub(super) fn has_unresponsive_seat(&self) -> bool {
         let mut others = self.committee().seats().into_iter().filter(|id| *id != self.me());
         others.any(|id| self.is_live(id) && self.committee().presence(id) == Presence::Absent)
     }

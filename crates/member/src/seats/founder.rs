@@ -30,24 +30,30 @@ pub(super) struct Founder {
 
 impl Founder {
     /// Founds a declared committee once all of its members are live. A restarted subset of a cluster is not enough.
-    pub(super) fn by_declaration<P: Peer>(&mut self, cx: &mut Cx<'_, P>, declared: &Declared, joined: Instant) {
+    pub(super) fn found_declared<P: Peer>(&mut self, cx: &mut Cx<'_, P>, declared: &Declared, joined: Instant) {
         let members = cx.node.members();
         let (list, settle_time) = match declared {
             Declared::Names(names) => (names.iter().filter_map(|name| find(&members, name)).collect(), Duration::ZERO),
             Declared::Size(growth) => (growth.fill(&[], &members), SETTLE_TIME),
         };
-        let may_have_forgotten = members.live() <= 1 && !cx.has_disk && cx.now.since(joined) < DISCOVERY_TIME;
-        if list.len() < declared.size() || !list.contains(&cx.me()) || may_have_forgotten || lacks_contact(cx) {
+        let may_have_lost_state = members.live() <= 1 && !cx.has_disk && cx.now.since(joined) < DISCOVERY_TIME;
+        if list.len() < declared.size() || !list.contains(&cx.me()) || may_have_lost_state || lacks_contact(cx) {
             return self.withdraw(cx);
         }
         self.found(cx, list, Faults::Crashes, settle_time);
     }
 
     /// Founds a committee from the members that are live. It grows to the requested size later.
-    pub(super) fn by_wish<P: Peer>(&mut self, cx: &mut Cx<'_, P>, wish: &Growth, faults: Faults, joined: Instant) {
+    pub(super) fn found_by_size<P: Peer>(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        growth: &Growth,
+        faults: Faults,
+        joined: Instant,
+    ) {
         let members = cx.node.members();
-        let list = wish.fill(&[], &members);
-        let expects_more = cx.has_contacts && members.live() <= wish.size / 2 || lacks_contact(cx);
+        let list = growth.fill(&[], &members);
+        let expects_more = cx.has_contacts && members.live() <= growth.size / 2 || lacks_contact(cx);
         if list.is_empty() || expects_more && cx.now.since(joined) < DISCOVERY_TIME {
             return self.withdraw(cx);
         }

@@ -1,19 +1,19 @@
 //! Reconciles the committee's membership with the desired one as members start, stop and fail.
 //!
-//! [`intent`] holds the desired membership, [`plan`] computes the next list of members, and [`review`] commits it. The
-//! other modules decide when to do that.
+//! [`desired`] holds the desired membership, [`plan`] computes the next list of members, and [`reconfiguration`]
+//! commits it. The other modules decide when to do that.
 
 mod absences;
-mod arrival;
 mod choice;
 mod context;
-mod departure;
+mod desired;
 mod founder;
-mod intent;
+mod handoff;
+mod maintenance;
 mod plan;
+mod reconfiguration;
 mod resize;
-mod review;
-mod upkeep;
+mod startup;
 
 use std::time::Duration;
 
@@ -23,24 +23,24 @@ use gossip_core::lifecycle::Heard;
 use gossip_core::{Instant, NodeId, Peer};
 
 use crate::lifecycle::Awaited;
-use arrival::Arrival;
 pub use choice::has_tags;
 pub(crate) use context::Cx;
-use departure::Departure;
+pub(crate) use desired::Desired;
+pub use desired::Growth;
 use founder::Founder;
 pub(crate) use founder::{find, find_waiting};
-pub use intent::Growth;
-pub(crate) use intent::Intent;
+use handoff::Handoff;
+use maintenance::Maintenance;
+use reconfiguration::Reconfiguration;
 use resize::Resize;
-use review::Review;
-use upkeep::Upkeep;
+use startup::Startup;
 
 /// The delay between steps is the job's elapsed time divided by this, within the limits below.
-const PAUSE_SHARE: u32 = 16;
-const MIN_PAUSE: Duration = Duration::from_millis(5);
-const MAX_PAUSE: Duration = Duration::from_millis(250);
+const STEP_BACKOFF_DIVISOR: u32 = 16;
+const MIN_STEP_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_STEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval between checks for vacant seats.
-const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A committee declared in the configuration, which must be the same on every member.
 ///
@@ -78,11 +78,11 @@ pub(crate) struct Seats {
     /// When this member learned of the committee.
     known_since: Option<Instant>,
     founder: Founder,
-    arrival: Option<Arrival>,
+    startup: Option<Startup>,
     resize: Option<Resize>,
-    upkeep: Upkeep,
-    departure: Option<Departure>,
-    review: Review,
+    maintenance: Maintenance,
+    handoff: Option<Handoff>,
+    reconfiguration: Reconfiguration,
     busy_since: Instant,
     step_at: Option<Instant>,
 }
@@ -94,18 +94,18 @@ impl Seats {
             joined: None,
             known_since: None,
             founder: Founder::default(),
-            arrival: Some(Arrival::default()),
+            startup: Some(Startup::default()),
             resize: None,
-            upkeep: Upkeep::default(),
-            departure: None,
-            review: Review::default(),
+            maintenance: Maintenance::default(),
+            handoff: None,
+            reconfiguration: Reconfiguration::default(),
             busy_since: now,
             step_at: None,
         }
     }
 
     pub(crate) fn awaited(&self) -> Option<Awaited> {
-        self.arrival.as_ref().map(|arrival| if arrival.has_state() { Awaited::Vote } else { Awaited::Committee })
+        self.startup.as_ref().map(|startup| if startup.has_state() { Awaited::Vote } else { Awaited::Committee })
     }
 
     /// Returns which contacts must have responded before a founding.
@@ -123,11 +123,11 @@ impl Seats {
     }
 
     pub(crate) fn is_handing_over(&self) -> bool {
-        self.departure.as_ref().is_some_and(|departure| !departure.is_over)
+        self.handoff.as_ref().is_some_and(|handoff| !handoff.is_over)
     }
 
     pub(crate) fn owes_seat(&self) -> bool {
-        self.departure.as_ref().is_some_and(|departure| departure.owes_seat)
+        self.handoff.as_ref().is_some_and(|handoff| handoff.owes_seat)
     }
 
     /// Includes a pending founding, which only completes once the other members know of the committee.
@@ -135,8 +135,8 @@ impl Seats {
         self.resize.is_some() || self.known_since.is_some() && !self.founder.tickets.is_empty()
     }
 
-    pub(crate) fn resize(&mut self, now: Instant, wish: Growth, faults: Faults) {
-        self.resize = Some(Resize::new(wish, faults));
+    pub(crate) fn resize(&mut self, now: Instant, growth: Growth, faults: Faults) {
+        self.resize = Some(Resize::new(growth, faults));
         self.wake(now);
     }
 
@@ -146,8 +146,8 @@ impl Seats {
         }
     }
 
-    pub(crate) fn arrive_again(&mut self, now: Instant) {
-        self.arrival.get_or_insert_default();
+    pub(crate) fn restart_startup(&mut self, now: Instant) {
+        self.startup.get_or_insert_default();
         self.wake(now);
     }
 
@@ -164,7 +164,7 @@ impl Seats {
     ) -> bool {
         self.founder.tickets.remove(&ticket)
             || self.resize.as_mut().is_some_and(|resize| resize.handle_answer(ticket, answer))
-            || self.review.handle_answer(cx, ticket, answer)
+            || self.reconfiguration.handle_answer(cx, ticket, answer)
     }
 
     /// Runs the next step if it is due. Otherwise the call is cheap, so it can follow every decision.
@@ -178,18 +178,22 @@ impl Seats {
             self.end_founding(cx);
             self.wake(cx.now);
         }
-        if is_draining && self.departure.is_none() {
+        if is_draining && self.handoff.is_none() {
             cx.client.committee_mut().retire(cx.node, cx.now);
-            self.departure = Some(Departure::new(cx));
-            self.review.reset();
+            self.handoff = Some(Handoff::new(cx));
+            self.reconfiguration.reset();
             self.wake(cx.now);
         }
 
         if self.step_at.take_if(|at| *at <= cx.now).is_some() && self.step(cx) {
-            self.step_at = Some(cx.now + (cx.now.since(self.busy_since) / PAUSE_SHARE).clamp(MIN_PAUSE, MAX_PAUSE));
+            self.step_at = Some(
+                cx.now
+                    + (cx.now.since(self.busy_since) / STEP_BACKOFF_DIVISOR)
+                        .clamp(MIN_STEP_INTERVAL, MAX_STEP_INTERVAL),
+            );
         }
-        if self.step_at.is_none() && !is_draining && cx.committee().has_vote() && Intent::version(cx.committee()) > 0 {
-            self.wake(cx.now + UPKEEP_INTERVAL);
+        if self.step_at.is_none() && !is_draining && cx.committee().has_vote() && Desired::version(cx.committee()) > 0 {
+            self.wake(cx.now + MAINTENANCE_INTERVAL);
         }
     }
 
@@ -200,37 +204,37 @@ impl Seats {
 
     /// Stores a declared size in the new committee. The founder logs both in the same write.
     fn end_founding<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
-        if let Some(Declared::Size(wish)) = &self.declared
+        if let Some(Declared::Size(growth)) = &self.declared
             && self.founder.has_invited
             && cx.committee().has_vote()
         {
-            self.resize.get_or_insert_with(|| Resize::new(wish.clone(), Faults::Crashes));
+            self.resize.get_or_insert_with(|| Resize::new(growth.clone(), Faults::Crashes));
         }
         self.founder.withdraw(cx);
     }
 
     /// Runs one step of the current job. Returns whether more are needed.
     fn step<P: Peer>(&mut self, cx: &mut Cx<'_, P>) -> bool {
-        if let Some(departure) = &mut self.departure {
-            if !departure.is_over {
-                departure.advance(cx, &mut self.review);
+        if let Some(handoff) = &mut self.handoff {
+            if !handoff.is_over {
+                handoff.advance(cx, &mut self.reconfiguration);
             }
-            return !departure.is_over;
+            return !handoff.is_over;
         }
         let Some(joined) = self.joined else { return false };
 
         if self.known_since.is_none() {
-            self.arrival.take_if(|arrival| self.declared.is_none() || arrival.is_overdue(cx));
+            self.startup.take_if(|startup| self.declared.is_none() || startup.is_overdue(cx));
             match (&self.resize, &self.declared) {
-                (Some(resize), _) => self.founder.by_wish(cx, &resize.wish, resize.faults, joined),
-                (None, Some(declared)) => self.founder.by_declaration(cx, declared, joined),
+                (Some(resize), _) => self.founder.found_by_size(cx, &resize.growth, resize.faults, joined),
+                (None, Some(declared)) => self.founder.found_declared(cx, declared, joined),
                 (None, None) => return false,
             }
             return true;
         }
-        self.resize.take_if(|resize| resize.advance(cx, &mut self.review));
-        self.arrival.take_if(|arrival| arrival.is_overdue(cx) || arrival.advance(cx, &mut self.review));
-        self.resize.is_some() || self.arrival.is_some() || self.upkeep.advance(cx, &mut self.review)
+        self.resize.take_if(|resize| resize.advance(cx, &mut self.reconfiguration));
+        self.startup.take_if(|startup| startup.is_overdue(cx) || startup.advance(cx, &mut self.reconfiguration));
+        self.resize.is_some() || self.startup.is_some() || self.maintenance.advance(cx, &mut self.reconfiguration)
     }
 }
 

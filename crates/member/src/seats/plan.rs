@@ -8,7 +8,7 @@ use gossip_core::{Members, NodeId, Peer, Status};
 
 use super::Cx;
 use super::choice::{Candidate, choose, has_tags};
-use super::intent::Intent;
+use super::desired::Desired;
 use crate::placement::Placement;
 
 /// The purpose of a plan.
@@ -23,20 +23,20 @@ pub(super) enum Goal {
     /// Hands this member's seat to a successor.
     HandOver,
     /// Gives up this member's seat, because no successor has taken over.
-    StepOut,
+    Resign,
 }
 
 /// A member's eligibility for the next list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum Eligibility {
     /// It is voting, or is about to.
-    Sound,
+    Healthy,
     /// It is not voting at the moment, but keeps its seat.
-    Away,
+    Unavailable,
     /// It keeps its seat until there is a successor.
     Replaceable,
     /// It has no seat to keep, or will never vote again. Such a seat only makes a majority harder to reach.
-    Out,
+    Ineligible,
 }
 
 pub(super) struct Plan<'a, P: Peer> {
@@ -45,7 +45,7 @@ pub(super) struct Plan<'a, P: Peer> {
     me: NodeId,
     /// Whether this member has a disk. That may not fit in its metadata.
     has_own_disk: bool,
-    intent: Intent,
+    desired: Desired,
     goal: Goal,
     /// The members that reported in roll calls that they are stopping. `None` before a roll call.
     retiring: Option<&'a [NodeId]>,
@@ -57,13 +57,13 @@ impl<'a, P: Peer> Plan<'a, P> {
     /// Creates a plan from the member table alone, which shows whether a roll call is worthwhile.
     pub(super) fn new(cx: &'a Cx<'_, P>, goal: Goal) -> Self {
         let committee = cx.committee();
-        let intent = Intent::of(committee);
+        let desired = Desired::of(committee);
         Self {
             committee,
             members: cx.node.members(),
             me: cx.me(),
             has_own_disk: cx.has_disk,
-            intent,
+            desired,
             goal,
             retiring: None,
             dead: &[],
@@ -81,7 +81,7 @@ impl<'a, P: Peer> Plan<'a, P> {
     /// Returns the next list of members, or `None` if the current one cannot be improved.
     pub(super) fn change(&self) -> Option<Vec<NodeId>> {
         // Keep a list that the operator named, even while some of its members cannot take their seats.
-        if super::are_same(self.intent.named(), self.committee.wanted()) {
+        if super::are_same(self.desired.named(), self.committee.wanted()) {
             return None;
         }
         self.list().filter(|list| !super::are_same(list, self.committee.wanted()))
@@ -90,85 +90,86 @@ impl<'a, P: Peer> Plan<'a, P> {
     /// Returns the best list of members, or `None` if too few remain for a committee.
     pub(super) fn list(&self) -> Option<Vec<NodeId>> {
         let present = self.committee.wanted().len();
-        let limit = if self.goal == Goal::Resize { self.intent.size() } else { self.intent.size().max(present) };
-        let is_leaving = matches!(self.goal, Goal::HandOver | Goal::StepOut);
+        let limit = if self.goal == Goal::Resize { self.desired.size() } else { self.desired.size().max(present) };
+        let is_leaving = matches!(self.goal, Goal::HandOver | Goal::Resign);
         // A member that is not named only gets a seat through a handoff.
-        let size = if is_leaving || self.intent.named().is_empty() { limit } else { present };
+        let size = if is_leaving || self.desired.named().is_empty() { limit } else { present };
 
         let mut list = self.kept(limit);
         if list.len() < size {
             self.fill(&mut list, size);
         }
-        if self.goal == Goal::Replace && self.intent.named().is_empty() {
+        if self.goal == Goal::Replace && self.desired.named().is_empty() {
             self.move_to_disks(&mut list);
             self.move_to_older_disk(&mut list);
         }
 
-        let sound = list.iter().filter(|id| self.standing(**id) == Standing::Sound).count();
+        let healthy = list.iter().filter(|id| self.eligibility(**id) == Eligibility::Healthy).count();
         let faults = self.committee.faults();
-        if sound >= faults.quorum(list.len()).max(1) {
+        if healthy >= faults.quorum(list.len()).max(1) {
             return Some(list);
         }
-        if !is_leaving || sound == 0 || faults == Faults::Lies {
+        if !is_leaving || healthy == 0 || faults == Faults::Lies {
             return None;
         }
         // Seats without a log need a majority to vote again, and there would never be one.
-        list.retain(|id| self.standing(*id) == Standing::Sound || self.has_disk(*id) != Some(false));
+        list.retain(|id| self.eligibility(*id) == Eligibility::Healthy || self.has_disk(*id) != Some(false));
         // Waiting for stopped seats only keeps the state durable if the seats with disks are a majority.
         if list.iter().filter(|id| self.has_disk(**id) != Some(false)).count() < faults.quorum(list.len()) {
-            list.retain(|id| self.standing(*id) != Standing::Replaceable);
+            list.retain(|id| self.eligibility(*id) != Eligibility::Replaceable);
         }
         Some(list)
     }
 
     /// The named and wanted members that stay in the list, up to a limit.
     fn kept(&self, limit: usize) -> Vec<NodeId> {
-        let mut list = self.intent.named().to_vec();
-        list.retain(|id| matches!(self.standing(*id), Standing::Sound | Standing::Away));
-        let wanted =
-            |standing| self.committee.wanted().iter().copied().filter(move |id| self.standing(*id) == standing);
+        let mut list = self.desired.named().to_vec();
+        list.retain(|id| matches!(self.eligibility(*id), Eligibility::Healthy | Eligibility::Unavailable));
+        let wanted = |eligibility| {
+            self.committee.wanted().iter().copied().filter(move |id| self.eligibility(*id) == eligibility)
+        };
         for tags in [self.tags(), &BTreeMap::new()] {
-            let sound = wanted(Standing::Sound).filter_map(|id| self.members.get(id));
-            let suited: Vec<_> = sound.filter(|it| has_tags(it, tags)).map(|it| Candidate::of(&it)).collect();
-            choose(&self.members, &mut list, &suited, limit);
+            let healthy = wanted(Eligibility::Healthy).filter_map(|id| self.members.get(id));
+            let matching: Vec<_> = healthy.filter(|it| has_tags(it, tags)).map(|it| Candidate::of(&it)).collect();
+            choose(&self.members, &mut list, &matching, limit);
         }
-        append(&mut list, wanted(Standing::Away), limit);
+        append(&mut list, wanted(Eligibility::Unavailable), limit);
         list
     }
 
     /// Adds successors. Seats without a successor are kept.
     fn fill(&self, list: &mut Vec<NodeId>, size: usize) {
         let mut former = self.committee.seats();
-        former.retain(|id| !list.contains(id) && self.standing(*id) != Standing::Out);
-        append(list, former.iter().copied().filter(|id| self.standing(*id) == Standing::Sound), size);
+        former.retain(|id| !list.contains(id) && self.eligibility(*id) != Eligibility::Ineligible);
+        append(list, former.iter().copied().filter(|id| self.eligibility(*id) == Eligibility::Healthy), size);
         former.retain(|id| !list.contains(id));
 
         let mut candidates = Candidate::all(&self.members, self.tags());
-        candidates.retain(|candidate| self.standing(candidate.id) == Standing::Sound);
+        candidates.retain(|candidate| self.eligibility(candidate.id) == Eligibility::Healthy);
         // Seats must not drift to diskless members, where a full cluster shutdown would lose the state.
-        let disks = former.iter().filter(|id| self.goal != Goal::Resize && self.is_lasting(**id)).count();
-        let lasting: Vec<_> = candidates.iter().filter(|it| it.placement.has_disk != Some(false)).cloned().collect();
+        let disks = former.iter().filter(|id| self.goal != Goal::Resize && self.is_persistent(**id)).count();
+        let persistent: Vec<_> = candidates.iter().filter(|it| it.placement.has_disk != Some(false)).cloned().collect();
         let before = list.len();
-        choose(&self.members, list, &lasting, size);
+        choose(&self.members, list, &persistent, size);
         let reserved = disks.saturating_sub(list.len() - before);
         choose(&self.members, list, &candidates, size.saturating_sub(reserved));
 
-        former.sort_by_key(|id| !self.is_lasting(*id));
+        former.sort_by_key(|id| !self.is_persistent(*id));
         append(list, former.into_iter(), size);
     }
 
     /// Replaces the diskless members if there is a candidate with a disk for each of them.
     fn move_to_disks(&self, list: &mut Vec<NodeId>) {
-        let mut lasting = list.clone();
-        lasting.retain(|id| self.has_disk(*id) != Some(false));
-        if lasting.len() == list.len() || list.iter().any(|id| self.standing(*id) != Standing::Sound) {
+        let mut persistent = list.clone();
+        persistent.retain(|id| self.has_disk(*id) != Some(false));
+        if persistent.len() == list.len() || list.iter().any(|id| self.eligibility(*id) != Eligibility::Healthy) {
             return;
         }
         let mut candidates = Candidate::all(&self.members, self.tags());
-        candidates.retain(|it| it.placement.has_disk == Some(true) && self.standing(it.id) == Standing::Sound);
-        choose(&self.members, &mut lasting, &candidates, list.len());
-        if lasting.len() == list.len() {
-            *list = lasting;
+        candidates.retain(|it| it.placement.has_disk == Some(true) && self.eligibility(it.id) == Eligibility::Healthy);
+        choose(&self.members, &mut persistent, &candidates, list.len());
+        if persistent.len() == list.len() {
+            *list = persistent;
         }
     }
 
@@ -177,7 +178,7 @@ impl<'a, P: Peer> Plan<'a, P> {
     fn move_to_older_disk(&self, list: &mut Vec<NodeId>) {
         let is_steady =
             super::are_same(list, &self.committee.seats()) && super::are_same(list, self.committee.wanted());
-        if !is_steady || list.iter().any(|id| self.standing(*id) != Standing::Sound) {
+        if !is_steady || list.iter().any(|id| self.eligibility(*id) != Eligibility::Healthy) {
             return;
         }
         let with_age = |id: &NodeId| Some((self.disk_created(*id)?, *id));
@@ -186,7 +187,7 @@ impl<'a, P: Peer> Plan<'a, P> {
         let mut candidates = Candidate::all(&self.members, self.tags());
         candidates.retain(|it| {
             let is_older = it.placement.first_generation.is_some_and(|first| first < newest);
-            it.id == seat || is_older && self.standing(it.id) == Standing::Sound
+            it.id == seat || is_older && self.eligibility(it.id) == Eligibility::Healthy
         });
         let mut moved: Vec<NodeId> = list.iter().copied().filter(|id| *id != seat).collect();
         choose(&self.members, &mut moved, &candidates, list.len());
@@ -204,38 +205,42 @@ impl<'a, P: Peer> Plan<'a, P> {
         (advertised <= self.committee.seat_generation(seat)?).then_some(advertised)
     }
 
-    fn standing(&self, id: NodeId) -> Standing {
+    fn eligibility(&self, id: NodeId) -> Eligibility {
         let member = self.members.since_start().get(id);
         let is_live = member.as_ref().is_some_and(|member| member.status.is_live());
         let is_stopping = self.retiring.is_some_and(|retiring| retiring.contains(&id))
             || member.as_ref().is_some_and(|member| member.status == Status::Left || Placement::of(member).is_draining);
         if !self.committee.seats().contains(&id) {
             let can_take_seat = is_live && !is_stopping && !self.committee.has_failing_disk(id);
-            return if can_take_seat && self.goal != Goal::StepOut { Standing::Sound } else { Standing::Out };
+            return if can_take_seat && self.goal != Goal::Resign {
+                Eligibility::Healthy
+            } else {
+                Eligibility::Ineligible
+            };
         }
 
-        let is_named = self.intent.named().contains(&id);
+        let is_named = self.desired.named().contains(&id);
         let is_overdue = self.dead.contains(&id);
         let is_awaited = self.awaits_stopped_seats() && !is_overdue;
         if is_stopping {
             return match self.has_disk(id) {
                 // Fewer seats would tolerate fewer Byzantine faults.
-                Some(false) if self.committee.faults() == Faults::Crashes => Standing::Out,
-                Some(true) if is_awaited => Standing::Away,
-                _ if is_named => Standing::Away,
-                _ => Standing::Replaceable,
+                Some(false) if self.committee.faults() == Faults::Crashes => Eligibility::Ineligible,
+                Some(true) if is_awaited => Eligibility::Unavailable,
+                _ if is_named => Eligibility::Unavailable,
+                _ => Eligibility::Replaceable,
             };
         }
         // A member never learns of members that left before it joined, and seats running older versions do not replace
         // them in time.
         if member.is_none() && !is_named && (!is_awaited || self.has_released_seat()) {
-            return Standing::Replaceable;
+            return Eligibility::Replaceable;
         }
         if is_overdue && !is_named {
-            return Standing::Replaceable;
+            return Eligibility::Replaceable;
         }
         let votes = self.retiring.is_none() || self.committee.presence(id) == Presence::Voting;
-        if is_live && votes { Standing::Sound } else { Standing::Away }
+        if is_live && votes { Eligibility::Healthy } else { Eligibility::Unavailable }
     }
 
     /// Returns whether stopped seats are kept until their grace period ends.
@@ -254,7 +259,7 @@ impl<'a, P: Peer> Plan<'a, P> {
     }
 
     /// Returns whether a seat is believed to have a disk. If unknown, it is assumed to match this member.
-    fn is_lasting(&self, id: NodeId) -> bool {
+    fn is_persistent(&self, id: NodeId) -> bool {
         self.has_disk(id).unwrap_or(self.has_own_disk)
     }
 
@@ -264,7 +269,7 @@ impl<'a, P: Peer> Plan<'a, P> {
 
     fn tags(&self) -> &BTreeMap<String, String> {
         static NONE: BTreeMap<String, String> = BTreeMap::new();
-        if let Intent::Size(growth) = &self.intent { &growth.tags } else { &NONE }
+        if let Desired::Size(growth) = &self.desired { &growth.tags } else { &NONE }
     }
 }
 

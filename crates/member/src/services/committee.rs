@@ -9,12 +9,12 @@ use gossip_core::{Instant, Node, Peer};
 
 use super::Services;
 use crate::health::{self, Problem};
-use crate::lifecycle::{Awaited, Owed, Part, Phase};
+use crate::lifecycle::{Awaited, Component, Owed, Phase};
 use crate::output::Output;
 use crate::seats::{Cx, Growth, Seats, find_waiting, is_valid_size};
 
 /// Time for other members to learn of a committee. The `awaits_contact` flag stays set for at least this long.
-const SPREAD_TIME: Duration = Duration::from_secs(30);
+const PROPAGATION_TIME: Duration = Duration::from_secs(30);
 
 impl<P: Peer> Services<P> {
     /// Founds a committee of the requested size, or grows or shrinks the existing one.
@@ -24,14 +24,14 @@ impl<P: Peer> Services<P> {
     ///
     /// # Errors
     /// [`Refused::Members`], [`Refused::NoKey`].
-    pub fn resize_committee(&mut self, now: Instant, wish: Growth, faults: Faults) -> Result<(), Refused> {
-        if !is_valid_size(wish.size) {
+    pub fn resize_committee(&mut self, now: Instant, growth: Growth, faults: Faults) -> Result<(), Refused> {
+        if !is_valid_size(growth.size) {
             return Err(Refused::Members);
         }
         if [faults, self.committee.committee().faults()].contains(&Faults::Lies) && !self.committee.has_key_pair() {
             return Err(Refused::NoKey);
         }
-        self.seats.resize(now, wish, faults);
+        self.seats.resize(now, growth, faults);
         Ok(())
     }
 
@@ -48,7 +48,7 @@ impl<P: Peer> Services<P> {
     /// Waits again for the committee's state and this member's vote, as a joining member does. The phase does not
     /// change.
     pub fn await_committee(&mut self, now: Instant) {
-        self.seats.arrive_again(now);
+        self.seats.restart_startup(now);
     }
 
     /// Returns whether the member is waiting for the committee's state or its vote. The wait ends even without a
@@ -74,14 +74,14 @@ impl<P: Peer> Services<P> {
     /// Advertises an unresponsive contact, so that members that joined through this one do not found a committee.
     fn announce_awaited_contact(&mut self, node: &mut Node<P>, now: Instant) {
         let known_since = self.seats.known_since();
-        if !self.readiness.has_heard(Heard::Nobody) || known_since.is_some_and(|since| now < since + SPREAD_TIME) {
+        if !self.readiness.has_heard(Heard::Nobody) || known_since.is_some_and(|since| now < since + PROPAGATION_TIME) {
             return;
         }
         let has_late_contact = self.placement.awaits_contact || self.contacts.silent().next().is_some();
         // Members that join later cannot read the flag of a member that is gone.
-        let inherits_mark =
+        let inherits_flag =
             || self.seats.declared.is_some() && find_waiting(&node.members()).is_some_and(|it| !it.status.is_live());
-        let awaits_contact = known_since.is_none() && (has_late_contact && self.awaits_contact() || inherits_mark());
+        let awaits_contact = known_since.is_none() && (has_late_contact && self.awaits_contact() || inherits_flag());
         if awaits_contact != self.placement.awaits_contact {
             self.placement.awaits_contact = awaits_contact;
             self.announce_placement(node, now);
@@ -138,16 +138,16 @@ impl<P: Peer> Services<P> {
 
     fn has_work(&self, node: &Node<P>) -> bool {
         #[cfg(feature = "tasks")]
-        if super::tasks::TaskPart(self).is_busy(node) {
+        if super::tasks::TaskComponent(self).is_busy(node) {
             return true;
         }
         self.queries.is_busy(node)
     }
 }
 
-pub(super) struct CommitteePart<'a, P: Peer>(pub(super) &'a Services<P>);
+pub(super) struct CommitteeComponent<'a, P: Peer>(pub(super) &'a Services<P>);
 
-impl<P: Peer> Part<P> for CommitteePart<'_, P> {
+impl<P: Peer> Component<P> for CommitteeComponent<'_, P> {
     fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
         self.0.seats.awaited().filter(|_| self.0.knows_cluster())
     }
@@ -192,10 +192,10 @@ impl<P: Peer> Services<P> {
     #[cfg(feature = "access")]
     #[doc(hidden)]
     pub fn drop_expelled_seats(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), Refused> {
-        let intent = crate::seats::Intent::of(self.committee.committee());
-        let mut staying = intent.named().to_vec();
+        let desired = crate::seats::Desired::of(self.committee.committee());
+        let mut staying = desired.named().to_vec();
         staying.retain(|id| node.expelled().iter().all(|expelled| expelled.id != *id));
-        if staying.len() == intent.named().len() {
+        if staying.len() == desired.named().len() {
             return Ok(());
         }
         self.committee.change_members(node, now, &staying).map(drop)

@@ -22,7 +22,7 @@ impl<P: Peer> Services<P> {
         if self.phase() == Phase::Stopped {
             return vec![health::stopped()];
         }
-        let mut problems = self.ask_parts(|part| part.problems(node, now));
+        let mut problems = self.collect_from_components(|component| component.problems(node, now));
         let blames_contact = problems.iter().any(|problem| matches!(problem.kind, Kind::Contact | Kind::Keyring));
         let waiting_since = if let Step::Suspended { since } = self.step { since } else { self.started };
         match self.awaited(node).first() {
@@ -62,21 +62,21 @@ impl<P: Peer> Services<P> {
 
     /// Records the result of a configuration reload. A failure is reported as a problem until a reload succeeds.
     pub fn handle_reload(&mut self, now: Instant, has_succeeded: bool) {
-        let since = self.symptoms.reload_refused_at.unwrap_or(now);
-        self.symptoms.reload_refused_at = (!has_succeeded).then_some(since);
+        let since = self.event_problems.reload_refused_at.unwrap_or(now);
+        self.event_problems.reload_refused_at = (!has_succeeded).then_some(since);
     }
 
     /// Records whether this member runs without a key although its data directory was used with one, which is reported
     /// as a problem.
     pub fn handle_missing_key(&mut self, now: Instant, is_missing: bool) {
-        let since = self.symptoms.unencrypted_since.unwrap_or(now);
-        self.symptoms.unencrypted_since = is_missing.then_some(since);
+        let since = self.event_problems.unencrypted_since.unwrap_or(now);
+        self.event_problems.unencrypted_since = is_missing.then_some(since);
     }
 
     /// Records the driver's explanation of why packets cannot reach a contact. It becomes the advice in that contact's
     /// problem.
     pub fn handle_obstacle(&mut self, contact: &str, obstacle: Option<String>) {
-        let obstacles = &mut self.symptoms.obstacles;
+        let obstacles = &mut self.event_problems.obstacles;
         obstacles.retain(|name, _| name != contact && self.contacts.names().any(|known| known == name));
         obstacles.extend(obstacle.map(|obstacle| (contact.to_owned(), obstacle)));
     }

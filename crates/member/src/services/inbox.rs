@@ -28,7 +28,7 @@ impl<P: Peer> Services<P> {
         if let Some(disk) = self.disk.as_mut().filter(|disk| disk.inbox.has_newly_saved()) {
             node.acknowledge_saved(now, disk.inbox.take_newly_saved());
         }
-        let must_refuse = self.disk.as_ref().is_some_and(Disk::refuses_letters);
+        let must_refuse = self.disk.as_ref().is_some_and(Disk::rejects_messages);
         if must_refuse != inbox.is_refusing() {
             inbox.set_refusing(node, must_refuse);
         }
@@ -42,13 +42,13 @@ impl<P: Peer> Services<P> {
     pub(super) fn close_inbox(&self, node: &mut Node<P>) -> bool {
         let Some(inbox) = &self.inbox else { return true };
         node.close_port(port::MESSAGES);
-        self.disk.as_ref().is_none_or(|disk| !disk.inbox.owes_acknowledgements(inbox))
+        self.disk.as_ref().is_none_or(|disk| !disk.inbox.has_pending_acks(inbox))
     }
 
     pub(super) fn has_inbox_news(&self) -> bool {
         let Some(inbox) = &self.inbox else { return false };
         let has_work = |disk: &Disk| {
-            disk.refuses_letters() != inbox.is_refusing() || disk.inbox.is_due(inbox) || disk.inbox.has_newly_saved()
+            disk.rejects_messages() != inbox.is_refusing() || disk.inbox.is_due(inbox) || disk.inbox.has_newly_saved()
         };
         inbox.has_arrivals() || self.disk.as_ref().is_some_and(has_work)
     }

@@ -7,14 +7,14 @@ use gossip_core::reserved::port;
 use gossip_core::{Instant, Node, Peer, Unconfirmed};
 
 use super::Services;
-use crate::lifecycle::{Awaited, InboxPart, NodePart, Owed, Part, Phase};
+use crate::lifecycle::{Awaited, Component, InboxComponent, NodeComponent, Owed, Phase};
 use crate::output::Output;
 use crate::profile::{Metadata, Profile, ProfileError};
 
 /// The default of [`Services::set_drain_time`].
 pub(super) const DRAIN_TIME: Duration = Duration::from_secs(5);
 /// Maximum additional time for tasks, requests and the seat to finish or be handed off.
-const MOVE_TIME: Duration = Duration::from_secs(3);
+const HANDOFF_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum time after that for other members to receive the writes and messages.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How much of that time a newly started member spends waiting for its first contact.
@@ -22,9 +22,9 @@ const CONTACT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Delay before a member advertises that it is draining. Most shutdowns complete sooner.
 const ANNOUNCE_DELAY: Duration = Duration::from_millis(20);
 /// The components are polled again after the elapsed time divided by this, within the limits below.
-const CHECK_SHARE: u32 = 16;
-const MIN_CHECK_PAUSE: Duration = Duration::from_millis(5);
-const MAX_CHECK_PAUSE: Duration = Duration::from_secs(1);
+const POLL_BACKOFF_DIVISOR: u32 = 16;
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The phase, with draining split into stages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ impl<P: Peer> Services<P> {
     /// Returns what a joining member is still waiting for.
     pub fn awaited(&self, node: &Node<P>) -> Vec<Awaited> {
         match self.step {
-            Step::Joining => self.ask_parts(|part| part.awaited(node)),
+            Step::Joining => self.collect_from_components(|component| component.awaited(node)),
             Step::Suspended { .. } => vec![Awaited::Access],
             _ => Vec::new(),
         }
@@ -78,7 +78,7 @@ impl<P: Peer> Services<P> {
     /// Returns the work that the member has not handed off. Call it after [`Output::HandedOver`], or after the node has
     /// left.
     pub fn owed(&self, node: &Node<P>) -> Vec<Owed> {
-        self.ask_parts(|part| part.owed(node))
+        self.collect_from_components(|component| component.owed(node))
     }
 
     /// Sets how long running tasks have to finish after [`Self::leave`]. Default 5 s.
@@ -133,7 +133,7 @@ impl<P: Peer> Services<P> {
     pub(crate) fn advance(&mut self, node: &mut Node<P>, now: Instant) {
         self.check_at = None;
         if self.readiness.is_arriving() {
-            self.arrive(node, now);
+            self.advance_join(node, now);
         }
         match self.step {
             Step::Joining if !self.readiness.is_ready() => {}
@@ -165,7 +165,7 @@ impl<P: Peer> Services<P> {
         [self.check_at, self.readiness.poll_timeout()].into_iter().flatten().min()
     }
 
-    fn arrive(&mut self, node: &mut Node<P>, now: Instant) {
+    fn advance_join(&mut self, node: &mut Node<P>, now: Instant) {
         #[allow(unused_variables, reason = "only the committee needs it")]
         let has_found_cluster = self.readiness.advance_until(self.wanted_contacts(), node, &self.contacts, now);
 
@@ -190,7 +190,7 @@ impl<P: Peer> Services<P> {
     }
 
     fn finish_work(&mut self, node: &mut Node<P>, since: Instant, now: Instant) {
-        let work_until = since + self.drain_time.max(DRAIN_TIME) + MOVE_TIME;
+        let work_until = since + self.drain_time.max(DRAIN_TIME) + HANDOFF_TIMEOUT;
         if self.is_busy(node) && now < work_until {
             if now >= since + ANNOUNCE_DELAY && !self.placement.is_draining {
                 self.placement.is_draining = true;
@@ -238,30 +238,34 @@ impl<P: Peer> Services<P> {
     }
 
     fn is_busy(&self, node: &Node<P>) -> bool {
-        self.ask_parts(|part| [part.is_busy(node)]).contains(&true)
+        self.collect_from_components(|component| [component.is_busy(node)]).contains(&true)
     }
 
     fn check_later(&mut self, since: Instant, now: Instant) {
-        self.check_at = Some(now + (now.since(since) / CHECK_SHARE).clamp(MIN_CHECK_PAUSE, MAX_CHECK_PAUSE));
+        self.check_at =
+            Some(now + (now.since(since) / POLL_BACKOFF_DIVISOR).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL));
     }
 
-    pub(super) fn ask_parts<A: IntoIterator>(&self, question: impl Fn(&dyn Part<P>) -> A) -> Vec<A::Item> {
+    pub(super) fn collect_from_components<A: IntoIterator>(
+        &self,
+        query: impl Fn(&dyn Component<P>) -> A,
+    ) -> Vec<A::Item> {
         let disk = self.disk.as_ref();
-        let parts: &[&dyn Part<P>] = &[
-            &NodePart {
+        let components: &[&dyn Component<P>] = &[
+            &NodeComponent {
                 readiness: &self.readiness,
                 contacts: &self.contacts,
-                symptoms: &self.symptoms,
+                event_problems: &self.event_problems,
                 unsaved: &self.unsaved,
                 disk,
             },
-            &InboxPart { inbox: self.inbox.as_ref(), has_disk: disk.is_some() },
+            &InboxComponent { inbox: self.inbox.as_ref(), has_disk: disk.is_some() },
             &self.queries,
             #[cfg(feature = "committee")]
-            &super::committee::CommitteePart(self),
+            &super::committee::CommitteeComponent(self),
             #[cfg(feature = "tasks")]
-            &super::tasks::TaskPart(self),
+            &super::tasks::TaskComponent(self),
         ];
-        parts.iter().flat_map(|part| question(*part)).collect()
+        components.iter().flat_map(|component| query(*component)).collect()
     }
 }

@@ -23,14 +23,12 @@ use gossip_core::{Event, Instant, Layer, Node, Peer};
 use gossip_tasks::Tasks;
 
 #[cfg(feature = "tasks")]
-use crate::cancels::Cancels;
+use crate::cancellations::Cancellations;
 #[cfg(feature = "committee")]
 use crate::disk::Write;
 use crate::disk::{Disk, DiskStats, File};
-use crate::health::Symptoms;
+use crate::health::EventProblems;
 use crate::inbox::Inbox;
-#[cfg(feature = "tasks")]
-use crate::leaving::Leaving;
 use crate::lifecycle::UnsavedWrites;
 use crate::output::Output;
 #[cfg(all(feature = "tasks", feature = "committee"))]
@@ -42,6 +40,8 @@ use crate::reach::Reach;
 use crate::reputation::Reputation;
 #[cfg(feature = "committee")]
 use crate::seats::Seats;
+#[cfg(feature = "tasks")]
+use crate::task_handoff::TaskHandoff;
 use lifecycle::Step;
 #[cfg(feature = "committee")]
 pub use locks::TIME_TO_STOP;
@@ -75,16 +75,16 @@ pub struct Services<P: Peer> {
     #[cfg(all(feature = "tasks", feature = "committee"))]
     permits: Permits,
     #[cfg(feature = "tasks")]
-    cancels: Cancels,
+    cancellations: Cancellations,
     #[cfg(feature = "tasks")]
-    leaving: Leaving,
+    task_handoff: TaskHandoff,
     #[cfg(feature = "tasks")]
     reputation: Reputation,
     disk: Option<Disk>,
     /// The number of the committee's write in flight.
     #[cfg(feature = "committee")]
-    logging: Option<u64>,
-    symptoms: Symptoms<P>,
+    pending_log_write: Option<u64>,
+    event_problems: EventProblems<P>,
     unsaved: UnsavedWrites,
     outputs: VecDeque<Output<P>>,
 }
@@ -126,15 +126,15 @@ impl<P: Peer> Services<P> {
             #[cfg(all(feature = "tasks", feature = "committee"))]
             permits,
             #[cfg(feature = "tasks")]
-            cancels: Cancels::default(),
+            cancellations: Cancellations::default(),
             #[cfg(feature = "tasks")]
-            leaving: Leaving::default(),
+            task_handoff: TaskHandoff::default(),
             #[cfg(feature = "tasks")]
             reputation,
             disk,
             #[cfg(feature = "committee")]
-            logging: None,
-            symptoms: Symptoms::default(),
+            pending_log_write: None,
+            event_problems: EventProblems::default(),
             unsaved: UnsavedWrites::default(),
             outputs: VecDeque::new(),
         }
@@ -182,14 +182,14 @@ impl<P: Peer> Services<P> {
 
     /// Returns why key writes cannot currently be persisted. The application must not write keys while this is `Some`.
     pub fn disk_refusal(&self) -> Option<&str> {
-        Some(&self.disk.as_ref()?.key_refusal()?.reason)
+        Some(&self.disk.as_ref()?.key_failure()?.reason)
     }
 
     /// Reports whether the disk has free space. A driver that can check this should call it before
     /// [`Self::disk_refusal`], so that a write is rejected as a whole before the disk is actually full.
     pub fn handle_room(&mut self, now: Instant, room: Result<(), String>) {
         if let Some(disk) = &mut self.disk {
-            disk.handle_room(now, room);
+            disk.handle_free_space(now, room);
         }
     }
 
@@ -223,7 +223,7 @@ impl<P: Peer> Services<P> {
             #[cfg(feature = "tasks")]
             File::TaskSnapshot => disk.tasks.handle_snapshot(now, &result),
             #[cfg(feature = "committee")]
-            File::Committee => match self.logging.take() {
+            File::Committee => match self.pending_log_write.take() {
                 Some(number) if result.is_ok() => self.committee.written(node, now, number),
                 Some(number) => self.committee.write_failed(now, number),
                 None => {}
@@ -258,7 +258,7 @@ impl<P: Peer> Services<P> {
                 continue;
             } else if let Some(write) = self.committee.take_write() {
                 if self.disk.is_some() {
-                    self.logging = Some(write.number);
+                    self.pending_log_write = Some(write.number);
                     return Some(Output::Write(Write::Committee { bytes: write.bytes, replace: write.replace }));
                 }
                 self.committee.written(node, now, write.number);
@@ -280,7 +280,7 @@ impl<P: Peer> Services<P> {
                 .or_else(|| self.queries.poll_news().map(Output::Query))
                 .or_else(|| self.reach.poll_news().map(|(round, findings)| Output::Reach(round, findings)));
             #[cfg(feature = "tasks")]
-            let output = output.or_else(|| self.poll_leaving(node, now));
+            let output = output.or_else(|| self.poll_task_handoff(node, now));
             return output;
         }
     }
@@ -337,7 +337,7 @@ impl<P: Peer> Layer<P> for Services<P> {
         self.contacts.handle_event(node, now, event);
         self.readiness.handle_event(node, now, event);
         self.unsaved.handle_event(node, event);
-        self.symptoms.handle_event(node, now, event);
+        self.event_problems.handle_event(node, now, event);
         #[cfg(feature = "tasks")]
         if self.reputation.handle_event(&mut self.tasks, node, now, event) {
             return true;
@@ -374,9 +374,9 @@ impl<P: Peer> Layer<P> for Services<P> {
         #[cfg(all(feature = "tasks", feature = "committee"))]
         self.permits.handle_timeout(&mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee });
         #[cfg(feature = "tasks")]
-        self.cancels.handle_timeout(&mut self.tasks, node, now);
+        self.cancellations.handle_timeout(&mut self.tasks, node, now);
         #[cfg(feature = "tasks")]
-        if let Some(output) = self.poll_leaving(node, now) {
+        if let Some(output) = self.poll_task_handoff(node, now) {
             self.outputs.push_back(output);
         }
         #[cfg(feature = "tasks")]
@@ -402,9 +402,9 @@ impl<P: Peer> Layer<P> for Services<P> {
             #[cfg(all(feature = "tasks", feature = "committee"))]
             self.permits.poll_timeout(),
             #[cfg(feature = "tasks")]
-            self.cancels.poll_timeout(),
+            self.cancellations.poll_timeout(),
             #[cfg(feature = "tasks")]
-            self.leaving.poll_timeout(),
+            self.task_handoff.poll_timeout(),
             #[cfg(feature = "tasks")]
             self.reputation.poll_timeout(),
             self.disk.as_ref().and_then(Disk::poll_timeout),
@@ -418,8 +418,8 @@ impl<P: Peer> Layer<P> for Services<P> {
             return true;
         }
         #[cfg(feature = "tasks")]
-        if (self.are_tasks_saved() && (Layer::<P>::has_news(&self.tasks) || self.cancels.has_outcome()))
-            || self.has_leaving_news()
+        if (self.are_tasks_saved() && (Layer::<P>::has_news(&self.tasks) || self.cancellations.has_outcome()))
+            || self.has_task_handoff_output()
             || self.reputation.is_behind(&self.tasks)
         {
             return true;

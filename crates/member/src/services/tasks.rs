@@ -8,14 +8,14 @@ use gossip_tasks::{Extras, News, TaskId};
 
 use super::Services;
 use crate::health::{self, Problem};
-use crate::leaving::Leaving;
-use crate::lifecycle::{Awaited, Owed, Part};
+use crate::lifecycle::{Awaited, Component, Owed};
 use crate::output::Output;
 #[cfg(feature = "committee")]
 use crate::permits::Cx;
+use crate::task_handoff::TaskHandoff;
 
 /// Time after startup within which other members return this member's tasks to it.
-const RETURN_TIME: Duration = Duration::from_secs(6);
+const TASK_RECOVERY_TIME: Duration = Duration::from_secs(6);
 
 impl<P: Peer> Services<P> {
     /// Returns whether a task can be submitted now without risking a duplicate.
@@ -24,7 +24,7 @@ impl<P: Peer> Services<P> {
     /// therefore waits until the member knows a task with that key, or has run for six seconds. It does not wait on a
     /// standalone member that knows no others and cannot be discovered.
     pub fn may_submit(&self, now: Instant, extras: &Extras) -> bool {
-        now >= self.started + RETURN_TIME
+        now >= self.started + TASK_RECOVERY_TIME
             || self.is_unknown
                 && self.contacts.names().next().is_none()
                 && self.knows_cluster()
@@ -35,7 +35,7 @@ impl<P: Peer> Services<P> {
 
     /// Cancels a task, wherever it is. [`Output::Cancelled`] follows, once for all concurrent calls.
     pub fn cancel_task(&mut self, node: &mut Node<P>, now: Instant, id: TaskId) {
-        self.cancels.begin(&mut self.tasks, node, now, id);
+        self.cancellations.begin(&mut self.tasks, node, now, id);
     }
 
     #[cfg(feature = "access")]
@@ -59,7 +59,7 @@ impl<P: Peer> Services<P> {
     /// Ends the handoff. From now on, the members that took over the tasks are responsible for them.
     pub(super) fn close_tasks(&mut self, node: &mut Node<P>) {
         node.close_port(port::TASKS);
-        self.leaving = Leaving::Closed(self.count_owed_tasks(node));
+        self.task_handoff = TaskHandoff::Closed(self.count_owed_tasks(node));
     }
 
     fn count_owed_tasks(&self, node: &Node<P>) -> usize {
@@ -74,15 +74,15 @@ impl<P: Peer> Services<P> {
 
     pub(super) fn drain_tasks(&mut self, node: &mut Node<P>, now: Instant) {
         self.reputation.write(&mut self.tasks, node, now);
-        self.leaving = Leaving::begin(&mut self.tasks, node, now, self.drain_time);
+        self.task_handoff = TaskHandoff::begin(&mut self.tasks, node, now, self.drain_time);
     }
 
-    pub(super) fn poll_leaving(&mut self, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
-        self.leaving.poll(&mut self.tasks, node, now)
+    pub(super) fn poll_task_handoff(&mut self, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
+        self.task_handoff.poll(&mut self.tasks, node, now)
     }
 
-    pub(super) fn has_leaving_news(&self) -> bool {
-        self.leaving.is_done(&self.tasks)
+    pub(super) fn has_task_handoff_output(&self) -> bool {
+        self.task_handoff.is_done(&self.tasks)
     }
 
     /// Returns whether no task change is being written to disk.
@@ -93,7 +93,7 @@ impl<P: Peer> Services<P> {
     /// Releases the claims that have waited for the disk.
     pub(super) fn report_saved_tasks(&mut self, node: &mut Node<P>, now: Instant) {
         if let Some(disk) = self.disk.as_ref().filter(|disk| !disk.tasks.is_writing()) {
-            self.tasks.handle_saved(node, now, disk.tasks.refusal().is_none());
+            self.tasks.handle_saved(node, now, disk.tasks.failure().is_none());
         }
     }
 
@@ -103,8 +103,8 @@ impl<P: Peer> Services<P> {
             self.handle_task_news(node, now, news);
             return true;
         }
-        let refusal = self.disk.as_ref().and_then(|disk| disk.tasks.refusal());
-        let Some((id, result)) = self.cancels.poll(refusal.map(|refusal| refusal.reason.as_str())) else {
+        let failure = self.disk.as_ref().and_then(|disk| disk.tasks.failure());
+        let Some((id, result)) = self.cancellations.poll(failure.map(|failure| failure.reason.as_str())) else {
             return false;
         };
         self.outputs.push_back(Output::Cancelled { id, result });
@@ -114,37 +114,38 @@ impl<P: Peer> Services<P> {
     #[cfg_attr(not(feature = "committee"), allow(unused_variables))]
     pub(super) fn handle_task_news(&mut self, node: &mut Node<P>, now: Instant, news: News) {
         if let News::Ended(id) | News::Fetched(id) = news {
-            self.cancels.check(&self.tasks, id);
+            self.cancellations.check(&self.tasks, id);
         }
-        match (news, self.disk.as_ref().and_then(|disk| disk.tasks.refusal())) {
+        match (news, self.disk.as_ref().and_then(|disk| disk.tasks.failure())) {
             #[cfg(feature = "committee")]
             (News::MayStart { id, start }, _) => {
                 let cx = &mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee };
-                self.permits.obtain(cx, id, start);
+                self.permits.acquire(cx, id, start);
             }
             // The run was stopped while this event waited for the disk.
             (News::Run { id, .. }, _) if !self.tasks.is_running(id) => {}
-            (News::Kept(id), Some(refusal)) => {
-                self.outputs.push_back(Output::TaskNotSaved { id, reason: refusal.reason.clone() });
+            (News::Kept(id), Some(failure)) => {
+                self.outputs.push_back(Output::TaskNotSaved { id, reason: failure.reason.clone() });
             }
             (news, _) => self.outputs.push_back(Output::Task(news)),
         }
     }
 }
 
-pub(super) struct TaskPart<'a, P: Peer>(pub(super) &'a Services<P>);
+pub(super) struct TaskComponent<'a, P: Peer>(pub(super) &'a Services<P>);
 
-impl<P: Peer> Part<P> for TaskPart<'_, P> {
+impl<P: Peer> Component<P> for TaskComponent<'_, P> {
     fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
         None
     }
 
     fn is_busy(&self, _: &Node<P>) -> bool {
-        self.0.leaving.is_busy(&self.0.tasks)
+        self.0.task_handoff.is_busy(&self.0.tasks)
     }
 
     fn owed(&self, node: &Node<P>) -> Vec<Owed> {
-        let tasks = if let Leaving::Closed(tasks) = self.0.leaving { tasks } else { self.0.count_owed_tasks(node) };
+        let tasks =
+            if let TaskHandoff::Closed(tasks) = self.0.task_handoff { tasks } else { self.0.count_owed_tasks(node) };
         if tasks == 0 { Vec::new() } else { vec![Owed::Tasks(tasks)] }
     }
 

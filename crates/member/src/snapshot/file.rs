@@ -17,7 +17,7 @@ const HEADER: usize = MAGIC.len() + 1 + 8;
 const CHECKSUM: usize = 32;
 /// Suffix of the member's name in a partial snapshot. Names cannot contain spaces. Versions up to 0.1.4 can read such a
 /// file, and show the suffix as part of the name.
-const PARTIAL_MARK: &str = " (partial)";
+const PARTIAL_SUFFIX: &str = " (partial)";
 
 /// The reason why a file is not a valid snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl Snapshot {
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = [&MAGIC[..], &[FORMAT], &[0; 8]].concat();
         out.put_integer(self.unix_ms);
-        let mark = if self.is_partial { PARTIAL_MARK } else { "" };
+        let mark = if self.is_partial { PARTIAL_SUFFIX } else { "" };
         out.put_block(format!("{}{mark}", self.by).as_bytes());
         out.put_integer(self.shared.len() as u64);
         self.shared.iter().for_each(|key| write_shared(key, &mut out));
@@ -102,8 +102,8 @@ impl Snapshot {
 fn read(reader: &mut Reader<'_>) -> Option<Snapshot> {
     let unix_ms = reader.integer()?;
     let origin = reader.text()?;
-    let is_partial = origin.ends_with(PARTIAL_MARK);
-    let by = origin.strip_suffix(PARTIAL_MARK).unwrap_or(origin).to_owned();
+    let is_partial = origin.ends_with(PARTIAL_SUFFIX);
+    let by = origin.strip_suffix(PARTIAL_SUFFIX).unwrap_or(origin).to_owned();
     let shared = (0..reader.count(4)?).map(|_| read_shared(reader)).collect::<Option<_>>()?;
     let committee = if reader.flag()? { Some(read_committee(reader)?) } else { None };
     reader.is_empty().then_some(Snapshot { unix_ms, by, shared, committee, is_partial })

@@ -3,7 +3,7 @@
 //! A snapshot contains no identities, addresses or votes, so it can be restored into any cluster, any number of times.
 
 mod file;
-mod restoring;
+mod restore;
 
 use std::time::Duration;
 
@@ -18,10 +18,10 @@ use crate::profile::Profile;
 use crate::seats::Growth;
 use crate::services::Services;
 pub use file::FileError;
-pub use restoring::RestoreError;
+pub use restore::RestoreError;
 
 /// Number of shared keys that [`Snapshot::add_shared`] reads in one call.
-const PAGE: usize = 1024;
+const PAGE_SIZE: usize = 1024;
 
 /// A backup of a cluster's data, as seen by one member.
 #[derive(Clone, Debug, PartialEq)]
@@ -130,11 +130,11 @@ impl Snapshot {
         let page: Vec<SharedKey> = match self.shared.last() {
             Some(last) => {
                 let keys = node.kv().keys_after(Some(Scope::Shared), b"", (Scope::Shared, &last.name));
-                keys.filter(is_saved).take(PAGE).map(read).collect()
+                keys.filter(is_saved).take(PAGE_SIZE).map(read).collect()
             }
-            None => node.kv().keys(Some(Scope::Shared), b"").filter(is_saved).take(PAGE).map(read).collect(),
+            None => node.kv().keys(Some(Scope::Shared), b"").filter(is_saved).take(PAGE_SIZE).map(read).collect(),
         };
-        let is_full = page.len() == PAGE;
+        let is_full = page.len() == PAGE_SIZE;
         self.shared.extend(page);
         self.is_partial |= node.has_refused_keys();
         is_full

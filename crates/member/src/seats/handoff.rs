@@ -7,23 +7,23 @@ use gossip_committee::{Faults, Mode, Presence};
 use gossip_core::{Instant, NodeId, Peer};
 
 use super::Cx;
-use super::intent::Intent;
+use super::desired::Desired;
 use super::plan::{Goal, Plan};
-use super::review::Review;
+use super::reconfiguration::Reconfiguration;
 
 /// Maximum duration of the handoff.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
+const HANDOFF_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time for a successor to take its seat. After that the committee shrinks, and grows again later.
 const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum wait while too few seats appear to be live. A restart may still be propagating.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time for another stopping seat to nominate a successor that this member does not know yet.
-const NEWS_TIME: Duration = Duration::from_millis(100);
+const NOMINATION_WAIT: Duration = Duration::from_millis(100);
 /// Maximum wait for this member's last commands, such as the release of a lock.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(super) struct Departure {
+pub(super) struct Handoff {
     began: Instant,
     /// Whether no further action on the seat is needed or possible.
     is_settled: bool,
@@ -42,9 +42,9 @@ pub(super) struct Departure {
     check: Option<Check>,
 }
 
-impl Departure {
+impl Handoff {
     pub(super) fn new<P: Peer>(cx: &Cx<'_, P>) -> Self {
-        let is_named = Intent::of(cx.committee()).named().contains(&cx.me());
+        let is_named = Desired::of(cx.committee()).named().contains(&cx.me());
         // In Byzantine mode, only the operator may choose whom a committee of named members trusts.
         let stays = is_named && (cx.has_disk || cx.committee().faults() == Faults::Lies);
         let is_settled = stays || !has_seat(cx.client);
@@ -61,15 +61,15 @@ impl Departure {
         }
     }
 
-    pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) {
+    pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, reconfiguration: &mut Reconfiguration) {
         let waited = cx.now.since(self.began);
         let is_alone = cx.node.members().live() <= 1;
         let may_wait = !cx.has_disk && waited < MAJORITY_TIMEOUT;
-        let is_hopeless = cx.committee().mode(cx.node) != Mode::Normal && !may_wait || waited >= HAND_OVER_TIMEOUT;
-        self.has_failed |= !self.is_settled && is_hopeless && !is_alone;
-        self.is_settled = self.is_settled || is_hopeless || is_alone || self.hand_over(cx, review);
+        let must_give_up = cx.committee().mode(cx.node) != Mode::Normal && !may_wait || waited >= HANDOFF_TIMEOUT;
+        self.has_failed |= !self.is_settled && must_give_up && !is_alone;
+        self.is_settled = self.is_settled || must_give_up || is_alone || self.hand_over(cx, reconfiguration);
 
-        if self.withdrawn_at.is_none() && (!cx.is_finishing_work || waited >= HAND_OVER_TIMEOUT) {
+        if self.withdrawn_at.is_none() && (!cx.is_finishing_work || waited >= HANDOFF_TIMEOUT) {
             self.withdrawn_at = Some(cx.now);
             cx.client.withdraw_waiters(cx.node, cx.now);
         }
@@ -80,7 +80,7 @@ impl Departure {
     }
 
     /// Advances the handoff. Returns whether it is complete.
-    fn hand_over<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) -> bool {
+    fn hand_over<P: Peer>(&mut self, cx: &mut Cx<'_, P>, reconfiguration: &mut Reconfiguration) -> bool {
         if !has_seat(cx.client) {
             let check = *self.check.get_or_insert_with(|| cx.client.check(cx.node, cx.now));
             return cx.client.is_current(check).is_some();
@@ -88,7 +88,7 @@ impl Departure {
         if cx.committee().is_claiming_seat() {
             return false;
         }
-        let Some(retiring) = review.call_roll(cx) else { return false };
+        let Some(retiring) = reconfiguration.call_roll(cx) else { return false };
         self.retiring.retain(|id| !retiring.contains(id));
         self.retiring.extend(retiring);
 
@@ -102,14 +102,15 @@ impl Departure {
         }
         let list = |goal| Plan::new(cx, goal).after_roll_call(&self.retiring).list();
         let is_late = !cx.has_disk && cx.now.since(self.began) >= SUCCESSOR_TIMEOUT;
-        let Some(list) = is_late.then(|| list(Goal::StepOut)).flatten().or_else(|| list(Goal::HandOver)) else {
+        let Some(list) = is_late.then(|| list(Goal::Resign)).flatten().or_else(|| list(Goal::HandOver)) else {
             // No member is left to take the seat, unless an unresponsive seat answers the next roll call.
-            return cx.has_disk || !cx.has_silent_seat() && (seats.len() == 1 || cx.now.since(self.began) >= NEWS_TIME);
+            return cx.has_disk
+                || !cx.has_unresponsive_seat() && (seats.len() == 1 || cx.now.since(self.began) >= NOMINATION_WAIT);
         };
         if super::are_same(&list, committee.wanted()) {
             return list.contains(&cx.me()) && super::are_same(&list, &seats);
         }
-        review.propose(cx, list);
+        reconfiguration.propose(cx, list);
         false
     }
 }

@@ -13,7 +13,7 @@ use gossip_core::{Instant, Node, NodeId, Peer};
 use super::{SavedCommittee, SharedKey, SharedValue};
 use crate::internal::is_permit;
 use crate::lifecycle::Phase;
-use crate::seats::{Intent, find};
+use crate::seats::{Desired, find};
 use crate::services::Services;
 
 /// The reason why a committee was not restored. Nothing was changed.
@@ -103,7 +103,7 @@ impl SavedCommittee {
             return Err(RestoreError::Refused(Refused::PartialView));
         }
         let faults = if present.exists() { present.faults() } else { self.faults };
-        let intent = seats.map_or_else(|| self.intent(present, node), |seats| Intent::Members(seats.to_vec()));
+        let desired = seats.map_or_else(|| self.desired(present, node), |seats| Desired::Members(seats.to_vec()));
 
         let mut keys: BTreeMap<String, Agreed> = self.keys.into_iter().collect();
         // A task that started after the backup must not get a second permit.
@@ -120,9 +120,9 @@ impl SavedCommittee {
             is_current || !present.exists() || !is_permit(name) || !crate::permits::is_reservation(&agreed.value)
         });
         let me = node.identity().id;
-        let mut seats = match intent {
-            Intent::Members(named) => named,
-            Intent::Size(growth) => {
+        let mut seats = match desired {
+            Desired::Members(named) => named,
+            Desired::Size(growth) => {
                 let value = serde_json::to_vec(&growth).unwrap_or_default();
                 keys.insert(GROWTH.into(), Agreed { value, version: 1, by: me });
                 growth.fill(&[], &node.members())
@@ -137,11 +137,11 @@ impl SavedCommittee {
         services.committee().restore_from(node, now, registry, &seats, faults).map_err(RestoreError::Refused)
     }
 
-    fn intent<P: Peer>(&self, present: &Committee<Registry>, node: &Node<P>) -> Intent {
+    fn desired<P: Peer>(&self, present: &Committee<Registry>, node: &Node<P>) -> Desired {
         if present.exists() {
-            return Intent::of(present);
+            return Desired::of(present);
         }
-        let live = || Intent::Members(self.seats.iter().filter_map(|name| find(&node.members(), name)).collect());
-        self.growth.clone().map_or_else(live, Intent::Size)
+        let live = || Desired::Members(self.seats.iter().filter_map(|name| find(&node.members(), name)).collect());
+        self.growth.clone().map_or_else(live, Desired::Size)
     }
 }

@@ -11,7 +11,7 @@ use gossip_core::{Instant, Peer};
 
 use super::Cx;
 use super::plan::Goal;
-use super::review::Review;
+use super::reconfiguration::Reconfiguration;
 
 /// Maximum wait while the committee has no quorum.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,7 +24,7 @@ const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
 const TARGET_WINDOW: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
-pub(super) struct Arrival {
+pub(super) struct Startup {
     progress_at: Option<Instant>,
     read_only_since: Option<Instant>,
     current_since: Option<Instant>,
@@ -32,13 +32,13 @@ pub(super) struct Arrival {
     check: Option<Check>,
 }
 
-impl Arrival {
+impl Startup {
     pub(super) fn has_state(&self) -> bool {
         self.current_since.is_some()
     }
 
     /// Takes the next step. Returns whether the wait is over.
-    pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) -> bool {
+    pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, reconfiguration: &mut Reconfiguration) -> bool {
         if !cx.can_sign() {
             return true;
         }
@@ -57,14 +57,17 @@ impl Arrival {
             return false;
         }
         let is_late = cx.now.since(current_since) >= OTHERS_TIMEOUT;
-        if !review.pursue(cx, Goal::Fill) {
+        if !reconfiguration.reconcile(cx, Goal::Fill) {
             return false;
         }
         let seats = cx.committee().seats();
         let are_taken = cx.committee().wanted().iter().all(|id| seats.contains(id) || !cx.is_live(*id));
         // A seat that shuts down next only relies on this vote if it knows that this member has started, which its
         // response confirms.
-        is_late || are_taken && (!cx.committee().has_vote() || review.call_roll(cx).is_some() && !cx.has_silent_seat())
+        is_late
+            || are_taken
+                && (!cx.committee().has_vote()
+                    || reconfiguration.call_roll(cx).is_some() && !cx.has_unresponsive_seat())
     }
 
     pub(super) fn is_overdue<P: Peer>(&mut self, cx: &Cx<'_, P>) -> bool {

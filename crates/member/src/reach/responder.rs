@@ -8,19 +8,20 @@ use gossip_core::reserved::{port, topic};
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 use siphasher::sip::SipHasher13;
 
-use super::message::{self, Link, Question};
-use super::{INTERVAL, MAX_DOWN, MAX_SENDERS, MAX_TARGETS, Reach};
+use super::message::{self, Link, RoundRequest};
+use super::{MAX_DOWN, MAX_SENDERS, MAX_TARGETS, MIN_ROUND_INTERVAL, Reach};
 
-/// Maximum number of rounds that a member runs concurrently, or starts within one [`INTERVAL`]. Others are ignored.
+/// Maximum number of rounds that a member runs concurrently, or starts within one [`MIN_ROUND_INTERVAL`]. Others are
+/// ignored.
 const MAX_ROUNDS: usize = 4;
 /// Maximum number of rounds whose tokens are remembered. Tokens can arrive before the request that starts their round.
-const MAX_HEARD: usize = 32;
+const MAX_TOKEN_ROUNDS: usize = 32;
 
 /// A round in which this member is waiting for acks and tokens.
 #[derive(Debug)]
 pub(super) struct Round {
-    question: Question,
-    asker: NodeId,
+    question: RoundRequest,
+    initiator: NodeId,
     begun: Instant,
     pub(super) until: Instant,
     links: BTreeMap<NodeId, Link>,
@@ -30,29 +31,35 @@ pub(super) struct Round {
 
 /// The senders of a round's tokens.
 #[derive(Debug)]
-pub(super) struct Heard {
+pub(super) struct ReceivedTokens {
     since: Instant,
     senders: BTreeSet<NodeId>,
 }
 
 impl Reach {
     pub(super) fn handle_token(&mut self, now: Instant, from: NodeId, round: u64) {
-        if self.heard.len() >= MAX_HEARD
+        if self.heard.len() >= MAX_TOKEN_ROUNDS
             && !self.heard.contains_key(&round)
             && let Some(oldest) = self.heard.iter().min_by_key(|(_, heard)| heard.since).map(|(round, _)| *round)
         {
             self.heard.remove(&oldest);
         }
-        let heard = self.heard.entry(round).or_insert_with(|| Heard { since: now, senders: BTreeSet::new() });
+        let heard = self.heard.entry(round).or_insert_with(|| ReceivedTokens { since: now, senders: BTreeSet::new() });
         if heard.senders.len() < MAX_SENDERS {
             heard.senders.insert(from);
         }
     }
 
     /// Starts a round and sends tokens, unless the round has expired or too many are running.
-    pub(super) fn begin<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, asker: NodeId, question: Question) {
-        self.begun.retain(|begun| now.since(*begun) < INTERVAL);
-        if question.is_over(node.wall_clock(now)) || self.begun.len().max(self.rounds.len()) >= MAX_ROUNDS {
+    pub(super) fn begin<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        initiator: NodeId,
+        question: RoundRequest,
+    ) {
+        self.begun.retain(|begun| now.since(*begun) < MIN_ROUND_INTERVAL);
+        if question.is_expired(node.wall_clock(now)) || self.begun.len().max(self.rounds.len()) >= MAX_ROUNDS {
             return;
         }
         self.begun.push(now);
@@ -70,12 +77,12 @@ impl Reach {
                 node.test_direct_path(now, to);
             }
         }
-        self.rounds.push(Round { question, asker, begun: now, until: now + question.window, links, is_sampled });
+        self.rounds.push(Round { question, initiator, begun: now, until: now + question.window, links, is_sampled });
         self.report_ended(node, now);
     }
 
     /// Handles a message's delivery result. Returns false if another protocol sent it.
-    pub(super) fn settle<P: Peer>(
+    pub(super) fn on_send_result<P: Peer>(
         &mut self,
         node: &mut Node<P>,
         now: Instant,
@@ -98,7 +105,7 @@ impl Reach {
     /// nothing left to learn.
     pub(super) fn report_ended<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         let has_ended = |node: &Node<P>, round: &Round| {
-            let works = |(id, link): (&NodeId, &Link)| link.acknowledged && !is_cut(node, *id);
+            let works = |(id, link): (&NodeId, &Link)| link.acknowledged && !is_direct_link_broken(node, *id);
             round.until <= now || !round.is_sampled && round.links.iter().all(works)
         };
         while let Some(at) = self.rounds.iter().position(|round| has_ended(node, round)) {
@@ -109,15 +116,16 @@ impl Reach {
 
     /// Sends the report to the initiator.
     fn report<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, round: Round) {
-        let Round { question, asker, begun, mut links, .. } = round;
+        let Round { question, initiator, begun, mut links, .. } = round;
         let heard = self.heard.get(&question.round).into_iter().flat_map(|heard| &heard.senders);
         heard.for_each(|from| links.entry(*from).or_default().heard = true);
         let relayed = links.iter().filter(|(_, link)| link.acknowledged);
         let routes: Vec<NodeId> =
             relayed.filter_map(|(id, _)| Some(message::route(*id, node.route(*id)?.via?))).collect();
-        for (id, link) in links.iter_mut().filter(|(id, _)| is_cut(node, **id)) {
+        for (id, link) in links.iter_mut().filter(|(id, _)| is_direct_link_broken(node, **id)) {
             // Tokens and acks went through the relay, so only the peer's direct probe says anything about this link.
-            (link.acknowledged, link.heard) = (false, node.tested_by(*id).is_some_and(|at| begun.since(at) < INTERVAL));
+            (link.acknowledged, link.heard) =
+                (false, node.tested_by(*id).is_some_and(|at| begun.since(at) < MIN_ROUND_INTERVAL));
         }
         links.extend(routes.into_iter().map(|id| (id, Link { is_route: true, ..Link::default() })));
         let down = node.members().iter().filter(|member| member.status == Status::Down);
@@ -125,9 +133,9 @@ impl Reach {
         // Each part must fit a direct message and a broadcast.
         let max = node.directs().max_len().min(node.broadcasts().one_piece().saturating_sub(topic::REACH_REPORT.len()));
         for part in message::report(question.round, &Vec::from_iter(links), max) {
-            if asker == node.identity().id {
-                self.handle_message(now, asker, &part);
-            } else if let Ok(id) = node.send_to(now, asker, port::REACHABILITY, &part) {
+            if initiator == node.identity().id {
+                self.handle_message(now, initiator, &part);
+            } else if let Ok(id) = node.send_to(now, initiator, port::REACHABILITY, &part) {
                 self.sent.insert(id, None);
                 self.reports.insert(id, (now + question.window / 2, part));
             } else {
@@ -149,7 +157,7 @@ impl Reach {
 
 /// Returns whether a member is reached through a relay even though neither end is behind NAT, which implies a broken
 /// direct link.
-fn is_cut<P: Peer>(node: &Node<P>, id: NodeId) -> bool {
+fn is_direct_link_broken<P: Peer>(node: &Node<P>, id: NodeId) -> bool {
     node.route(id).is_some_and(|route| route.via.is_some() && !route.is_behind_nat)
         && node.route(node.identity().id).is_none()
 }

@@ -9,7 +9,7 @@ use gossip_core::{Instant, Node, Peer};
 use gossip_tasks::{Record, TaskId, Tasks};
 
 /// Interval between status requests to the owner, which may receive the cancellation and a request in either order.
-const QUESTION_PAUSE: Duration = Duration::from_millis(100);
+const QUERY_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum time to wait for the owner. A failed owner is replaced sooner than this.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -24,23 +24,23 @@ pub enum CancelError {
 }
 
 #[derive(Debug)]
-struct Cancel {
-    ask_at: Instant,
-    give_up_at: Instant,
+struct Cancellation {
+    query_at: Instant,
+    deadline: Instant,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Cancels {
-    open: BTreeMap<TaskId, Cancel>,
+pub(crate) struct Cancellations {
+    open: BTreeMap<TaskId, Cancellation>,
     /// Cancellations whose outcome is known and is waiting to be persisted.
-    settled: Vec<(TaskId, Result<(), CancelError>)>,
+    completed: Vec<(TaskId, Result<(), CancelError>)>,
 }
 
-impl Cancels {
+impl Cancellations {
     pub(crate) fn begin<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant, id: TaskId) {
         tasks.cancel(node, now, id);
         tasks.fetch(node, now, id);
-        self.open.entry(id).or_insert(Cancel { ask_at: now + QUESTION_PAUSE, give_up_at: now + OWNER_TIMEOUT });
+        self.open.entry(id).or_insert(Cancellation { query_at: now + QUERY_INTERVAL, deadline: now + OWNER_TIMEOUT });
         self.check(tasks, id);
     }
 
@@ -49,19 +49,19 @@ impl Cancels {
         let is_over = || tasks.get(id).map_or_else(|| !tasks.is_fetching(id), Record::has_ended);
         if self.open.contains_key(&id) && is_over() {
             self.open.remove(&id);
-            self.settled.push((id, Ok(())));
+            self.completed.push((id, Ok(())));
         }
     }
 
     pub(crate) fn handle_timeout<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) {
-        let due: Vec<TaskId> = self.open.iter().filter(|(_, it)| it.ask_at <= now).map(|(id, _)| *id).collect();
+        let due: Vec<TaskId> = self.open.iter().filter(|(_, it)| it.query_at <= now).map(|(id, _)| *id).collect();
         for id in due {
             self.check(tasks, id);
             let Some(cancel) = self.open.get_mut(&id) else { continue };
-            cancel.ask_at = now + QUESTION_PAUSE;
-            if cancel.give_up_at <= now {
+            cancel.query_at = now + QUERY_INTERVAL;
+            if cancel.deadline <= now {
                 self.open.remove(&id);
-                self.settled.push((id, Err(CancelError::Unconfirmed)));
+                self.completed.push((id, Err(CancelError::Unconfirmed)));
             } else if !tasks.is_fetching(id) {
                 // The task's owner may have changed.
                 tasks.cancel(node, now, id);
@@ -71,17 +71,17 @@ impl Cancels {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.open.values().map(|cancel| cancel.ask_at).min()
+        self.open.values().map(|cancel| cancel.query_at).min()
     }
 
     pub(crate) fn has_outcome(&self) -> bool {
-        !self.settled.is_empty()
+        !self.completed.is_empty()
     }
 
     /// Returns the next outcome. Must only be called while no task change is waiting to be persisted.
-    pub(crate) fn poll(&mut self, disk_refusal: Option<&str>) -> Option<(TaskId, Result<(), CancelError>)> {
-        let (id, result) = self.settled.pop()?;
-        let saved = disk_refusal.map_or(Ok(()), |reason| Err(CancelError::NotSaved(reason.into())));
+    pub(crate) fn poll(&mut self, disk_error: Option<&str>) -> Option<(TaskId, Result<(), CancelError>)> {
+        let (id, result) = self.completed.pop()?;
+        let saved = disk_error.map_or(Ok(()), |reason| Err(CancelError::NotSaved(reason.into())));
         Some((id, result.and(saved)))
     }
 }

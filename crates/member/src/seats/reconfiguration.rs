@@ -11,25 +11,25 @@ use gossip_committee::{Answer, Presence, Ticket};
 use gossip_core::{Instant, NodeId, Peer};
 
 use super::Cx;
-use super::intent::Intent;
+use super::desired::Desired;
 use super::plan::{Goal, Plan};
 
 /// Time to wait for the remaining seats after a majority has responded to a roll call.
-const STRAGGLER_TIME: Duration = Duration::from_millis(300);
+const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(300);
 /// Delay between two reconfiguration attempts, unless the list has changed.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Time after which the responses to a roll call are too stale to plan with.
-const ROLL_TIMEOUT: Duration = Duration::from_secs(3);
+const ROLL_CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
-pub(super) enum Review {
+pub(super) enum Reconfiguration {
     #[default]
     Idle,
     Paused {
         until: Instant,
         wanted: Vec<NodeId>,
     },
-    Calling {
+    RollCall {
         check: Check,
         began: Instant,
         confirmed: Option<Instant>,
@@ -43,7 +43,7 @@ pub(super) enum Review {
     Deciding(Ticket),
 }
 
-impl Review {
+impl Reconfiguration {
     fn has_command(&self) -> bool {
         matches!(self, Self::Preserving { .. } | Self::Deciding(_))
     }
@@ -56,12 +56,12 @@ impl Review {
     }
 
     /// Advances towards `goal`. Returns true if the list needs no change.
-    pub(super) fn pursue<P: Peer>(&mut self, cx: &mut Cx<'_, P>, goal: Goal) -> bool {
-        self.pursue_replacing(cx, goal, &[])
+    pub(super) fn reconcile<P: Peer>(&mut self, cx: &mut Cx<'_, P>, goal: Goal) -> bool {
+        self.reconcile_replacing(cx, goal, &[])
     }
 
-    /// Like [`Self::pursue`], but also replaces the `dead` seats, whose grace period has expired.
-    pub(super) fn pursue_replacing<P: Peer>(&mut self, cx: &mut Cx<'_, P>, goal: Goal, dead: &[NodeId]) -> bool {
+    /// Like [`Self::reconcile`], but also replaces the `dead` seats, whose grace period has expired.
+    pub(super) fn reconcile_replacing<P: Peer>(&mut self, cx: &mut Cx<'_, P>, goal: Goal, dead: &[NodeId]) -> bool {
         if Plan::new(cx, goal).replacing(dead).change().is_none() {
             return !self.has_command();
         }
@@ -77,9 +77,9 @@ impl Review {
         match self {
             Self::Preserving { .. } | Self::Deciding(_) => None,
             Self::Paused { until, wanted } if cx.now < *until && wanted == cx.committee().wanted() => None,
-            Self::Calling { check, began, confirmed } if cx.now.since(*began) < ROLL_TIMEOUT => {
+            Self::RollCall { check, began, confirmed } if cx.now.since(*began) < ROLL_CALL_TIMEOUT => {
                 cx.client.is_current(*check).filter(|is_current| *is_current)?;
-                if cx.has_silent_seat() && cx.now < *confirmed.get_or_insert(cx.now) + STRAGGLER_TIME {
+                if cx.has_unresponsive_seat() && cx.now < *confirmed.get_or_insert(cx.now) + STRAGGLER_TIMEOUT {
                     cx.client.committee_mut().repeat_roll_call(cx.node, cx.now);
                     return None;
                 }
@@ -92,7 +92,7 @@ impl Review {
             }
             _ => {
                 cx.client.committee_mut().call_roll(cx.node, cx.now);
-                *self = Self::Calling { check: cx.client.check(cx.node, cx.now), began: cx.now, confirmed: None };
+                *self = Self::RollCall { check: cx.client.check(cx.node, cx.now), began: cx.now, confirmed: None };
                 None
             }
         }
@@ -100,7 +100,7 @@ impl Review {
 
     /// Proposes this list of members. If the committee is busy, the next attempt retries.
     pub(super) fn propose<P: Peer>(&mut self, cx: &mut Cx<'_, P>, list: Vec<NodeId>) {
-        let Some(command) = Intent::of(cx.committee()).preserve(cx.committee(), &list) else {
+        let Some(command) = Desired::of(cx.committee()).preserve(cx.committee(), &list) else {
             return self.change(cx, &list);
         };
         let wanted = cx.committee().wanted().to_vec();
@@ -119,8 +119,8 @@ impl Review {
         match std::mem::take(self) {
             Self::Preserving { ticket, wanted, list } if ticket == answered => {
                 // Preserve the majority even if the store has no space for the names.
-                let may_go_on = matches!(answer, Some(Answer::Machine(Reply::Done(_) | Reply::Full)));
-                if may_go_on && wanted == cx.committee().wanted() {
+                let may_proceed = matches!(answer, Some(Answer::Machine(Reply::Done(_) | Reply::Full)));
+                if may_proceed && wanted == cx.committee().wanted() {
                     self.change(cx, &list);
                 }
             }
@@ -140,6 +140,6 @@ impl Review {
     }
 
     fn pause<P: Peer>(&mut self, cx: &Cx<'_, P>) {
-        *self = Self::Paused { until: cx.now + PAUSE, wanted: cx.committee().wanted().to_vec() };
+        *self = Self::Paused { until: cx.now + RETRY_DELAY, wanted: cx.committee().wanted().to_vec() };
     }
 }

@@ -10,11 +10,11 @@ use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::reserved::{port, topic};
 use gossip_core::{CommandError, Instant, Node, NodeId, Peer};
 
-use super::message::{Head, MAX_TIMEOUT_MS, REQUEST, Reply};
-use super::{Dropped, MAX_NEWS, News, Queries};
+use super::message::{Header, MAX_TIMEOUT_MS, REQUEST, Reply};
+use super::{Dropped, MAX_EVENTS, News, Queries};
 
 /// Maximum number of queries that a member may have in flight.
-const MAX_ASKING: usize = 64;
+const MAX_QUERIES: usize = 64;
 /// Maximum number of requests in flight.
 const MAX_REQUESTS: usize = 1024;
 
@@ -75,12 +75,12 @@ impl std::error::Error for AskError {}
 
 /// A query in flight.
 #[derive(Debug)]
-pub(super) struct Asking {
+pub(super) struct Pending {
     pub(super) deadline: Instant,
     /// Members that have yet to send their final reply.
     open: BTreeSet<NodeId>,
     /// Members that have replied at all.
-    heard: BTreeSet<NodeId>,
+    replied: BTreeSet<NodeId>,
     counts: Counts,
     /// The recipient, if this is a request.
     only: Option<NodeId>,
@@ -103,25 +103,25 @@ impl Queries {
     /// See [`AskError`].
     pub fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, query: Query) -> Result<(u64, usize), AskError> {
         let ms = millis(query.timeout)?;
-        if self.asking.values().filter(|asking| asking.only.is_none()).count() >= MAX_ASKING
-            || self.news.len() >= MAX_NEWS
+        if self.pending.values().filter(|pending| pending.only.is_none()).count() >= MAX_QUERIES
+            || self.news.len() >= MAX_EVENTS
         {
             return Err(AskError::TooMany);
         }
         let (id, until) = (self.next_id, node.wall_clock(now).saturating_add(ms));
-        let head = Head { id, name: query.name, ms, until, tags: query.tags };
-        let (question, max) = (head.encode(&query.data), max_question(node));
+        let header = Header { id, name: query.name, ms, until, tags: query.tags };
+        let (question, max) = (header.encode(&query.data), max_question(node));
         if question.len() > max {
             return Err(AskError::Broadcast(BroadcastError::TooLarge { max }));
         }
         node.broadcasts_mut(now).send(topic::QUERY, &question).map_err(AskError::Broadcast)?;
         self.next_id = id.wrapping_add(1);
         let members = node.members();
-        let asked = members.iter().filter(|member| member.status.is_live() && head.selects(&members, member.id));
+        let asked = members.iter().filter(|member| member.status.is_live() && header.selects(&members, member.id));
         let open: BTreeSet<NodeId> = asked.map(|member| member.id).collect();
         let counts = Counts { asked: open.len(), ..Counts::default() };
-        self.asking
-            .insert(id, Asking { deadline: now + query.timeout, open, heard: BTreeSet::new(), counts, only: None });
+        self.pending
+            .insert(id, Pending { deadline: now + query.timeout, open, replied: BTreeSet::new(), counts, only: None });
         // A broadcast is not delivered to its own sender.
         self.handle_question(node, now, None, &question);
         if counts.asked == 0 {
@@ -143,59 +143,60 @@ impl Queries {
         query: Query,
     ) -> Result<u64, AskError> {
         let ms = millis(query.timeout)?;
-        if self.asking.len() >= MAX_REQUESTS || self.news.len() >= MAX_NEWS {
+        if self.pending.len() >= MAX_REQUESTS || self.news.len() >= MAX_EVENTS {
             return Err(AskError::TooMany);
         }
         let (id, until) = (self.next_id, node.wall_clock(now).saturating_add(ms));
-        let head = Head { id, name: query.name, ms, until, tags: BTreeMap::new() };
-        let request = [&[REQUEST][..], &head.encode(&query.data)].concat();
+        let header = Header { id, name: query.name, ms, until, tags: BTreeMap::new() };
+        let request = [&[REQUEST][..], &header.encode(&query.data)].concat();
         self.requests.insert(node.send_to(now, to, port::QUERIES, &request).map_err(AskError::Direct)?, id);
         self.next_id = id.wrapping_add(1);
         let (deadline, counts) = (now + query.timeout, Counts { asked: 1, ..Counts::default() });
-        self.asking.insert(id, Asking { deadline, open: [to].into(), heard: BTreeSet::new(), counts, only: Some(to) });
+        self.pending
+            .insert(id, Pending { deadline, open: [to].into(), replied: BTreeSet::new(), counts, only: Some(to) });
         Ok(id)
     }
 
     /// Handles a message's delivery result. Returns false if it was not a request.
-    pub(super) fn settle_request(&mut self, id: DirectId, failure: Option<Undelivered>) -> bool {
+    pub(super) fn on_request_send_result(&mut self, id: DirectId, failure: Option<Undelivered>) -> bool {
         let Some(query) = self.requests.remove(&id) else { return false };
-        if let Some((to, failure)) = self.asking.get(&query).and_then(|asking| asking.only).zip(failure) {
-            self.take_reply(query, to, Reply::Failed(format!("the request was not delivered: {failure}")));
+        if let Some((to, failure)) = self.pending.get(&query).and_then(|pending| pending.only).zip(failure) {
+            self.record_reply(query, to, Reply::Failed(format!("the request was not delivered: {failure}")));
         }
         true
     }
 
     /// Cancels a query without emitting an event. Later replies are dropped.
     pub fn cancel(&mut self, query: u64) {
-        self.asking.remove(&query);
+        self.pending.remove(&query);
     }
 
     pub(super) fn handle_reply(&mut self, from: NodeId, bytes: &[u8]) {
         let Some((query, reply)) = Reply::decode(bytes) else { return self.count(Dropped::Malformed) };
-        self.take_reply(query, from, reply);
+        self.record_reply(query, from, reply);
     }
 
-    fn take_reply(&mut self, query: u64, from: NodeId, reply: Reply) {
-        let asking = self.asking.get_mut(&query).filter(|asking| asking.only.is_none_or(|only| only == from));
-        let Some(asking) = asking else { return self.count(Dropped::Unasked) };
-        if self.news.len() >= MAX_NEWS {
+    fn record_reply(&mut self, query: u64, from: NodeId, reply: Reply) {
+        let pending = self.pending.get_mut(&query).filter(|pending| pending.only.is_none_or(|only| only == from));
+        let Some(pending) = pending else { return self.count(Dropped::Unasked) };
+        if self.news.len() >= MAX_EVENTS {
             return self.count(Dropped::SlowReader);
         }
         // A response may overtake its acknowledgement.
-        if asking.heard.insert(from) {
-            asking.counts.acknowledged += 1;
+        if pending.replied.insert(from) {
+            pending.counts.acknowledged += 1;
             // This member may not have known the responder, or its tags, when it sent the query.
-            asking.counts.asked += usize::from(asking.open.insert(from));
-        } else if reply == Reply::Acknowledged || !asking.open.contains(&from) {
+            pending.counts.asked += usize::from(pending.open.insert(from));
+        } else if reply == Reply::Acknowledged || !pending.open.contains(&from) {
             return;
         }
         match reply {
             Reply::Acknowledged => {}
-            Reply::Answer(_) => asking.counts.answered += 1,
-            Reply::Failed(_) => asking.counts.failed += 1,
-            Reply::NoHandler => asking.counts.no_handler += 1,
+            Reply::Answer(_) => pending.counts.answered += 1,
+            Reply::Failed(_) => pending.counts.failed += 1,
+            Reply::NoHandler => pending.counts.no_handler += 1,
         }
-        let is_last = reply != Reply::Acknowledged && asking.open.remove(&from) && asking.open.is_empty();
+        let is_last = reply != Reply::Acknowledged && pending.open.remove(&from) && pending.open.is_empty();
         self.news.push_back(News::Reply { query, from, reply });
         if is_last {
             self.end(query);
@@ -203,6 +204,6 @@ impl Queries {
     }
 
     pub(super) fn end(&mut self, query: u64) {
-        self.news.extend(self.asking.remove(&query).map(|asking| News::Ended { query, counts: asking.counts }));
+        self.news.extend(self.pending.remove(&query).map(|pending| News::Ended { query, counts: pending.counts }));
     }
 }

@@ -8,8 +8,8 @@ use gossip_core::direct::DirectId;
 use gossip_core::reserved::port;
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use super::message::{Head, MAX_TIMEOUT_MS, REPLY_OVERHEAD, Reply, max_answer};
-use super::{Dropped, MAX_NEWS, News, Queries};
+use super::message::{Header, MAX_TIMEOUT_MS, REPLY_OVERHEAD, Reply, max_answer};
+use super::{Dropped, MAX_EVENTS, News, Queries};
 
 /// An incoming query or request.
 #[derive(Debug)]
@@ -70,8 +70,8 @@ impl Queries {
 
     /// Returns the number of accepted queries without a response yet. The node delivers responses before it leaves.
     pub(crate) fn unanswered(&self) -> usize {
-        let untaken = self.news.iter().filter(|news| matches!(news, News::Question(_))).count();
-        untaken + self.waiting.len() + self.running
+        let unpolled = self.news.iter().filter(|news| matches!(news, News::Question(_))).count();
+        unpolled + self.waiting.len() + self.running
     }
 
     /// Accepts a query that has a handler. [`News::Run`] follows, unless the query times out or its sender is gone.
@@ -133,40 +133,40 @@ impl Queries {
         message: Option<&Message>,
         bytes: &[u8],
     ) {
-        let Some((head, data)) = Head::decode(bytes) else { return self.count(Dropped::Malformed) };
+        let Some((header, data)) = Header::decode(bytes) else { return self.count(Dropped::Malformed) };
         let me = node.identity().id;
-        if !head.selects(&node.members(), me) {
+        if !header.selects(&node.members(), me) {
             return;
         }
-        if head.is_over(node.wall_clock(now)) {
+        if header.is_expired(node.wall_clock(now)) {
             // Broadcasts replayed during a join include old queries, which do not indicate a problem.
             if message.and_then(|message| node.broadcasts().sent_at(message.id)).or(Some(now)) >= self.started {
                 self.count(Dropped::Late);
             }
             return;
         }
-        if self.news.len() >= MAX_NEWS {
+        if self.news.len() >= MAX_EVENTS {
             return self.count(Dropped::SlowReader);
         }
         self.news.push_back(News::Question(Question {
             from: message.map_or(me, |message| message.id.origin),
-            name: head.name,
+            name: header.name,
             data: data.to_vec(),
-            deadline: now + Duration::from_millis(head.ms.min(MAX_TIMEOUT_MS)),
+            deadline: now + Duration::from_millis(header.ms.min(MAX_TIMEOUT_MS)),
             message: message.cloned(),
             is_request: false,
-            query: head.id,
+            query: header.id,
         }));
     }
 
     pub(super) fn handle_request<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, from: NodeId, bytes: &[u8]) {
-        let Some((Head { id, name, ms, .. }, data)) = Head::decode(bytes) else {
+        let Some((Header { id, name, ms, .. }, data)) = Header::decode(bytes) else {
             return self.count(Dropped::Malformed);
         };
         let deadline = now + Duration::from_millis(ms.min(MAX_TIMEOUT_MS));
         let question =
             Question { from, name, data: data.to_vec(), deadline, message: None, is_request: true, query: id };
-        if self.news.len() >= MAX_NEWS {
+        if self.news.len() >= MAX_EVENTS {
             self.count(Dropped::SlowReader);
             return self.refuse(node, now, &question, &Reply::Failed("too many queries wait for a handler".into()));
         }
@@ -219,7 +219,7 @@ impl Queries {
     }
 
     /// Handles a message's delivery result. Returns false if another protocol sent it.
-    pub(super) fn settle<P: Peer>(
+    pub(super) fn on_send_result<P: Peer>(
         &mut self,
         node: &mut Node<P>,
         now: Instant,

@@ -11,30 +11,30 @@ use gossip_core::{Instant, NodeId, Peer};
 use super::Cx;
 use super::absences::Absences;
 use super::plan::{Goal, Plan};
-use super::review::Review;
+use super::reconfiguration::Reconfiguration;
 use crate::placement::Placement;
 
 /// Time for which a vacancy is left for the members that are handing off to fill.
-const VACANCY_TIME: Duration = Duration::from_secs(1);
+const VACANCY_DELAY: Duration = Duration::from_secs(1);
 /// Grace period for a seat to return after a stop, a crash or a disk failure.
-const GRACE_TIME: Duration = Duration::from_secs(30);
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
 /// Time after which any seat may replace an absent one. The responsible seat may be in a crash loop, or run an older
 /// version.
-const TAKEOVER_TIME: Duration = Duration::from_secs(40);
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[derive(Debug, Default)]
-pub(super) struct Upkeep {
+pub(super) struct Maintenance {
     /// The current members that should stay, and when this change first became necessary.
     vacancy: Option<(Vec<NodeId>, Instant)>,
     absences: Absences,
 }
 
-impl Upkeep {
+impl Maintenance {
     /// Advances maintenance. Returns whether a reconfiguration is in progress.
-    pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) -> bool {
+    pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, reconfiguration: &mut Reconfiguration) -> bool {
         self.absences.observe(cx.now, &absent_seats(cx));
-        let dead = self.absences.lasting(GRACE_TIME);
-        let may_act = is_in_charge(cx) || !self.absences.lasting(TAKEOVER_TIME).is_empty();
+        let dead = self.absences.absent_for(GRACE_PERIOD);
+        let may_act = is_responsible(cx) || !self.absences.absent_for(TAKEOVER_TIMEOUT).is_empty();
         let Some(mut staying) = may_act.then(|| Plan::new(cx, Goal::Replace).replacing(&dead).change()).flatten()
         else {
             self.vacancy = None;
@@ -43,7 +43,7 @@ impl Upkeep {
         staying.retain(|id| cx.committee().wanted().contains(id));
         self.vacancy.take_if(|(before, _)| *before != staying);
         let waited = cx.now.since(self.vacancy.get_or_insert((staying, cx.now)).1);
-        waited >= VACANCY_TIME && !review.pursue_replacing(cx, Goal::Replace, &dead)
+        waited >= VACANCY_DELAY && !reconfiguration.reconcile_replacing(cx, Goal::Replace, &dead)
     }
 }
 
@@ -58,7 +58,7 @@ fn absent_seats<P: Peer>(cx: &Cx<'_, P>) -> Vec<NodeId> {
     committee.seats().into_iter().filter(|id| is_absent(*id)).collect()
 }
 
-fn is_in_charge<P: Peer>(cx: &Cx<'_, P>) -> bool {
+fn is_responsible<P: Peer>(cx: &Cx<'_, P>) -> bool {
     let members = cx.node.members();
     // Older versions do not advertise whether they have a disk, and never return a seat to its member.
     let is_able = |id: &NodeId| {

@@ -10,8 +10,8 @@ use gossip_core::reserved::topic;
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
 use super::findings::{Findings, Report};
-use super::message::{MAX_TIMEOUT, Part, Question};
-use super::{INTERVAL, MAX_DOWN, MAX_SENDERS, MAX_TARGETS, Reach};
+use super::message::{MAX_TIMEOUT, Part, RoundRequest};
+use super::{MAX_DOWN, MAX_SENDERS, MAX_TARGETS, MIN_ROUND_INTERVAL, Reach};
 
 /// Maximum number of links in one report.
 const MAX_LINKS: usize = MAX_TARGETS + MAX_SENDERS + MAX_DOWN;
@@ -45,7 +45,7 @@ impl std::error::Error for AskError {}
 
 /// This member's round in flight.
 #[derive(Debug)]
-pub(super) struct Asking {
+pub(super) struct Pending {
     round: u64,
     pub(super) deadline: Instant,
     live: BTreeSet<NodeId>,
@@ -67,19 +67,19 @@ impl Reach {
         if !node.config().direct.enabled {
             return Err(AskError::NoDirect);
         }
-        if self.asking.is_some() || self.findings.is_some() || now < self.next_start {
+        if self.pending.is_some() || self.findings.is_some() || now < self.next_start {
             return Err(AskError::Busy);
         }
         let round = self.next_round;
-        let question = Question::new(round, node.wall_clock(now), timeout);
+        let question = RoundRequest::new(round, node.wall_clock(now), timeout);
         node.broadcasts_mut(now).send(topic::REACH, &question.encode()).map_err(AskError::Broadcast)?;
-        (self.next_round, self.next_start) = (round.wrapping_add(1), now + INTERVAL);
+        (self.next_round, self.next_start) = (round.wrapping_add(1), now + MIN_ROUND_INTERVAL);
         let with = |wanted: fn(Status) -> bool| {
             node.members().iter().filter(|member| wanted(member.status)).map(|member| member.id).collect()
         };
         let (live, down) = (with(Status::is_live), with(|status| status == Status::Down));
         let (partial, reports) = (BTreeMap::new(), BTreeMap::new());
-        self.asking = Some(Asking { round, deadline: now + timeout, live, down, partial, reports });
+        self.pending = Some(Pending { round, deadline: now + timeout, live, down, partial, reports });
         // A broadcast is not delivered to its own sender.
         self.begin(node, now, node.identity().id, question);
         Ok(round)
@@ -92,30 +92,31 @@ impl Reach {
 
     /// Cancels a round that this member started, without producing results.
     pub fn cancel(&mut self, round: u64) {
-        self.asking.take_if(|asking| asking.round == round);
+        self.pending.take_if(|pending| pending.round == round);
     }
 
     pub(super) fn handle_report(&mut self, from: NodeId, round: u64, part: Part) {
-        let Some(asking) = self.asking.as_mut().filter(|asking| asking.round == round) else { return };
+        let Some(pending) = self.pending.as_mut().filter(|pending| pending.round == round) else { return };
         // Accept a bounded number of reports from members that the initiator did not know.
-        let is_known = asking.live.contains(&from) || asking.partial.contains_key(&from);
-        let is_full = asking.partial.len() + asking.reports.len() >= asking.live.len() + MAX_SENDERS;
-        if asking.reports.contains_key(&from) || is_full && !is_known {
+        let is_known = pending.live.contains(&from) || pending.partial.contains_key(&from);
+        let is_full = pending.partial.len() + pending.reports.len() >= pending.live.len() + MAX_SENDERS;
+        if pending.reports.contains_key(&from) || is_full && !is_known {
             return;
         }
-        let (parts, links) = asking.partial.entry(from).or_default();
+        let (parts, links) = pending.partial.entry(from).or_default();
         parts.insert(part.number);
         links.extend(part.links.into_iter().take(MAX_LINKS - links.len()));
         if parts.len() == usize::from(part.of) {
-            asking.reports.extend(asking.partial.remove(&from).map(|(_, links)| (from, links)));
+            pending.reports.extend(pending.partial.remove(&from).map(|(_, links)| (from, links)));
         }
-        if asking.reports.len() >= asking.live.len() && asking.live.iter().all(|id| asking.reports.contains_key(id)) {
+        if pending.reports.len() >= pending.live.len() && pending.live.iter().all(|id| pending.reports.contains_key(id))
+        {
             self.end();
         }
     }
 
     pub(super) fn end(&mut self) {
-        let Some(Asking { round, live, down, reports, .. }) = self.asking.take() else { return };
+        let Some(Pending { round, live, down, reports, .. }) = self.pending.take() else { return };
         self.findings = Some((round, Findings::new(&live, down.into_iter().collect(), &reports)));
     }
 }

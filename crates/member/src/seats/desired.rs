@@ -26,15 +26,15 @@ pub struct Growth {
 
 impl Growth {
     /// Returns the command that sets or removes the desired size.
-    pub fn command(wish: Option<&Self>) -> Command {
-        let value = wish.and_then(|wish| serde_json::to_vec(wish).ok());
+    pub fn command(growth: Option<&Self>) -> Command {
+        let value = growth.and_then(|growth| serde_json::to_vec(growth).ok());
         Command::Write { key: GROWTH.into(), value, condition: Condition::Always }
     }
 
     /// Returns the desired size stored in a committee, according to this member's state.
     pub fn of(committee: &Committee<Registry>) -> Option<Self> {
-        let wish: Self = serde_json::from_slice(&committee.machine()?.keys.get(GROWTH)?.value).ok()?;
-        Some(Self { size: wish.size.min(MAX_SEATS), ..wish })
+        let growth: Self = serde_json::from_slice(&committee.machine()?.keys.get(GROWTH)?.value).ok()?;
+        Some(Self { size: growth.size.min(MAX_SEATS), ..growth })
     }
 
     /// Fills a committee's vacant seats. Members that have left are replaced, while those that are down keep their
@@ -72,12 +72,12 @@ impl Named {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Intent {
+pub(crate) enum Desired {
     Size(Growth),
     Members(Vec<NodeId>),
 }
 
-impl Intent {
+impl Desired {
     pub(crate) fn of(committee: &Committee<Registry>) -> Self {
         if let Some(growth) = Growth::of(committee) {
             return Self::Size(growth);

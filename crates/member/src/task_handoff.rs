@@ -8,13 +8,13 @@ use gossip_tasks::Tasks;
 use crate::output::Output;
 
 /// Maximum time to report unfinished tasks to other members.
-const REPORT_TIME: Duration = Duration::from_secs(1);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The current stage of the handoff, with its deadline.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) enum Leaving {
+pub(crate) enum TaskHandoff {
     #[default]
-    No,
+    NotStarted,
     Draining(Instant),
     Reporting(Instant),
     /// Everything has been handed off, but other members may still send more.
@@ -25,7 +25,7 @@ pub(crate) enum Leaving {
     Closed(usize),
 }
 
-impl Leaving {
+impl TaskHandoff {
     pub(crate) fn begin<P: Peer>(tasks: &mut Tasks, node: &mut Node<P>, now: Instant, drain_time: Duration) -> Self {
         tasks.leave(node, now);
         Self::Draining(now + drain_time)
@@ -33,7 +33,7 @@ impl Leaving {
 
     pub(crate) fn poll_timeout(self) -> Option<Instant> {
         match self {
-            Self::No | Self::Settled | Self::TimedOut | Self::Closed(_) => None,
+            Self::NotStarted | Self::Settled | Self::TimedOut | Self::Closed(_) => None,
             Self::Draining(end) | Self::Reporting(end) => Some(end),
         }
     }
@@ -59,7 +59,7 @@ impl Leaving {
         }
         // If the advertisement cannot be withdrawn, it disappears when the node leaves.
         _ = tasks.stop_all_work(node, now);
-        *self = Self::Reporting(now + REPORT_TIME);
+        *self = Self::Reporting(now + REPORT_TIMEOUT);
         Some(Output::WorkStopped)
     }
 }

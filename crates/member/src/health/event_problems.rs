@@ -10,31 +10,31 @@ use super::partition::Partition;
 use super::{Kind, Problem, count};
 
 /// Time for which a loss of messages is reported.
-const LOSS_SHOWN: Duration = Duration::from_secs(300);
+const LOSS_REPORT_TTL: Duration = Duration::from_secs(300);
 /// Time for which a keyring mismatch is reported. The node repeats its event every minute.
 #[cfg(feature = "identities")]
-const FOREIGN_KEY_SHOWN: Duration = Duration::from_secs(90);
+const FOREIGN_KEY_REPORT_TTL: Duration = Duration::from_secs(90);
 
 /// A series of events of one kind: when it began, when its report expires, and a detail to show.
 #[derive(Debug)]
-struct Symptom<T> {
+struct RecentEvents<T> {
     since: Instant,
     until: Instant,
-    fact: T,
+    detail: T,
 }
 
-impl<T> Symptom<T> {
-    fn current(symptom: Option<&Self>, now: Instant) -> Option<&Self> {
-        symptom.filter(|symptom| symptom.until > now)
+impl<T> RecentEvents<T> {
+    fn current(events: Option<&Self>, now: Instant) -> Option<&Self> {
+        events.filter(|events| events.until > now)
     }
 }
 
 #[derive(Debug)]
-pub(crate) struct Symptoms<P> {
+pub(crate) struct EventProblems<P> {
     /// The number of gaps in the messages.
-    gaps: Option<Symptom<usize>>,
+    gaps: Option<RecentEvents<usize>>,
     /// The address of a member that encrypts with an unknown key.
-    foreign_key: Option<Symptom<P>>,
+    foreign_key: Option<RecentEvents<P>>,
     partition: Option<Partition>,
     /// When a reload first failed since the last successful one.
     pub(crate) reload_refused_at: Option<Instant>,
@@ -44,7 +44,7 @@ pub(crate) struct Symptoms<P> {
     pub(crate) obstacles: BTreeMap<String, String>,
 }
 
-impl<P> Default for Symptoms<P> {
+impl<P> Default for EventProblems<P> {
     fn default() -> Self {
         Self {
             gaps: None,
@@ -57,13 +57,13 @@ impl<P> Default for Symptoms<P> {
     }
 }
 
-impl<P: Peer> Symptoms<P> {
+impl<P: Peer> EventProblems<P> {
     pub(crate) fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
         match event {
             Event::Gap { .. } => {
                 let (since, gaps) =
-                    Symptom::current(self.gaps.as_ref(), now).map_or((now, 0), |it| (it.since, it.fact));
-                self.gaps = Some(Symptom { since, until: now + LOSS_SHOWN, fact: gaps.saturating_add(1) });
+                    RecentEvents::current(self.gaps.as_ref(), now).map_or((now, 0), |it| (it.since, it.detail));
+                self.gaps = Some(RecentEvents { since, until: now + LOSS_REPORT_TTL, detail: gaps.saturating_add(1) });
             }
             Event::Partition { reachable, roster } => {
                 self.partition = Some(Partition::new(node, now, self.partition.as_ref(), *reachable, *roster));
@@ -75,27 +75,28 @@ impl<P: Peer> Symptoms<P> {
             // Anyone can send such a packet, so only members' addresses count.
             #[cfg(feature = "identities")]
             Event::ForeignKey { peer, .. } if node.members().iter().any(|member| member.addr == peer) => {
-                let since = Symptom::current(self.foreign_key.as_ref(), now).map_or(now, |it| it.since);
-                self.foreign_key = Some(Symptom { since, until: now + FOREIGN_KEY_SHOWN, fact: peer.clone() });
+                let since = RecentEvents::current(self.foreign_key.as_ref(), now).map_or(now, |it| it.since);
+                self.foreign_key =
+                    Some(RecentEvents { since, until: now + FOREIGN_KEY_REPORT_TTL, detail: peer.clone() });
             }
             _ => {}
         }
     }
 
     pub(crate) fn problems(&self, node: &Node<P>, now: Instant) -> impl Iterator<Item = Problem> {
-        let gaps = Symptom::current(self.gaps.as_ref(), now).map(|gaps| {
+        let gaps = RecentEvents::current(self.gaps.as_ref(), now).map(|gaps| {
             Problem::warning(
                 Kind::MessagesLost,
                 Some(gaps.since),
-                format!("messages were lost: subscribers here were told of {}", count(gaps.fact, "gap", "gaps")),
+                format!("messages were lost: subscribers here were told of {}", count(gaps.detail, "gap", "gaps")),
                 "`gossip reachability` tests the links; a larger broadcast.history keeps messages for longer",
             )
         });
-        let foreign_key = Symptom::current(self.foreign_key.as_ref(), now).map(|foreign| {
+        let foreign_key = RecentEvents::current(self.foreign_key.as_ref(), now).map(|foreign| {
             Problem::warning(
                 Kind::Keyring,
                 Some(foreign.since),
-                format!("the member at {:?} encrypts by a key that is not in this keyring", foreign.fact),
+                format!("the member at {:?} encrypts by a key that is not in this keyring", foreign.detail),
                 "give all members the same keyring, or stop that agent if you have removed it; `gossip keyring` shows the keys in use; \
                  if the cluster now has an admin, give this agent an invite from `gossip invite --admin FILE`",
             )

@@ -5,22 +5,22 @@
 use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::{Instant, Node, Peer};
 
-use super::{Awaited, Owed, Part, UnsavedWrites};
+use super::{Awaited, Component, Owed, UnsavedWrites};
 use crate::disk::Disk;
-use crate::health::{self, Problem, Symptoms};
+use crate::health::{self, EventProblems, Problem};
 use crate::inbox::Inbox;
 use crate::query::Queries;
 
 /// Membership, keys and published messages.
-pub(crate) struct NodePart<'a, P> {
+pub(crate) struct NodeComponent<'a, P> {
     pub(crate) readiness: &'a Readiness<P>,
     pub(crate) contacts: &'a Contacts<P>,
-    pub(crate) symptoms: &'a Symptoms<P>,
+    pub(crate) event_problems: &'a EventProblems<P>,
     pub(crate) unsaved: &'a UnsavedWrites,
     pub(crate) disk: Option<&'a Disk>,
 }
 
-impl<P: Peer> Part<P> for NodePart<'_, P> {
+impl<P: Peer> Component<P> for NodeComponent<'_, P> {
     fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
         let awaited = if self.readiness.is_copying() { Awaited::Keys } else { Awaited::Contact };
         (!self.readiness.is_ready()).then_some(awaited)
@@ -50,10 +50,10 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
         if self.readiness.knows_cluster() {
             problems.extend(health::node::alone_after_restart(node));
         }
-        problems.extend(self.symptoms.problems(node, now));
+        problems.extend(self.event_problems.problems(node, now));
         for mut trouble in self.contacts.troubles(node, now) {
             trouble.alone |= self.readiness.is_stranded();
-            let obstacle = self.symptoms.obstacles.get(&trouble.name).map(String::as_str);
+            let obstacle = self.event_problems.obstacles.get(&trouble.name).map(String::as_str);
             problems.push(health::contact(&trouble, has_failed, obstacle));
         }
         problems.extend(self.disk.into_iter().flat_map(health::disk));
@@ -62,12 +62,12 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
 }
 
 /// Unread direct messages.
-pub(crate) struct InboxPart<'a> {
+pub(crate) struct InboxComponent<'a> {
     pub(crate) inbox: Option<&'a Inbox>,
     pub(crate) has_disk: bool,
 }
 
-impl<P: Peer> Part<P> for InboxPart<'_> {
+impl<P: Peer> Component<P> for InboxComponent<'_> {
     fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
         None
     }
@@ -87,7 +87,7 @@ impl<P: Peer> Part<P> for InboxPart<'_> {
     }
 }
 
-impl<P: Peer> Part<P> for Queries {
+impl<P: Peer> Component<P> for Queries {
     fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
         None
     }
