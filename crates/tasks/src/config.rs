@@ -1,15 +1,16 @@
-//! Limits of a member's tasks.
+//! [`TasksConfig`]: the task queue's limits and worker selection weights.
 
-/// Limits of what a member keeps. The defaults suit a server.
+/// Limits on the tasks that a member stores. The defaults suit a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TasksConfig {
-    /// Maximum number of unfinished tasks from this member, without delayed ones. Further ones are refused. Default 10 000.
+    /// Maximum number of unfinished tasks submitted by this member, excluding delayed ones. Further submissions are
+    /// rejected. Default 10 000.
     pub max_tasks: usize,
-    /// Maximum memory for tasks in bytes, results and copies for other members included. At the limit the member
-    /// forgets its oldest results, and then refuses tasks. Default 256 MiB.
+    /// Maximum memory for tasks in bytes, including results and replicas of other members' tasks. At the limit, the
+    /// member evicts its oldest results and then rejects tasks. Default 256 MiB.
     pub max_bytes: usize,
-    /// Maximum length of a payload or result in bytes. Above 60 000 it counts three times towards `max_bytes`, and may
-    /// take a quarter of that at most. Default 16 MiB.
+    /// Maximum size of a payload or result in bytes. One above 60 000 bytes counts three times towards `max_bytes`, and
+    /// may use at most a quarter of it. Default 16 MiB.
     pub max_payload: usize,
     /// Weights for [`crate::Task::choose_best`]: few other skills, free slots, past performance, and number of slots.
     /// Default 40, 30, 20, 10.

@@ -1,36 +1,36 @@
-//! Counters of events.
+//! [`Counters`]: the task queue's metrics.
 
 use core::time::Duration;
 
-/// Counters since the start of the member.
+/// Counters since the member started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counters {
-    /// Tasks that were submitted here.
+    /// Tasks submitted on this member.
     pub submitted: u64,
-    /// Tasks that started here.
+    /// Runs started on this member.
     pub started: u64,
-    /// Tasks from here that were done.
+    /// Locally submitted tasks that succeeded.
     pub done: u64,
-    /// Tasks from here that failed each time.
+    /// Locally submitted tasks that failed on every attempt.
     pub failed: u64,
-    /// Tasks from here that disappeared with their last worker.
+    /// Locally submitted tasks that were lost with their last worker.
     pub lost: u64,
-    /// Tasks from here that were cancelled.
+    /// Locally submitted tasks that were cancelled.
     pub cancelled: u64,
-    /// Tasks from here that waited for too long.
+    /// Locally submitted tasks that expired while waiting.
     pub expired: u64,
-    /// Tasks that waited again because their worker failed or disappeared.
+    /// Tasks that were requeued because their run failed or their worker disappeared.
     pub again: u64,
-    /// Tasks that started at another worker while one of theirs was hot.
+    /// Tasks that started on one worker while another eligible one was paused by CPU load.
     pub moved: u64,
-    /// Results that came after another one.
+    /// Duplicate results for tasks that had already succeeded.
     pub second_results: u64,
-    /// Copies that this member refused because it was full.
+    /// Replicas that this member rejected for lack of memory.
     pub refused: u64,
-    /// Messages that this member did not understand, reports that reached no owner, and outcomes that it cannot repeat.
+    /// Messages that could not be decoded, reports that reached no owner, and outcomes that cannot be retransmitted.
     pub dropped: u64,
-    /// The sum of the times of the tasks in [`Self::done`], from submission to result. Their delays do not count.
+    /// Total latency of the tasks in [`Self::done`], from submission to result, excluding start delays.
     pub done_time: Duration,
     /// Number of those tasks that took at most each of [`Self::LIMITS`].
     pub done_within: [u64; 7],

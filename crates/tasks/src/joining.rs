@@ -1,4 +1,5 @@
-//! A member that is still joining is no cluster of one. Its submissions and look-ups wait for a moment.
+//! Briefly delays task submissions and lookups while a member is joining, so that it does not mistake itself for a
+//! single-member cluster.
 
 use gossip_core::{Instant, Node, Peer};
 
@@ -9,7 +10,7 @@ use crate::tasks::Tasks;
 pub(crate) enum Joining {
     /// Calls wait until this time.
     Until(Instant),
-    /// Calls answer from what this member has.
+    /// The wait has timed out, and calls use only local state.
     Overdue,
     Done,
 }
@@ -21,24 +22,25 @@ impl Joining {
 }
 
 impl Tasks {
-    /// Notes that this member does not know its cluster yet. Until [`Tasks::end_joining`], and for five seconds at
-    /// most, no task counts as kept or as unknown. After that time new tasks are [short of
-    /// copies](crate::Copies::is_short).
+    /// Reports that this member does not know its cluster yet.
+    ///
+    /// Until [`Tasks::end_joining`], but for at most five seconds, no task is reported as replicated or as unknown.
+    /// After that, new tasks are [under-replicated](crate::Copies::is_short).
     pub fn begin_joining(&mut self, now: Instant) {
         self.joining = Joining::Until(now + JOIN_WAIT);
     }
 
-    /// Notes that this member knows its cluster.
+    /// Reports that this member knows its cluster.
     pub fn end_joining<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.run_command(node, now, |tasks| tasks.stop_waiting(Joining::Done));
     }
 
-    /// Whether [`Tasks::end_joining`] is still to come.
+    /// Returns whether [`Tasks::end_joining`] has yet to be called.
     pub fn is_joining(&self) -> bool {
         self.joining != Joining::Done
     }
 
-    /// Whether this member has accepted tasks, and has not met the members that should keep them.
+    /// Returns whether this member has accepted tasks but has not met the members that should replicate them.
     pub(crate) fn has_unshared_submits(&self) -> bool {
         self.is_joining() && self.counters.submitted > 0 && self.is_alone()
     }

@@ -1,8 +1,10 @@
-//! Look-ups of tasks that other members keep.
+//! Looks up tasks that are stored on other members.
 //!
-//! The keepers are asked in turn. If the task's origin is gone, they may all be new, so the other members are asked
-//! next. The text of an id names only the start of its origin. A member that has never met the origin asks the others
-//! for the rest.
+//! The task's replicas are queried one at a time. If its origin (the submitting member) is gone, they may all be new,
+//! so the remaining members are queried next.
+//!
+//! The text form of a task id only contains a prefix of the origin's id. A member that has never met the origin asks
+//! the others for the rest.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec;
@@ -17,62 +19,64 @@ use crate::task::TaskId;
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
-/// Time for an answer before further members are asked.
+/// Time to wait for a response before querying more members.
 const TURN: Duration = Duration::from_secs(1);
-/// Time after which a live member's answer is no longer awaited. It may queue behind many copies.
+/// Timeout for a live member's response, which may be queued behind many copies.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-/// Number of members that are asked at a time, after the keepers.
+/// Number of members queried concurrently after the replicas.
 const FAN_OUT: usize = 16;
-/// Maximum number of origins that are remembered from answers.
+/// Maximum number of resolved origins that are cached.
 const MAX_ORIGINS: usize = 1024;
 
 #[derive(Debug, Default)]
 pub(crate) struct Lookups {
     open: BTreeMap<TaskId, Lookup>,
-    /// Origins that other members have named, the oldest first.
+    /// Origins resolved by other members, oldest first.
     origins: VecDeque<NodeId>,
-    /// When the open look-ups are checked next.
+    /// When the pending lookups are checked next.
     pub(crate) deadline: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
 struct Lookup {
     asked: BTreeSet<NodeId>,
-    /// Members that owe an answer, and since when.
+    /// Members that have yet to respond, and when each was queried.
     awaited: BTreeMap<NodeId, Instant>,
 }
 
 impl Tasks {
-    /// Asks a task's owner for what it knows. [`News::Fetched`] follows, and then [`Tasks::get`] has the task for at
-    /// least a minute, unless no keeper knows it. Returns false if nobody is asked, because this member is the owner
-    /// and knows best.
+    /// Fetches a task's record from its owner. Returns false without sending anything if this member is the owner.
     ///
-    /// For a [partial](TaskId::partial) id it asks for the origin. After the news, [`Tasks::find`] has the whole id,
-    /// unless no member knows it.
+    /// [`News::Fetched`] follows. [`Tasks::get`] then returns the task for at least a minute, unless no replica knows
+    /// it.
+    ///
+    /// For a [partial](TaskId::partial) id, this resolves the origin instead. After the event, [`Tasks::find`] returns
+    /// the full id, unless no member knows it.
     pub fn fetch<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId) -> bool {
         self.run_command(node, now, |tasks| {
             let is_known = tasks.store.get(id).is_some();
             if (id.origin == tasks.me || is_known) && tasks.is_owner(id) {
                 return false;
             }
-            // Callers share a search. The state of a known task may have changed since the last question.
+            // Callers share a pending lookup, unless the task is known: its state may have changed since the last
+            // query.
             !is_known && tasks.is_fetching(id) || tasks.ask_further(id, Lookup::default())
         })
     }
 
-    /// Whether the answer to [`Tasks::fetch`] is still to come.
+    /// Returns whether a [`Tasks::fetch`] is still pending.
     pub fn is_fetching(&self, id: TaskId) -> bool {
         self.lookups.open.contains_key(&id)
     }
 
-    /// Reads the id of a task as [`TaskId`] is displayed. `None` if it is invalid, or its origin is not known.
+    /// Parses a task id in the form that [`TaskId`] displays. Returns `None` if it is invalid or its origin is unknown.
     pub fn find<P: Peer>(&self, node: &Node<P>, text: &str) -> Option<TaskId> {
         self.complete(node, TaskId::partial(text)?)
     }
 
     fn complete<P: Peer>(&self, node: &Node<P>, partial: TaskId) -> Option<TaskId> {
         let generation = partial.origin.generation;
-        // A worker may have joined after the origin of its task has left.
+        // A worker may have joined after its task's origin left.
         let runs = self.worker.running_task_ids().map(|id| id.origin);
         let origins =
             self.store.logs.keys().copied().chain(runs).filter(|it| it.generation == generation).map(|it| it.id);
@@ -84,12 +88,12 @@ impl Tasks {
         Some(TaskId { origin: Identity::new(origin, generation), ..partial })
     }
 
-    /// Answers a question for a partial id.
+    /// Responds to a query for a partial id.
     pub(crate) fn tell_origin<P: Peer>(&mut self, node: &Node<P>, to: NodeId, partial: TaskId) {
         self.send_refusal(to, core::iter::once(partial).chain(self.complete(node, partial)).collect());
     }
 
-    /// Handles such an answer that has the whole id.
+    /// Handles a response that resolves a partial id.
     pub(crate) fn handle_origin(&mut self, partial: TaskId, origin: NodeId) {
         if !partial.may_have_origin(origin) || self.lookups.open.remove(&partial).is_none() {
             return;
@@ -101,7 +105,7 @@ impl Tasks {
         self.news.push_back(News::Fetched(partial));
     }
 
-    /// Handles a member's answer, or its silence, about a task that the application has fetched.
+    /// Handles a member's response, or its failure to respond, about a task that the application is fetching.
     pub(crate) fn on_fetch_response(&mut self, from: NodeId, id: TaskId) {
         let Some(mut lookup) = self.lookups.open.remove(&id) else { return };
         lookup.awaited.remove(&from);
@@ -118,7 +122,7 @@ impl Tasks {
         self.news.push_back(News::Fetched(id));
     }
 
-    /// Goes on without the members that do not answer.
+    /// Continues the lookups without the members that have not responded.
     pub(crate) fn continue_lookups(&mut self) {
         self.lookups.deadline = None;
         for (id, mut lookup) in core::mem::take(&mut self.lookups.open) {
@@ -134,15 +138,15 @@ impl Tasks {
         }
     }
 
-    /// Asks the members whose turn it is. Returns whether the look-up is still open.
+    /// Queries the next members. Returns whether the lookup is still pending.
     fn ask_further(&mut self, id: TaskId, mut lookup: Lookup) -> bool {
-        // Only the owner knows more of a task than a member that has it.
+        // If this member already has the task, only its owner can know more.
         let needs_more = lookup.asked.is_empty() || self.store.get(id).is_none();
         if needs_more && lookup.awaited.values().all(|since| *since + TURN <= self.now) {
             for member in self.next_to_ask(id, &lookup.asked) {
                 lookup.asked.insert(member);
                 lookup.awaited.insert(member, self.now);
-                // A member that does not know this protocol is passed over after its greeting.
+                // The handshake excludes a member that does not support this protocol.
                 self.greet(member);
                 self.queue_message(member, &Message::Want(id), Sent::Want(id));
             }

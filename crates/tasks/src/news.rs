@@ -1,4 +1,4 @@
-//! Events for the application, the errors of a submission, and the reasons why a task waits.
+//! The task queue's events for the application, its submission errors, and the reasons why a task may be waiting.
 
 use core::fmt;
 
@@ -37,16 +37,16 @@ pub enum News {
         /// Number of the start, from 1.
         start: u32,
     },
-    /// Each live replica of a task that was submitted here has stored or refused its copy. [`crate::Tasks::copies`]
-    /// tells whether there are enough copies.
+    /// Every live replica of a locally submitted task has stored or rejected its copy. [`crate::Tasks::copies`] reports
+    /// whether there are enough copies.
     Kept(TaskId),
     /// The query of [`crate::Tasks::fetch`] has completed.
     Fetched(TaskId),
-    /// A task that was submitted here has started, or waits again.
+    /// A locally submitted task has started or was requeued.
     Changed(TaskId),
-    /// The worker of a task that was submitted here has reported progress.
+    /// The worker of a locally submitted task has reported progress.
     Progress(TaskId),
-    /// A task that was submitted here has ended.
+    /// A locally submitted task has ended.
     Ended(TaskId),
 }
 
@@ -59,17 +59,17 @@ pub enum SubmitError {
         /// The limit in bytes.
         max: usize,
     },
-    /// This many unfinished tasks are from this member: [`crate::TasksConfig::max_tasks`].
+    /// This member has reached its limit of unfinished tasks, [`crate::TasksConfig::max_tasks`].
     TooMany {
         /// The limit.
         max: usize,
     },
-    /// Unfinished tasks take all the memory that they may: [`crate::TasksConfig::max_bytes`].
+    /// Unfinished tasks have reached their memory limit, [`crate::TasksConfig::max_bytes`].
     Full {
         /// The limit in bytes.
         max: usize,
     },
-    /// This many tasks from this member wait for their delay: [`crate::Tasks::set_max_delayed`].
+    /// This member has reached its limit of delayed tasks: see [`crate::Tasks::set_max_delayed`].
     TooManyDelayed {
         /// The limit.
         max: usize,
@@ -97,7 +97,7 @@ impl fmt::Display for SubmitError {
 
 impl core::error::Error for SubmitError {}
 
-/// The reason why a task waits, as its owner sees it.
+/// The reason why a task is waiting, as seen by its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Why {
     /// No live member has the skill, or meets the other [needs](crate::Needs).

@@ -1,5 +1,6 @@
-//! A worker's wish for the next try of a task. It travels as the last line of the reason for the failure, so that
-//! members of all versions read the report.
+//! A worker's instruction on whether and when to retry a failed task.
+//!
+//! It is encoded as the last line of the failure reason, so that all versions can read the report.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -13,18 +14,19 @@ const AFTER_END: &[u8] = b" ms]";
 /// Maximum length of that line.
 pub(crate) const MAX_LINE: usize = AFTER.len() + 20 + AFTER_END.len();
 
-/// The step after a failed run, for [`Tasks::set_retry`](crate::Tasks::set_retry). Such a failure does not count
-/// against the worker. Owners up to version 0.1.2 retry as usual.
+/// What to do after a failed run, for [`Tasks::set_retry`](crate::Tasks::set_retry). Such a failure does not count
+/// against the worker. Owners up to version 0.1.2 ignore it and retry as usual.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Retry {
-    /// The next try starts no sooner than after this time, if the task has tries left.
+    /// Retry no sooner than after this time, if the task has attempts left.
     After(Duration),
-    /// The task fails, although it may have tries left.
+    /// Fail the task, even if it has attempts left.
     Never,
 }
 
-/// Adds a wish to a reason. Without one, a reason that happens to end in such a line gets a line end.
+/// Appends an instruction to a reason. Without one, a reason that happens to end in such a line is escaped with a
+/// newline.
 pub(crate) fn join(reason: &[u8], retry: Option<Retry>) -> Arc<[u8]> {
     let line: Vec<u8> = match retry {
         Some(Retry::Never) => NEVER.into(),
@@ -38,7 +40,7 @@ pub(crate) fn join(reason: &[u8], retry: Option<Retry>) -> Arc<[u8]> {
     [reason, &line].concat().into()
 }
 
-/// Returns the reason and the wish, if there is one.
+/// Splits a failure text into the reason and its instruction, if it has one.
 pub(crate) fn split(bytes: &[u8]) -> Option<(&[u8], Retry)> {
     let (reason, line) = bytes.split_at(bytes.iter().rposition(|byte| *byte == b'\n')?);
     if line == NEVER {

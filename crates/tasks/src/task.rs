@@ -34,7 +34,7 @@ use crate::trust::Verdict;
 pub(crate) const MAX_SKILLS: usize = 16;
 /// Maximum length of the text about a task's progress, in bytes.
 pub(crate) const MAX_PROGRESS_LEN: usize = 200;
-/// The approximate memory of a record without its input and result.
+/// The approximate memory used by a record, excluding its input and result.
 const RECORD_OVERHEAD_BYTES: usize = 400;
 /// How many leading bytes of the origin's node id appear in the text form of a task id.
 const ID_PREFIX_LEN: usize = 4;
@@ -90,7 +90,8 @@ impl fmt::Display for TaskId {
 
 /// A kind of work, such as `ocr`: up to 32 letters, digits, dots, hyphens and underscores.
 ///
-/// A name of 33 to 255 letters is parsed to its first 23, a hyphen, and its 32-bit FNV-1a hash in hexadecimal.
+/// Parsing shortens a name of 33 to 255 characters to its first 23, a hyphen, and its 32-bit FNV-1a hash in
+/// hexadecimal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Skill(Arc<str>);
 
@@ -116,7 +117,7 @@ impl FromStr for Skill {
         if !(33..=255).contains(&text.len()) || !text.bytes().all(is_skill_letter) {
             return Err(InvalidSkill);
         }
-        // Released members read 32 letters. All versions must shorten a name alike.
+        // Released versions accept only 32 characters, and all versions must shorten a name in the same way.
         let hash = text.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
         Ok(Self(alloc::format!("{}-{hash:08x}", &text[..23]).into()))
     }
@@ -168,7 +169,7 @@ impl fmt::Display for Skill {
     }
 }
 
-/// Work to be done.
+/// A unit of work and its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Task {
     /// The skill that a worker must have. If the task [needs](crate::Needs) several, its worker sees here those of them
@@ -207,7 +208,7 @@ impl Task {
         }
     }
 
-    /// Whether any owner may start the task again on its own.
+    /// Returns whether any owner may restart the task without coordination.
     pub(crate) fn is_repeatable(&self) -> bool {
         self.retries > 0 && !self.needs_permit
     }
@@ -223,7 +224,7 @@ pub enum Outcome {
     /// Its worker or its owner disappeared, and it may not start again. A result that arrives later replaces this
     /// outcome.
     Lost,
-    /// Somebody cancelled it.
+    /// It was cancelled.
     Cancelled,
     /// It waited for longer than [`Task::expires`].
     Expired,
@@ -236,7 +237,7 @@ pub enum State {
     Waiting,
     /// It is assigned to this worker.
     Running(Identity),
-    /// It is over.
+    /// It has ended.
     Ended {
         /// How it ended.
         outcome: Outcome,
@@ -286,18 +287,19 @@ pub struct Record {
     pub(crate) claims: Option<Claims>,
     /// This member's latest claim. It is neither saved nor replicated.
     pub(crate) own_claim: Option<Claim>,
-    /// Number of starts that were given back, and so have used no try.
+    /// Number of assignments that were undone, and so did not count as attempts.
     pub(crate) returned_starts: u32,
     /// Whether the latest run may outlive its worker's generation.
     pub(crate) adoption: Adoption,
-    /// Whether the record stems from some member's disk, and has met no copy of a member that stayed up.
+    /// Whether the record was restored from some member's disk, and has not been merged with a copy from a member that
+    /// stayed up.
     pub(crate) is_unconfirmed: bool,
     /// The size of a minority in which this member has forgotten others that may own the task, or 0. It is saved, but
     /// not replicated.
     pub(crate) disputed_among: u16,
     /// The members that may have a copy. It is empty once the task has ended.
     pub(crate) holders: Holders,
-    /// Whether the process of its last run has crashed. Only the owner knows that.
+    /// Whether the process of its last run crashed. Only the owner knows this.
     pub(crate) has_crashed: bool,
     /// How long before this member's clock started the task was submitted. Zero unless `submitted` is zero.
     pub(crate) submitted_before: Duration,
@@ -337,7 +339,8 @@ impl Moment {
 pub(crate) enum Adoption {
     Impossible,
     Possible,
-    /// It is possible, and the worker has stopped as planned. So the run uses no try if it is not adopted.
+    /// Adoption is possible and the worker stopped gracefully, so the run does not count as an attempt if it is not
+    /// adopted.
     AfterDrain,
 }
 
@@ -411,7 +414,7 @@ impl Record {
         self.extras.delay().saturating_sub(self.age(now))
     }
 
-    /// Whether the task is over.
+    /// Returns whether the task has ended.
     pub fn has_ended(&self) -> bool {
         matches!(self.state, State::Ended { .. })
     }
@@ -431,17 +434,18 @@ impl Record {
         if let State::Ended { by, .. } = self.state { Some(by) } else { None }
     }
 
-    /// Whether the task may start once more.
+    /// Returns whether the task has an attempt left.
     pub(crate) fn has_tries_left(&self) -> bool {
         self.starts <= u32::from(self.task.retries)
     }
 
-    /// Whether the keepers must have a claim before the task starts. Nothing else would rule out a second start.
+    /// Returns whether the replicas must record a claim before the task starts, because nothing else would prevent a
+    /// second start.
     pub(crate) fn records_its_start(&self) -> bool {
         self.task.retries == 0 && !self.task.needs_permit
     }
 
-    /// Whether such a task has certainly not started.
+    /// Returns whether a task that records its start has certainly not started.
     pub(crate) fn is_unstarted(&self) -> bool {
         let is_unclaimed = |claims: &Claims| claims.open().next().is_none();
         self.records_its_start() && self.state == State::Waiting && self.claims.as_ref().is_some_and(is_unclaimed)
@@ -452,7 +456,7 @@ impl Record {
         self.claims.as_ref()?.open().find(|claim| Some(*claim) == self.own_claim)
     }
 
-    /// Takes back the last start, so that it uses no try.
+    /// Undoes the last start, so that it does not count as an attempt.
     pub(crate) fn return_start(&mut self) {
         self.starts = self.starts.saturating_sub(1);
         self.returned_starts = self.returned_starts.saturating_add(1);

@@ -1,4 +1,4 @@
-//! Health: workers that cannot be reached, tasks that nobody can take, and tasks with too few copies.
+//! Health checks for the task queue: unreachable workers, tasks without an eligible worker, and under-replicated tasks.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -10,31 +10,32 @@ use crate::store::Role;
 use crate::task::Record;
 use crate::tasks::Tasks;
 
-/// A copy that is on its way counts as missing after this time.
+/// Time after which a copy in flight counts as missing.
 const COPY_TIME: Duration = Duration::from_secs(10);
-/// A task without a worker is a trouble after this time. Workers often start a little later than their submitters.
+/// Time after which a task without a worker is reported. Workers often start slightly later than submitters.
 const WORKER_TIME: Duration = Duration::from_secs(10);
 
-/// Something that does not work, from [`Tasks::troubles`], [`Tasks::lack_of_workers`] or [`Tasks::held_tasks`].
+/// A problem with the task queue, from [`Tasks::troubles`], [`Tasks::lack_of_workers`] or [`Tasks::held_tasks`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Trouble {
-    /// A live member advertises work, but does not acknowledge offers or tasks. It is probed until it answers.
+    /// A live member advertises workers but does not acknowledge offers or tasks. It is probed until it responds.
     UnreachableWorker {
         /// The member.
         worker: NodeId,
-        /// When the first message to it was given up.
+        /// When the first message to it failed.
         since: Instant,
     },
-    /// Unfinished tasks that this member owns have too few copies, because keepers are down, full or silent. Members
-    /// that have left the cluster are not missed here.
+    /// Unfinished tasks that this member owns are under-replicated, because replicas are down, full or unresponsive.
+    /// Members that have left the cluster do not count as missing.
     TooFewCopies {
         /// Number of such tasks.
         tasks: usize,
         /// When the first of them lost a copy.
         since: Instant,
     },
-    /// Tasks that this member owns wait, and no live worker meets their needs, or all that do are hot.
+    /// Tasks that this member owns are waiting, and either no live worker meets their needs or all that do are paused
+    /// by CPU load.
     NoWorker {
         /// Number of such tasks.
         tasks: usize,
@@ -48,11 +49,11 @@ pub enum Trouble {
         /// When the first of them was held.
         since: Instant,
     },
-    /// Ended tasks did not fit into the memory for their usual time.
+    /// Ended tasks were evicted before the end of their retention time, for lack of memory.
     Dropped {
-        /// Number of tasks that have left a [receipt](Tasks::receipt).
+        /// Number of tasks that were reduced to a [receipt](Tasks::receipt).
         results: usize,
-        /// Number of tasks that were forgotten, with their idempotency keys.
+        /// Number of tasks that were evicted entirely, including their idempotency keys.
         tasks: usize,
         /// When the first of them was dropped.
         since: Instant,
@@ -60,7 +61,7 @@ pub enum Trouble {
 }
 
 impl Trouble {
-    /// When the trouble began.
+    /// Returns when the problem began.
     pub fn since(&self) -> Instant {
         match self {
             Self::UnreachableWorker { since, .. }
@@ -73,7 +74,7 @@ impl Trouble {
 }
 
 impl Tasks {
-    /// Everything that does not work. Empty if all is well.
+    /// Returns the task queue's problems. The list is empty if it is healthy.
     pub fn troubles<P: Peer>(&self, node: &Node<P>, now: Instant) -> Vec<Trouble> {
         let workers = self.unreachable_workers().map(|(worker, since)| Trouble::UnreachableWorker { worker, since });
         workers.chain(self.lack_of_copies(node, now)).collect()
@@ -107,8 +108,8 @@ impl Tasks {
         beginnings.into_iter().min().map(|since| Trouble::TooFewCopies { tasks, since })
     }
 
-    /// Returns [`Trouble::NoWorker`], if there are such tasks. [`Tasks::troubles`] leaves it out: the layer itself
-    /// works then.
+    /// Returns [`Trouble::NoWorker`] if there are such tasks. [`Tasks::troubles`] does not include it, because the task
+    /// layer itself is healthy.
     pub fn lack_of_workers(&self, now: Instant) -> Option<Trouble> {
         let stalled = self.tasks_without_worker().filter(|id| self.store.owns(id.origin) && !self.is_deferred(*id));
         let queued_at = stalled.filter_map(|id| Some(self.store.get(id)?.since));

@@ -1,4 +1,4 @@
-//! The use of the limits at which a member refuses tasks.
+//! [`Usage`]: how close a member is to the limits at which it rejects tasks.
 
 use gossip_core::Instant;
 
@@ -12,14 +12,15 @@ pub struct Usage {
     pub open: (usize, usize),
     /// Tasks from this member that wait for their delay.
     pub delayed: (usize, usize),
-    /// Memory of unfinished tasks, with the copies for other members. Results do not count, because they give way.
+    /// Memory of unfinished tasks, including replicas of other members' tasks. Results do not count, because they can
+    /// be evicted.
     pub bytes: (usize, usize),
     /// That memory and the large data in flight, with the limit up to which large inputs are accepted.
     pub large_input_bytes: (usize, usize),
 }
 
 impl Tasks {
-    /// Returns how near this member is to refusing tasks.
+    /// Returns how close this member is to rejecting tasks.
     pub fn usage(&self, now: Instant) -> Usage {
         let delayed = self.store.delayed_count(self.me.id, now);
         let bytes = self.store.bytes() - self.store.ended_bytes();

@@ -1,6 +1,7 @@
-//! Greetings: members that do not know this protocol can keep no tasks. A member greets another one before it relies on
-//! it for the first time. One that gets the greeting and does not return it is passed over from then on.
-//! The returned greeting names the member's version of the protocol, and says whether the member drains.
+//! The task protocol's handshake, which detects members that do not support the protocol and so cannot store tasks.
+//!
+//! A member sends a handshake before it first relies on a peer. A peer that receives it but does not respond is
+//! excluded from then on. The response carries the peer's protocol version and whether it is draining.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -13,30 +14,31 @@ use crate::task::TaskId;
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
-/// Version of the protocol. Version 2 has extras, long messages and parts of results. Version 3 has claims, and ranks
-/// ends by their outcome. Version 4 has holders, receipts, priorities in offers, and marks tasks that have crashed.
+/// The protocol version. Version 2 adds extras, fragmented messages and streamed output. Version 3 adds claims, and
+/// ranks conflicting outcomes by kind. Version 4 adds holders, receipts, priorities in offers, and a flag for tasks
+/// that have crashed.
 pub(crate) const VERSION: u8 = 4;
-/// Added to the version by a member that drains. Version 0.1.2 reads the sum as a later version.
+/// Flag in the version byte: the member is draining. Version 0.1.2 reads the byte as a later version.
 const DRAINS: u8 = 0x80;
-/// Added by a member that may have to refuse copies.
+/// Flag in the version byte: the member is low on memory and may reject copies.
 const IS_SHORT: u8 = 0x40;
-/// Time to return a greeting.
+/// Time to respond to a handshake.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct Greetings {
-    /// Members that have sent anything.
+    /// Members from which any task message has been received.
     heard: BTreeSet<NodeId>,
-    /// Members that were greeted, and when their time is over. The time begins once the greeting has arrived.
+    /// Members that were sent a handshake, with its deadline. The timer starts once the handshake is delivered.
     greeted: BTreeMap<NodeId, Option<Instant>>,
-    /// Members whose greeting could not be returned, because this member considered them down.
+    /// Members whose handshake could not be answered, because this member considered them down.
     owed: BTreeSet<NodeId>,
     versions: BTreeMap<NodeId, u8>,
-    /// Members that are short of memory.
+    /// Members that are low on memory.
     short: BTreeSet<NodeId>,
-    /// Whether this one has told the others that it is.
+    /// Whether this member has announced that it is low on memory.
     pub(crate) was_short: bool,
-    /// Members whose version is needed: when they are asked again, and the copies that wait for it.
+    /// Members whose version is needed, with the time of the next request and the copies that are waiting for it.
     awaited: BTreeMap<NodeId, (Instant, BTreeSet<TaskId>)>,
 }
 
@@ -58,12 +60,12 @@ impl Greetings {
         self.awaited.retain(|id, _| is_known(id));
     }
 
-    /// Keeps a copy back until the version of its receiver is known. Call it after [`Tasks::version`].
+    /// Holds a copy until its receiver's version is known. Call it after [`Tasks::version`].
     pub(crate) fn hold_copy(&mut self, to: NodeId, id: TaskId) {
         self.awaited.entry(to).and_modify(|(_, ids)| _ = ids.insert(id));
     }
 
-    /// Whether a member is known to take long messages.
+    /// Returns whether a member is known to support fragmented messages.
     pub(crate) fn supports_fragments(&self, member: NodeId) -> bool {
         self.versions.get(&member).is_some_and(|version| *version > 1)
     }
@@ -72,17 +74,17 @@ impl Greetings {
         self.versions.get(&member) == Some(&1)
     }
 
-    /// Whether a member is known to have a version without claims.
+    /// Returns whether a member is known to run a version without claims.
     pub(crate) fn is_legacy(&self, member: NodeId) -> bool {
         self.versions.get(&member).is_some_and(|version| *version < 3)
     }
 
-    /// Notes that a member has sent a message that only the current version has.
+    /// Records that a member sent a message that only the current version has.
     pub(crate) fn note_current(&mut self, member: NodeId) {
         self.versions.entry(member).or_insert(VERSION);
     }
 
-    /// Whether a member may refuse a copy after its transport has acknowledged it.
+    /// Returns whether a member may reject a copy after its transport has acknowledged it.
     pub(crate) fn is_short_of_memory(&self, member: NodeId) -> bool {
         self.short.contains(&member)
     }
@@ -91,7 +93,7 @@ impl Greetings {
         self.awaited.values().any(|(_, ids)| !ids.is_empty())
     }
 
-    /// The members that were asked for their version, and have not answered.
+    /// Returns the members that have not responded to a version request.
     pub(crate) fn awaited(&self) -> impl Iterator<Item = NodeId> {
         self.awaited.keys().copied()
     }
@@ -106,7 +108,7 @@ impl Greetings {
 }
 
 impl Tasks {
-    /// Greets a member, unless it was heard before. Returns whether it was.
+    /// Sends a handshake to a member, unless it has been heard from. Returns whether it has.
     pub(crate) fn greet(&mut self, to: NodeId) -> bool {
         let is_known = self.greetings.has_heard(to);
         if !is_known && !self.greetings.greeted.contains_key(&to) {
@@ -116,8 +118,8 @@ impl Tasks {
         is_known
     }
 
-    /// A member's version of the protocol. If it is not known, the member is asked, and gets new offers after its
-    /// answer.
+    /// Returns a member's protocol version. If it is unknown, requests it, and sends the member new offers once it
+    /// responds.
     pub(crate) fn version(&mut self, member: NodeId) -> Option<u8> {
         let version = if member == self.me.id { Some(VERSION) } else { self.greetings.versions.get(&member).copied() };
         if version.is_none() && !self.greetings.awaited.contains_key(&member) && self.cluster.is_live(member) {
@@ -126,7 +128,7 @@ impl Tasks {
         version
     }
 
-    /// Whether a member is known to have this version or a later one. It is asked if that is not known.
+    /// Returns whether a member is known to have this version or a later one. Requests its version if it is unknown.
     pub(crate) fn is_current(&mut self, member: NodeId) -> bool {
         self.version(member).is_some_and(|version| version >= VERSION)
     }
@@ -153,14 +155,14 @@ impl Tasks {
         }
     }
 
-    /// Handles the answer of version 1. Release 0.1.2 sends the same message unasked, as a probe.
+    /// Handles a handshake response from version 1. Release 0.1.2 also sends this message unsolicited, as a probe.
     pub(crate) fn handle_plain_greeting(&mut self, sender: Identity) {
         if self.greetings.awaited.contains_key(&sender.id) && !self.greetings.supports_fragments(sender.id) {
             self.handle_version(sender, 1);
         }
     }
 
-    /// Returns a greeting.
+    /// Responds to a handshake.
     pub(crate) fn greet_back(&mut self, to: NodeId) {
         self.greetings.owed.remove(&to);
         let mut version = if self.cluster.is_draining { VERSION | DRAINS } else { VERSION };
@@ -170,7 +172,7 @@ impl Tasks {
         self.queue_message(to, &Message::Version(version), Sent::HelloResponse);
     }
 
-    /// Tells the members that send copies when this one gets short of memory, and when that is over.
+    /// Notifies known peers when this member becomes low on memory, and when it recovers.
     pub(crate) fn announce_memory(&mut self) {
         let is_short = self.is_short_of_memory();
         if core::mem::replace(&mut self.greetings.was_short, is_short) != is_short {
@@ -180,19 +182,19 @@ impl Tasks {
         }
     }
 
-    /// A greeting could not be returned. It is, once the member is back.
+    /// Defers a handshake response that could not be sent until the member is back.
     pub(crate) fn owe_greeting(&mut self, to: NodeId) {
         self.greetings.owed.insert(to);
     }
 
-    /// A member is back, or new.
+    /// Sends any deferred handshake response to a member that has joined or returned.
     pub(crate) fn send_owed_greeting(&mut self, member: NodeId) {
         if self.greetings.owed.contains(&member) {
             self.greet_back(member);
         }
     }
 
-    /// The fate of a greeting.
+    /// Handles a handshake's delivery result.
     pub(crate) fn greeted(&mut self, to: NodeId, has_arrived: bool) {
         if !has_arrived {
             self.greetings.greeted.remove(&to);
@@ -201,7 +203,7 @@ impl Tasks {
         }
     }
 
-    /// A member has sent something, so it takes part.
+    /// Records that a member has sent a task message, which proves that it supports the protocol.
     pub(crate) fn on_message_from(&mut self, from: NodeId) {
         if !self.greetings.heard.insert(from) {
             return;
@@ -213,7 +215,7 @@ impl Tasks {
         self.check_pending_submits();
     }
 
-    /// Passes over members that do not return their greeting.
+    /// Excludes members whose handshake has timed out, and repeats overdue version requests.
     pub(crate) fn handle_greetings(&mut self) {
         let now = self.now;
         let is_over = |end: &Option<Instant>| end.is_some_and(|end| end <= now);
@@ -221,7 +223,7 @@ impl Tasks {
         let silent: Vec<NodeId> = silent.collect();
         let mut is_new = false;
         for id in silent {
-            // It stays in the list, without an end, so that it is not greeted again.
+            // Keep the entry without a deadline, so that the handshake is not repeated.
             self.greetings.greeted.insert(id, None);
             self.greetings.awaited.remove(&id);
             is_new |= self.cluster.pass_over(id, true);

@@ -1,5 +1,7 @@
-//! The length of messages to each member. Many tasks share a frame of the stream lane, but only after the node has seen
-//! frames arrive: a firewall that drops streams must not cost a task a try.
+//! Chooses the maximum message size for each peer: a datagram, or a larger frame on a stream transport.
+//!
+//! Tasks are only batched into frames once frames are known to arrive, so that a firewall that drops streams cannot
+//! cost a task an attempt.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -12,21 +14,21 @@ use crate::tasks::PORT;
 use crate::tasks::Tasks;
 use crate::wire::PROBE;
 
-/// Length of the longest frame that is filled on purpose.
+/// Maximum size to which a frame is filled.
 const FRAME: usize = 32 << 10;
-/// Room for the headers of a frame.
+/// Space reserved for a frame's headers.
 const HEADERS: usize = 128;
 
 #[derive(Debug)]
 pub(crate) struct Lanes {
-    /// Length of the longest message that every member accepts.
+    /// Size of the largest message that every member accepts.
     pub(crate) datagram: usize,
     frame: usize,
-    /// Length of the longest input or result that fits into one message.
+    /// Size of the largest input or result that fits in one message.
     pub(crate) whole: usize,
-    /// The members whose frames arrive, as the node has said.
+    /// The members that frames are known to reach.
     framed: BTreeSet<NodeId>,
-    /// The members that the node has to be asked about.
+    /// The members whose stream health has to be checked.
     wanted: BTreeSet<NodeId>,
 }
 
@@ -44,7 +46,7 @@ impl Lanes {
         }
     }
 
-    /// The length up to which a message to this member is filled.
+    /// Returns the size to which a message for this member may be filled.
     pub(crate) fn room(&self, to: NodeId) -> usize {
         if self.framed.contains(&to) { self.frame } else { self.datagram }
     }
@@ -57,27 +59,27 @@ impl Lanes {
         self.framed.retain(is_known);
     }
 
-    /// Fills no frames for this member until the node has been asked again.
+    /// Stops using frames for this member until its stream health is checked again.
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.framed.remove(&member);
     }
 }
 
 impl Tasks {
-    /// Notes that a message to this member had too little room.
+    /// Records that a message to this member would have benefited from a larger size.
     pub(crate) fn want_frames(&mut self, to: NodeId) {
         if self.lanes.frame > self.lanes.datagram && !self.lanes.framed.contains(&to) {
             self.lanes.wanted.insert(to);
         }
     }
 
-    /// Asks the node about the members for which frames are wanted. Those with an untested lane get a probe.
+    /// Checks the stream health of the members for which frames are wanted, and probes untested streams.
     pub(crate) fn choose_lanes<P: Peer>(&mut self, node: &mut Node<P>) {
         while let Some(to) = self.lanes.wanted.pop_first() {
             match node.stream_health(self.now, to) {
                 StreamHealth::Working => _ = self.lanes.framed.insert(to),
                 StreamHealth::Untested => {
-                    // If the node has no room for it, the next message that is too short asks again.
+                    // If the node rejects the probe, the next full message triggers another.
                     if let Ok(id) = node.send_to(self.now, to, PORT, &vec![PROBE; self.lanes.frame]) {
                         self.outbox.sent.insert(id, Sent::Probe);
                     }

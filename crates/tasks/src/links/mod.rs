@@ -1,4 +1,4 @@
-//! The links to other members: greetings, messages in flight, and long messages.
+//! The task protocol's transport: handshakes, outgoing queues, message sizing and fragmentation.
 
 pub(crate) mod greeting;
 pub(crate) mod lanes;

@@ -1,10 +1,10 @@
-//! The outgoing messages of the task protocol, from the time they are queued until they are acknowledged or have
-//! failed.
+//! The task protocol's outgoing messages, from when they are queued until they are acknowledged or fail.
 //!
 //! There are three queues:
-//! - [Copies](crate::task) go to replicas. Only the ids are queued, so the latest state is sent.
-//! - [Reports](crate::task) go to owners. The latest report for each task and worker is retried until it is
-//!   acknowledged.
+//!
+//! - [Copies](crate::task) of task records go to replicas. Only the ids are queued, so the latest state is sent.
+//! - [Reports](crate::task) go from workers to owners. The latest report for each task and worker is retried until it
+//!   is acknowledged.
 //! - All other messages are queued as encoded bytes.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -168,7 +168,7 @@ impl Outbox {
         }
     }
 
-    /// Drops the report that a task was declined. It must not be taken for one about the task's next run.
+    /// Drops a report that the task was declined, so that it is not mistaken for one about the task's next run.
     pub(crate) fn drop_declined(&mut self, key: ReportKey) {
         if self.get_report(key).is_some_and(|report| report.kind == ReportKind::Declined) {
             self.reports.remove(&key);
@@ -296,8 +296,8 @@ pub(crate) fn large_bytes(report: &Report) -> usize {
     }
 }
 
-/// The copy of a new task is sent once more if it is not acknowledged after this time, because the submitter waits for
-/// it. A frame is not: its connection repeats it.
+/// The copy of a new task is resent once if it is not acknowledged within this time, because the submitter is waiting
+/// for it. Frames are not resent, because their connection retransmits them.
 const COPY_RESEND_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long to wait before sending again, when the node has too many messages in flight or a handshake is pending.
 pub(crate) const SEND_RETRY_DELAY: Duration = Duration::from_millis(100);

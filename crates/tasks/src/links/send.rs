@@ -1,4 +1,4 @@
-//! The flush, which hands queued messages to the node, and the handling of their acks and losses.
+//! Flushes the task layer's queued messages to the node, and handles their delivery results.
 //!
 //! See [`crate::task`] for owners, keepers, copies and reports, and [`super::long`] for transfers.
 
@@ -136,7 +136,8 @@ impl Tasks {
                 let report = self.outbox.get_report(key).cloned();
                 self.outbox.on_report_acked(key, number);
                 if let Some(mut report) = report {
-                    // The true owner may be beyond a partition. The report then waits for as long as that lasts.
+                    // The real owner may be on the other side of a partition, in which case the report waits until it
+                    // heals.
                     let has_arrived = !self.owner.authority.is_in_doubt() || report.kind == ReportKind::Cancel;
                     report.hops = report.hops.saturating_add(has_arrived.into());
                     self.route_report(report);
@@ -150,7 +151,7 @@ impl Tasks {
                 continue;
             }
 
-            // An owner that this member cannot reach may be reachable by way of another member.
+            // An owner that this member cannot reach may be reachable through another member.
             let to = if is_indirect { self.random_member_except(owner).unwrap_or(owner) } else { owner };
             match self.outbox.get_report(key).filter(|report| large_bytes(report) > 0).cloned() {
                 Some(report) => {
@@ -290,7 +291,8 @@ impl Tasks {
             return self.is_current(to).then(|| self.receipt(id).cloned()).flatten();
         }
 
-        // Every protocol version can read a record without extras. A submission also has to know the peer's memory.
+        // Every protocol version can read a record without extras. A pending submission also needs the handshake, to
+        // know whether the peer is low on memory.
         let record = self.store.get(id)?;
         let is_plain = record.extras.as_bytes().is_empty() && !record.has_notes() && !self.owner.is_pending(id);
         let version = if is_plain { Some(1) } else { self.version(to) };
@@ -394,7 +396,8 @@ impl Tasks {
             Sent::Part(_) if matches!(failure, Failure::Unsent | Failure::Gone) => (),
             Sent::Part(id) => self.worker.on_part_send_result(id, to, false),
             Sent::Reports(reports) => self.on_reports_undelivered(to, reports, failure),
-            // A node on a bare adapter has no site, and no inbox at this port. It will never return the greeting.
+            // A plain node without `Member` has no site and no inbox on this port, so it will never answer the
+            // handshake.
             Sent::Hello => self.greeted(to, failure == Failure::Refused && !self.cluster.has_site(to)),
             Sent::HelloResponse if failure == Failure::Silent => self.greet_back(to),
             Sent::HelloResponse => self.owe_greeting(to),
@@ -458,7 +461,7 @@ impl Tasks {
     }
 
     /// Gives up on a copy that the peer `to` cannot store. If the task is done, the peer gets a record without the
-    /// result instead. Otherwise it would consider the task unfinished for ever.
+    /// result instead, because it would otherwise consider the task unfinished forever.
     fn on_copy_too_large(&mut self, to: NodeId, id: TaskId) {
         if let Some(record @ Record { state: State::Ended { outcome: Outcome::Done, by, .. }, .. }) =
             self.copy_for(to, id)

@@ -1,5 +1,7 @@
-//! Runs whose worker has failed or left, while their process may go on. The owner waits for the worker's next
-//! generation to [adopt](crate::worker::pools) them. Until then their tasks count as running.
+//! Handles runs whose member has failed or left while the worker process may still be running.
+//!
+//! The owner waits for that member to restart and [adopt](crate::worker::pools) the runs. Until then, their tasks count
+//! as running.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -10,14 +12,15 @@ use super::starts::GiveFailure;
 use crate::task::{Adoption, Record, TaskId};
 use crate::tasks::Tasks;
 
-/// Time for a worker to restart, and for its processes to connect. The tasks of a machine that has failed start so much
-/// later.
+/// Time for a member to restart and for its worker processes to reconnect. It also delays the retry of tasks on a
+/// machine that has failed.
 const ADOPTION_TIME: Duration = Duration::from_secs(20);
-/// Replicas learn of an adoptable run within this time. Most short runs have ended by then, and cost no copy.
+/// Replicas learn of an adoptable run within this time. Most short runs have ended by then, and so need no extra copy.
 const REPLICATION_DELAY: Duration = Duration::from_millis(500);
 
 impl Tasks {
-    /// Plans to tell the replicas of a start. If owner and worker restart together, the next owner has to wait for the run.
+    /// Schedules replication of a start. If the owner and the worker restart together, the next owner must know to wait
+    /// for the run.
     pub(super) fn replicate_start_later(&mut self, id: TaskId) {
         let (_, ids) = self.owner.unreplicated_starts.get_or_insert((self.now + REPLICATION_DELAY, Vec::new()));
         ids.push(id);
@@ -32,7 +35,7 @@ impl Tasks {
         }
     }
 
-    /// Marks the runs of a worker whose advert says that it adopts. Its requests may have overtaken that advert.
+    /// Marks a worker's runs as adoptable once its advert says so. Its requests may have overtaken that advert.
     pub(crate) fn mark_adoptable_runs(&mut self, worker: NodeId) {
         let is_unmarked = |record: &Record| {
             record.adoption == Adoption::Impossible
@@ -45,7 +48,7 @@ impl Tasks {
         }
     }
 
-    /// Handles a run at a generation of a worker that is not alive.
+    /// Handles a run whose worker's generation is no longer alive.
     pub(super) fn handle_orphaned_run(&mut self, id: TaskId, worker: Identity) {
         if self.store.get(id).is_some_and(|record| record.adoption != Adoption::Impossible) {
             self.owner.orphans.push_back((self.now + ADOPTION_TIME, id, worker));
@@ -54,7 +57,7 @@ impl Tasks {
         }
     }
 
-    /// Notes in the records of a worker's runs that it stops as planned.
+    /// Marks a worker's runs as interrupted by a graceful stop.
     pub(crate) fn note_planned_stop(&mut self, worker: NodeId) {
         let is_adoptable = |id: &TaskId| self.store.get(*id).is_some_and(|it| it.adoption == Adoption::Possible);
         for id in self.store.running_at(worker).filter(is_adoptable).collect::<Vec<_>>() {
@@ -63,7 +66,7 @@ impl Tasks {
         }
     }
 
-    /// Ends the runs that were not adopted in time.
+    /// Ends the runs that were not adopted before their deadline.
     pub(super) fn give_up_orphans(&mut self) {
         while let Some((_, id, worker)) = self.owner.orphans.front().copied().filter(|(at, ..)| *at <= self.now) {
             self.owner.orphans.pop_front();
@@ -75,7 +78,7 @@ impl Tasks {
             if record.adoption == Adoption::AfterDrain && record.task.is_repeatable() {
                 self.on_give_failed(worker.id, id, record.starts, GiveFailure::NotStarted);
             } else {
-                // An owner that holds the task now does not wait a second time.
+                // If the owner now holds the task, it must not wait for adoption a second time.
                 self.store.change(id, |record| record.adoption = Adoption::Impossible);
                 self.handle_lost_run(id, worker.id);
             }

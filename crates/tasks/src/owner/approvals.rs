@@ -1,9 +1,12 @@
-//! A member that starts during a partition never learns of the other side, so it may mistake its own side for a majority.
+//! Keeps a task without retries from starting on both sides of a partition.
+//!
+//! A member that starts during a partition never learns of the other side, so it may mistake its own side for a
+//! majority.
 //!
 //! An owner therefore relies on its own count only if it has witnessed the failure of each missing
-//! [holder](crate::rules::holders). Otherwise it holds a task without retries until all live holders *approve*, which they
-//! do if their own counts let it proceed. As in Raft's pre-vote (Ongaro 2014, §9.6), this precedes the claim, so a crash
-//! during the wait loses no task.
+//! [holder](crate::rules::holders). Otherwise it holds a task without retries until all live holders *approve*, which
+//! they do if their own counts let it proceed. As in Raft's pre-vote (Ongaro 2014, §9.6), this precedes the claim, so a
+//! crash during the wait loses no task.
 //!
 //! The request is a `Claims` message without an open claim, and any response approves. Older versions always respond.
 
@@ -26,7 +29,7 @@ struct Approval {
 
 #[derive(Debug, Default)]
 pub(super) struct Approvals {
-    /// The members that this one was in contact with before they failed, since it was last in a minority.
+    /// The members that this one was in contact with before they failed. Cleared whenever it is in a minority.
     witnessed_failures: BTreeSet<NodeId>,
     /// The approvals since the last failure.
     granted: BTreeSet<Approval>,
@@ -40,7 +43,7 @@ impl Approvals {
 }
 
 impl Tasks {
-    /// Records that a member was declared down. A newcomer may have known it only from a peer's member list.
+    /// Records that a member was declared down. A new member may have known it only from a peer's member list.
     pub(crate) fn record_failure<P: Peer>(&mut self, node: &Node<P>, member: NodeId) {
         let has_acked = node.members().hearing(member).is_some_and(|hearing| hearing.round_trip.is_some());
         let approvals = &mut self.owner.approvals;
@@ -96,7 +99,8 @@ impl Tasks {
         !is_disputed && self.owner.authority.approves(id.origin.id == owner)
     }
 
-    /// Handles a response about a task. It is an approval if the task is held, because a held task has no pending claim.
+    /// Handles a response about a task. It is an approval if the task is held, because a held task has no pending
+    /// claim.
     pub(super) fn handle_approval(&mut self, from: NodeId, id: TaskId) {
         let approval = self.approval(from, id);
         if self.owner.held.get(&id) == Some(&Hold::Start) && self.owner.approvals.granted.insert(approval) {

@@ -1,5 +1,5 @@
-//! Bids: an owner whose task should go to the best worker waits for a moment, and then compares those that have a free
-//! slot.
+//! Best-worker selection: for a task that asks for it, the owner briefly collects requests (*bids*) from workers with a
+//! free slot, and then picks the one with the highest score.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -11,12 +11,12 @@ use crate::task::Skill;
 use crate::tasks::Tasks;
 use crate::trust::Score;
 
-/// Time from the first bid to the choice: longer than most round trips.
+/// How long bids are collected after the first one. It is longer than most round trips.
 const BIDS: Duration = Duration::from_millis(150);
-/// Score for the past of a worker that nobody here knows yet. It gets a chance before those that do badly.
+/// Performance score of a worker without history, which ranks it above workers that perform badly.
 const UNKNOWN: u64 = 700;
 
-/// The workers that have asked for a task, and their free slots.
+/// The workers that have requested a task, with their free slots.
 #[derive(Debug)]
 pub(crate) struct Auction {
     pub(crate) ends: Instant,
@@ -24,7 +24,7 @@ pub(crate) struct Auction {
 }
 
 impl Tasks {
-    /// Whether the next task that a worker asks for should go to the best worker.
+    /// Returns whether the next task for this worker's request should go to the best worker.
     pub(crate) fn next_task_needs_best_worker(&self, worker: NodeId, skill: &Skill) -> bool {
         let next = self.owner.queues.get(skill).and_then(|queue| queue.next_for(worker, |_, _| true));
         next.and_then(|id| self.store.get(id)).is_some_and(|record| record.task.choose_best)
@@ -37,7 +37,7 @@ impl Tasks {
         auction.bids.push((worker, slots));
     }
 
-    /// Gives tasks to the best bidders. The others learn that there are none for them.
+    /// Assigns tasks to the best bidders, and tells the others that there are none for them.
     pub(crate) fn close_due_auctions(&mut self) {
         let due = self.owner.auctions.iter().filter(|(_, auction)| auction.ends <= self.now);
         let due: Vec<Skill> = due.map(|(skill, _)| skill.clone()).collect();
@@ -55,7 +55,8 @@ impl Tasks {
         }
     }
 
-    /// The worth of a bid: the weighted sum of four scores from 0 to 1000, times the trust that verdicts give.
+    /// Scores a bid: the weighted sum of four scores from 0 to 1000, multiplied by the worker's trust from rated
+    /// results.
     fn score(&self, worker: Identity, free: u8) -> u64 {
         let Some(advert) = self.cluster.advert(worker.id) else { return 0 };
         let evidence = self.owner.evidence.get(&worker.id).copied().unwrap_or_default();

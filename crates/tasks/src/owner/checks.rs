@@ -1,5 +1,6 @@
-//! The owner asks workers whether tasks still run. Usually they do. If not, a report was lost with a member that should
-//! have passed it on, or the owner has taken over an old copy.
+//! The owner periodically checks with workers that their tasks are still running.
+//!
+//! This detects a report that was lost with the member forwarding it, and a stale copy that the owner has taken over.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -14,23 +15,23 @@ use crate::wire::Message;
 
 /// Age at which a run is checked, and the interval of further checks.
 const INTERVAL: Duration = Duration::from_secs(30);
-/// Time for the reports that are on their way to a new owner.
+/// Time for reports in flight to reach a new owner.
 const REPORT_TIME: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
     regular: Option<Instant>,
-    /// Runs that the owner knows only from a copy, by the time of their first check.
+    /// Runs that the owner only knows from a copy, ordered by the time of their first check.
     inherited: BTreeSet<(Instant, TaskId)>,
 }
 
 impl Checks {
-    /// Notes that a task has started.
+    /// Schedules the periodic check after a task has started.
     pub(crate) fn schedule_regular(&mut self, now: Instant) {
         self.regular.get_or_insert(now + INTERVAL);
     }
 
-    /// Notes that a copy says that a task runs.
+    /// Schedules an early check of a run that is only known from a copy.
     pub(crate) fn schedule_inherited(&mut self, now: Instant, id: TaskId) {
         self.schedule_regular(now);
         self.inherited.insert((now + REPORT_TIME, id));
@@ -42,13 +43,13 @@ impl Checks {
 }
 
 impl Tasks {
-    /// Asks the workers of the runs that are due.
+    /// Queries the workers of the runs that are due for a check.
     pub(crate) fn check_runs(&mut self) {
         let now = self.now;
         let mut due = Vec::new();
         while let Some((at, id)) = self.owner.checks.inherited.first().copied().filter(|(at, _)| *at <= now) {
             self.owner.checks.inherited.remove(&(at, id));
-            // A later start is this owner's own, and may not have reached its worker yet.
+            // A more recent start was made by this owner, and may not have reached its worker yet.
             due.extend(self.store.get(id).filter(|record| record.since + REPORT_TIME <= now).map(|_| id));
         }
         if self.owner.checks.regular.take_if(|at| *at <= now).is_some() {

@@ -1,4 +1,4 @@
-//! Counts and times of each worker's runs for this member, and its rests after failures.
+//! The owner's statistics on each worker's runs, and its backoff from workers that keep failing.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -8,27 +8,27 @@ use gossip_core::{Instant, NodeId};
 
 use crate::task::Skill;
 
-/// Older experience counts half as much after this time.
+/// Half-life of the run counts.
 const HALF_LIFE: Duration = Duration::from_secs(600);
-/// A worker that fails this many tasks in a row rests, if others do better.
+/// Number of consecutive failures after which the owner backs off from a worker, if others are succeeding.
 const STREAK: u32 = 3;
-/// The first rest. Each further failure doubles it, up to about a minute.
+/// The initial backoff. Each further failure doubles it, up to about a minute.
 const REST: Duration = Duration::from_secs(1);
 /// Maximum number of skills whose failures are counted.
 pub(crate) const MAX_COUNTED_SKILLS: usize = 1024;
-/// One task, in the units in which tasks are counted.
+/// One task in the fixed-point unit of the counts.
 const ONE: u32 = 1 << 10;
 
-/// The end of a run, as its owner saw it.
+/// The outcome of a run, as seen by the task's owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RunOutcome {
-    /// Done after this time.
+    /// Succeeded after this time.
     Done(Duration),
     Failed,
     Lost,
 }
 
-/// Experience with a worker. Old experience fades: a task counts half after ten minutes.
+/// Statistics on a worker's runs for this member. The counts decay with a half-life of ten minutes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Evidence {
     done: u32,
@@ -40,34 +40,34 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// Number of tasks that the worker did, in thousandths, rounded.
+    /// Number of tasks that the worker completed, in thousandths.
     pub fn done(&self) -> u32 {
         milli(self.done)
     }
 
-    /// Number of tasks that failed there, in thousandths, rounded.
+    /// Number of tasks that failed on the worker, in thousandths.
     pub fn failed(&self) -> u32 {
         milli(self.failed)
     }
 
-    /// Number of tasks that disappeared with the worker, in thousandths, rounded.
+    /// Number of tasks that were lost with the worker, in thousandths.
     pub fn lost(&self) -> u32 {
         milli(self.lost)
     }
 
-    /// Typical time from the start of a task to its result. Zero if there was none.
+    /// Moving average of the time from a task's start to its result, or zero if there has been none.
     pub fn took(&self) -> Duration {
         self.took
     }
 
-    /// Until when the worker gets no tasks of some skill from this member.
+    /// Returns when this member's backoff from the worker ends, across all skills.
     pub fn rests_until(&self) -> Instant {
         self.backoff_until
     }
 
     pub(crate) fn learn(&mut self, now: Instant, outcome: RunOutcome) {
         let halvings = now.since(self.faded).as_secs() / HALF_LIFE.as_secs();
-        // The first outcome starts the first half-life, wherever the clock stands.
+        // The first half-life starts with the first outcome, regardless of the clock's origin.
         if halvings > 0 || *self == Self::default() {
             for count in [&mut self.done, &mut self.failed, &mut self.lost] {
                 *count = count.checked_shr(u32::try_from(halvings).unwrap_or(u32::MAX)).unwrap_or(0);
@@ -90,7 +90,7 @@ impl Evidence {
     }
 }
 
-/// The last runs of one skill at one worker.
+/// The recent runs of one skill on one worker.
 #[derive(Debug, Default)]
 struct Streak {
     has_succeeded: bool,
@@ -98,7 +98,7 @@ struct Streak {
     rests_until: Instant,
 }
 
-/// The rests of the workers, for each skill.
+/// The backoff state of each worker, by skill.
 #[derive(Debug, Default)]
 pub(crate) struct Rests(BTreeMap<Skill, BTreeMap<NodeId, Streak>>);
 
@@ -107,8 +107,8 @@ impl Rests {
         self.0.get(skill).and_then(|streaks| streaks.get(&worker)).map_or(Instant::ZERO, |streak| streak.rests_until)
     }
 
-    /// Takes the outcome of a task's start with this number. A failed retry may be the task's fault, so it does not
-    /// lengthen a streak.
+    /// Records the outcome of a task's run number `start`. A failed retry may be the task's fault, so it does not
+    /// extend a streak.
     pub(crate) fn learn(&mut self, now: Instant, worker: NodeId, skill: &Skill, outcome: RunOutcome, start: u32) {
         if outcome == RunOutcome::Lost {
             return;
@@ -117,7 +117,7 @@ impl Rests {
             self.0.clear();
         }
         let streaks = self.0.entry(skill.clone()).or_default();
-        // If all workers fail, the fault is in the tasks.
+        // If all workers fail, the tasks are to blame.
         let does_better =
             |(other, it): (&NodeId, &Streak)| *other != worker && it.has_succeeded && it.failures < STREAK;
         let is_to_blame = outcome == RunOutcome::Failed && streaks.iter().any(does_better);
@@ -143,7 +143,7 @@ impl Rests {
     }
 }
 
-/// How long a worker rests after this many failures in a row.
+/// Returns the backoff after this many consecutive failures.
 pub(crate) fn failure_backoff(failures: u32) -> Duration {
     if failures < STREAK { Duration::ZERO } else { backoff(REST, failures - STREAK, 6_u8) }
 }

@@ -1,7 +1,7 @@
-//! Permits for the starts of tasks that must not be repeated.
+//! The owner obtains a *permit* before each start of a task that must not run twice.
 //!
-//! The owner asks for a permit only when a worker has requested the task, and lets that request wait. It gives up a permit
-//! that it does not use, by withdrawing its [claim](crate::rules::claims).
+//! It only requests one when a worker has asked for the task, and holds that worker's request in the meantime. It
+//! releases an unused permit by withdrawing its [claim](crate::rules::claims).
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -17,15 +17,15 @@ use crate::tasks::Tasks;
 
 /// Time between two reviews of the pending starts.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
-/// Time after which an unused permit is given up. A crash of this member would lose its task.
+/// Time after which an unused permit is released, because a crash of this member would lose its task.
 const UNUSED_TIME: Duration = Duration::from_secs(10);
 
 impl Tasks {
-    /// Responds to [`News::MayStart`]. If the permit is denied because another member has it, the task ends here as
-    /// [`crate::Outcome::Lost`], until that member reports its result.
+    /// Responds to [`News::MayStart`]. If the permit is denied because another member has it, the task ends on this
+    /// member as [`crate::Outcome::Lost`] until that member reports its result.
     ///
-    /// Returns false if this member no longer needs the permit. The caller must then give it back, because another
-    /// owner may ask for it.
+    /// Returns false if this member no longer needs the permit. The caller must then release it, because another owner
+    /// may request it.
     pub fn permit<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -37,7 +37,7 @@ impl Tasks {
         self.run_command(node, now, |tasks| tasks.handle_permit(id, start, is_granted))
     }
 
-    /// Ends a task that waits for its permit as failed, without a start.
+    /// Fails a task that is waiting for its permit, without starting it.
     #[doc(hidden)]
     pub fn refuse_start<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId, reason: &str) {
         self.run_command(node, now, |tasks| {
@@ -92,12 +92,12 @@ impl Tasks {
         true
     }
 
-    /// Gives up a permit that this member has asked for and has not used. A granted one stays if it has no claim.
+    /// Releases a permit that this member requested but has not used. A granted permit without a claim is kept.
     pub(crate) fn abandon_start(&mut self, id: TaskId) {
         if self.owner.starts.by_task.remove(&id).is_none() {
             return;
         }
-        // Workers may have got nothing because this permit was overdue.
+        // Workers may have received nothing because this permit was overdue, so they need new offers.
         self.owner.queues.values_mut().for_each(|queue| _ = queue.take_offered());
         if self.store.get(id).is_none_or(Record::has_ended) {
             return;
@@ -114,7 +114,7 @@ impl Tasks {
         self.forward_record(id);
     }
 
-    /// Takes the next step of each pending start. Returns whether a worker has got its response.
+    /// Advances each pending start. Returns whether any worker's request was answered.
     pub(crate) fn advance_starts(&mut self) -> bool {
         let now = self.now;
         if self.owner.starts.review_at.take_if(|at| *at <= now).is_some() {

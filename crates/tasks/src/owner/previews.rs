@@ -1,4 +1,4 @@
-//! The parts of results that workers have streamed to the owner.
+//! The owner's buffer of the partial output that workers stream while a task is running.
 
 use alloc::vec::Vec;
 
@@ -7,8 +7,8 @@ use crate::task::TaskId;
 use crate::tasks::Tasks;
 
 impl Tasks {
-    /// The number of a task's latest start that has streamed parts, and its result so far. Only the owner knows them,
-    /// and only until the task ends. [`News::Progress`] tells of more.
+    /// Returns the number of a task's latest run that has streamed output, and that output. Only the owner has it, and
+    /// only until the task ends. [`News::Progress`] signals new output.
     pub fn parts(&self, id: TaskId) -> Option<(u32, &[u8])> {
         self.owner.previews.get(&id).map(|(start, bytes)| (*start, bytes.as_slice()))
     }
@@ -16,7 +16,7 @@ impl Tasks {
     pub(crate) fn handle_part(&mut self, id: TaskId, start: u32, offset: usize, data: &[u8]) {
         let end = offset.saturating_add(data.len());
         let is_open = self.store.get(id).is_some_and(|record| !record.has_ended());
-        // Previews leave three quarters of the memory to others.
+        // Streamed output may use at most a quarter of the memory.
         if !is_open
             || end > self.max_payload()
             || self.owner.previews.values().map(|(_, it)| it.len()).sum::<usize>() > self.longest_body()
@@ -33,7 +33,7 @@ impl Tasks {
         }
     }
 
-    /// Drops the parts of the tasks that have ended.
+    /// Drops the streamed output of tasks that have ended.
     pub(crate) fn drop_previews(&mut self) {
         self.owner.previews.retain(|id, _| self.store.get(*id).is_some_and(|record| !record.has_ended()));
     }

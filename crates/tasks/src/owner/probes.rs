@@ -1,4 +1,4 @@
-//! Workers that take no messages. The owner probes them until they answer.
+//! Tracks workers that do not acknowledge messages. The owner probes them until they respond.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -18,7 +18,7 @@ impl Tasks {
         self.owner.unreachable.contains_key(&worker)
     }
 
-    /// Notes that a worker did not take a message.
+    /// Records that a message to a worker was not delivered.
     pub(crate) fn note_unreachable(&mut self, worker: NodeId) {
         if self.cluster.is_live(worker) {
             self.owner.unreachable.entry(worker).or_insert(self.now);
@@ -26,7 +26,7 @@ impl Tasks {
         }
     }
 
-    /// Probes the unreachable workers, if that is due.
+    /// Probes the unreachable workers when the timer expires.
     pub(crate) fn probe_workers(&mut self) {
         let now = self.now;
         if self.owner.next_probe_at.take_if(|at| *at <= now).is_none() {
@@ -39,7 +39,7 @@ impl Tasks {
         }
     }
 
-    /// The workers that take no messages, and since when.
+    /// Returns the unreachable workers, and since when each has been unreachable.
     pub(crate) fn unreachable_workers(&self) -> impl Iterator<Item = (NodeId, Instant)> + '_ {
         let workers = self.owner.unreachable.iter().filter(|(worker, _)| self.cluster.advert(**worker).is_some());
         workers.map(|(worker, since)| (*worker, *since))

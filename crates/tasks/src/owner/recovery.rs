@@ -1,5 +1,7 @@
-//! Restored tasks. Another member may have finished one while this member was down, so the owner compares each
-//! unfinished task with the other keepers before it acts on it.
+//! Recovery of tasks that were restored from disk.
+//!
+//! Another member may have finished a task while this one was down, so the owner reconciles each unfinished task with
+//! the other replicas before acting on it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -14,12 +16,12 @@ use crate::task::{Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
-/// Time after a restore in which no restored task starts, so that the member can join. Also the interval of repeated
-/// questions.
+/// Time after a restore during which no restored task starts, so that the member can join. Also the retry interval for
+/// queries.
 pub(crate) const JOIN_WAIT: Duration = Duration::from_secs(5);
-/// The owner stops waiting for a live keeper that has answered nothing for this time.
+/// The owner stops waiting for a live replica that has not responded for this long.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
-/// Maximum number of unanswered questions to one keeper.
+/// Maximum number of queries in flight to one replica.
 const WINDOW: usize = 32;
 
 #[derive(Debug, Default)]
@@ -27,7 +29,7 @@ pub(crate) struct Recovery {
     /// Restored tasks that have neither ended nor started since.
     tasks: BTreeMap<TaskId, Restored>,
     questions: BTreeMap<NodeId, Questions>,
-    /// End of the time to join.
+    /// The end of the wait for joining.
     joins_until: Option<Instant>,
     /// When the held tasks are checked again.
     pub(crate) deadline: Option<Instant>,
@@ -37,11 +39,11 @@ pub(crate) struct Recovery {
 struct Restored {
     /// Members that have sent their copy, or have none.
     answered: BTreeSet<NodeId>,
-    /// Whether the owner has put off acting on the task.
+    /// Whether the owner has deferred acting on the task.
     is_held: bool,
 }
 
-/// The tasks that one keeper is asked for.
+/// The queries for one replica.
 #[derive(Debug)]
 struct Questions {
     queued: BTreeSet<TaskId>,
@@ -50,18 +52,19 @@ struct Questions {
 }
 
 impl Recovery {
-    /// Notes that an unfinished task was restored.
+    /// Records that an unfinished task was restored.
     pub(crate) fn begin(&mut self, now: Instant, id: TaskId) {
         self.tasks.insert(id, Restored::default());
         self.joins_until = Some(now + JOIN_WAIT);
     }
 
-    /// Treats a task as a restored one, unless it is one already.
+    /// Schedules a task for reconciliation like a restored one, unless it already is.
     pub(super) fn compare_once(&mut self, id: TaskId) {
         self.tasks.entry(id).or_default();
     }
 
-    /// A keeper that stayed up has answered, so this member has joined. Workers still need time to report their runs.
+    /// Shortens the wait once a replica that stayed up has responded, which proves that this member has joined. Workers
+    /// still need time to report their runs.
     fn shorten_join_wait(&mut self, end: Instant) {
         if self.joins_until.is_some_and(|until| until > end) {
             self.joins_until = Some(end);
@@ -69,24 +72,24 @@ impl Recovery {
         }
     }
 
-    /// Notes that the record of a task is current.
+    /// Marks a task's record as up to date.
     pub(crate) fn end(&mut self, id: TaskId) {
         self.tasks.remove(&id);
     }
 
-    /// Whether a question about a task to this keeper has no answer yet.
+    /// Returns whether a query about a task is in flight to this replica.
     pub(crate) fn has_asked(&self, keeper: NodeId, id: TaskId) -> bool {
         self.questions.get(&keeper).is_some_and(|questions| questions.sent.contains(&id))
     }
 
-    /// Drops the questions to a member that failed or restarted.
+    /// Drops the queries to a member that has failed or restarted.
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.questions.remove(&member);
     }
 }
 
 impl Tasks {
-    /// The other keepers of a restored task that have not answered yet.
+    /// Returns the other replicas of a restored task that have not responded yet.
     pub(crate) fn keepers_yet_to_respond(&mut self, id: TaskId) -> Vec<NodeId> {
         let Some(restored) = self.owner.recovery.tasks.get(&id) else { return Vec::new() };
         let replica_set = self.cluster.replica_set(id.origin.id);
@@ -94,7 +97,8 @@ impl Tasks {
         keepers.filter(|keeper| *keeper != self.me.id && !restored.answered.contains(keeper)).collect()
     }
 
-    /// Returns true if the owner must not act on a task yet. It then asks the keepers, and adopts the task later.
+    /// Returns true if the owner must not act on a task yet. In that case it queries the replicas, and takes the task
+    /// over later.
     pub(crate) fn defer_if_restored(&mut self, id: TaskId) -> bool {
         let now = self.now;
         let unanswered = self.keepers_yet_to_respond(id);
@@ -115,7 +119,7 @@ impl Tasks {
         restored.is_held
     }
 
-    /// Sends the questions that fit into each keeper's window.
+    /// Sends the queries that fit in each replica's window.
     pub(crate) fn ask_keepers(&mut self) {
         let mut asked = Vec::new();
         self.owner.recovery.questions.retain(|keeper, questions| {
@@ -127,13 +131,13 @@ impl Tasks {
             !questions.sent.is_empty()
         });
         for (keeper, id) in asked {
-            // A member that does not know this protocol is passed over after its greeting.
+            // The handshake excludes a member that does not support this protocol.
             self.greet(keeper);
             self.queue_message(keeper, &Message::Want(id), Sent::FireAndForget);
         }
     }
 
-    /// Notes that a member has sent its copy of a task, or has none.
+    /// Records that a member has sent its copy of a task, or has none.
     pub(crate) fn on_recovery_response(&mut self, from: NodeId, id: TaskId) {
         if let Some(questions) = self.owner.recovery.questions.get_mut(&from) {
             if questions.sent.remove(&id) || questions.queued.remove(&id) {
@@ -152,7 +156,7 @@ impl Tasks {
         }
     }
 
-    /// Repeats questions, and gives up on silent keepers.
+    /// Retries queries, and gives up on unresponsive replicas.
     pub(crate) fn handle_recovery(&mut self) {
         let now = self.now;
         if self.owner.recovery.deadline.take_if(|at| *at <= now).is_none() {
@@ -170,14 +174,14 @@ impl Tasks {
         self.review_restored();
     }
 
-    /// Checks all restored tasks against their present keepers.
+    /// Checks all restored tasks against their current replicas.
     pub(crate) fn review_restored(&mut self) {
         self.owner.recovery.tasks.retain(|id, _| self.store.get(*id).is_some_and(|record| !record.has_ended()));
         let ids: Vec<TaskId> = self.owner.recovery.tasks.keys().copied().collect();
         ids.into_iter().for_each(|id| self.review(id));
     }
 
-    /// Adopts a held task if it may, and holds a waiting one again if it has a new keeper.
+    /// Takes over a deferred task if that is now allowed, and defers a waiting one again if it has a new replica.
     fn review(&mut self, id: TaskId) {
         let Some(restored) = self.owner.recovery.tasks.get(&id).filter(|_| self.store.owns(id.origin)) else { return };
         let waits = |record: &Record| record.state == State::Waiting;

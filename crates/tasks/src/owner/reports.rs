@@ -1,11 +1,11 @@
-//! Routes reports to the owner of their task, and handles them there.
+//! Routes workers' reports of progress and results to the task's owner, and handles them there.
 //!
 //! See [`crate::task`] for owners, keepers, runs, reports and outcomes.
 //!
-//! A cancellation travels as a report too. Members can briefly disagree about who the owner is. So a member that gets a
-//! report about a task that it does not own forwards the report. Each forwarding is one *hop*.
+//! A cancellation is also sent as a report. Members can briefly disagree about who the owner is, so a member forwards
+//! any report about a task that it does not own. Each forwarding is one *hop*.
 //!
-//! A run is *current* if the owner's record of the task names the run's worker and start number. Any other run is
+//! A run is *current* if the owner's record of the task has the run's worker and start number. Any other run is
 //! *outdated*.
 
 use alloc::string::String;
@@ -80,7 +80,7 @@ impl Tasks {
                 self.handle_result(id, worker.id, result);
             }
             ReportKind::Failed(reason) if is_current_run => self.handle_failure(id, worker.id, &reason),
-            // A new generation does not know the runs whose processes have yet to connect.
+            // A restarted member does not know the runs whose processes have yet to reconnect.
             ReportKind::Gone if is_current_run && !may_adopt(record, worker) => {
                 self.store.get_mut_unindexed(id).into_iter().for_each(|record| record.has_crashed = true);
                 self.handle_lost_run(id, worker.id);
@@ -120,7 +120,7 @@ impl Tasks {
                 if is_adoptable {
                     self.replicate_start_later(id);
                 }
-                // The report may have overtaken the news of the worker's restart.
+                // The report may have overtaken the membership update about the worker's restart.
                 if !is_live {
                     self.handle_orphaned_run(id, worker);
                 }

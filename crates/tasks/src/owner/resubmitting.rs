@@ -1,4 +1,4 @@
-//! A task that was not done may be submitted again. Its record then names the new task, its *retry*, at all keepers.
+//! Resubmission of a task that did not succeed. Its record then links to the new task, its *retry*, on all replicas.
 
 use alloc::string::ToString as _;
 
@@ -9,14 +9,15 @@ use crate::task::{Record, TaskId};
 use crate::tasks::Tasks;
 
 impl Record {
-    /// The [partial](TaskId::partial) id of the task that was submitted in place of this one.
+    /// Returns the [partial](TaskId::partial) id of the task that was submitted to retry this one.
     pub fn retried_as(&self) -> Option<TaskId> {
         TaskId::partial(core::str::from_utf8(self.extras.get(RETRIED_AS)?).ok()?)
     }
 }
 
 impl Extras {
-    /// The settings for the retry of a task. It has no delay, and its idempotency key follows from the task's id.
+    /// Returns the settings for a retry of the task `id`. It has no delay, and its idempotency key is derived from
+    /// `id`.
     #[must_use]
     pub fn for_retry_of(&self, id: TaskId) -> Self {
         let mut extras = self.without_idempotency_key();
@@ -27,7 +28,7 @@ impl Extras {
 }
 
 impl Tasks {
-    /// Notes that a task was submitted again as `retry`, unless it has a retry already.
+    /// Records that a task was resubmitted as `retry`, unless it already has a retry.
     pub fn set_retried_as<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId, retry: TaskId) {
         self.run_command(node, now, |tasks| tasks.link_retry(id, retry));
     }

@@ -1,5 +1,6 @@
-//! Pauses before a start: the delay of a task, and the pause after a failure. The cause of a failure may pass, as when
-//! a database restarts.
+//! Timers that postpone a task's start: its initial delay, and the exponential backoff after a failure.
+//!
+//! The backoff gives transient causes, such as a database restart, time to clear.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -14,7 +15,7 @@ use crate::tasks::Tasks;
 const INITIAL_RETRY_BACKOFF: Duration = Duration::from_millis(500);
 const MAX_RETRY_BACKOFF: Duration = Duration::from_secs(60);
 
-/// When each pausing task may start. A new owner knows only the start delays, so it retries failed tasks without a
+/// When each postponed task may start. A new owner only knows the start delays, so it retries failed tasks without a
 /// backoff.
 #[derive(Debug, Default)]
 pub(crate) struct Retries {
@@ -35,7 +36,7 @@ impl Retries {
 }
 
 impl Tasks {
-    /// When a task that has failed, or has a delay, may start. `None` if it does not pause, or if another member owns
+    /// Returns when a delayed or backed-off task may start. Returns `None` if it is neither, or if another member owns
     /// it.
     pub fn retry_at(&self, id: TaskId) -> Option<Instant> {
         self.owner.retries.by_task.get(&id).copied().filter(|_| self.store.owns(id.origin))
@@ -54,7 +55,7 @@ impl Tasks {
     /// Returns the backoff of a task that has been retried this often.
     pub(super) fn retry_pause(&mut self, retries: u32) -> Duration {
         let pause = backoff(INITIAL_RETRY_BACKOFF, retries, 16_u8).min(MAX_RETRY_BACKOFF);
-        // Tasks that failed together should not all come back at one moment.
+        // Jitter keeps tasks that failed together from being retried at the same moment.
         let jitter = pause / 400 * self.random_below(100) as u32;
         pause + jitter
     }
@@ -82,13 +83,13 @@ impl Tasks {
         self.owner.retries.by_time.insert((at, id));
     }
 
-    /// Queues the tasks whose pause is over.
+    /// Queues the tasks whose delay or backoff has elapsed.
     pub(crate) fn handle_retries(&mut self) {
         while let Some((_, id)) = self.owner.retries.by_time.first().copied().filter(|(at, _)| *at <= self.now) {
             self.owner.retries.remove(id);
             let waits = self.store.get(id).is_some_and(|it| it.state == State::Waiting && it.permit != Permit::Asked);
             if waits && self.store.owns(id.origin) && !self.is_deferred(id) {
-                // The time for which it has waited for a worker begins now.
+                // The wait for a worker is measured from now.
                 let now = self.now;
                 if let Some(record) = self.store.get_mut_unindexed(id).filter(|record| !record.extras.delay().is_zero())
                 {

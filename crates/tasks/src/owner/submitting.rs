@@ -1,12 +1,13 @@
 //! Task submission, from the call until the replicas have responded.
 //!
-//! At first the origin is the owner. It stores a record of the task, queues the task for a worker, and sends a copy of
-//! the record to a few replicas. See [`crate::task`] for these roles, and [`crate::store`] for logs and generations.
+//! The submitting member (the *origin*) is the first owner. It stores a record of the task, queues the task for a
+//! worker, and sends copies of the record to a few replicas. See [`crate::task`] for these roles, and [`crate::store`]
+//! for logs and generations.
 //!
-//! A submission is *pending* until each replica has stored or refused its copy. Then the application gets the event
+//! A submission is *pending* until every replica has stored or rejected its copy. The application then receives
 //! [`News::Kept`].
 //!
-//! [`Extras`] are the optional settings of a task, such as a start delay or an idempotency key.
+//! [`Extras`] are a task's optional settings, such as a start delay or an idempotency key.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -39,7 +40,7 @@ impl Tasks {
         self.submit_with(node, now, task, Extras::default())
     }
 
-    /// As [`Tasks::submit`], with optional settings in `extras`.
+    /// Like [`Tasks::submit`], with optional settings in `extras`.
     ///
     /// If this member has an [earlier task](Tasks::earlier_task) with the same idempotency key, no task is created. The
     /// call returns the id of the earlier task, and emits that task's past `Kept` and `Ended` events again.
@@ -99,7 +100,7 @@ impl Tasks {
         if unfinished >= max_tasks.saturating_add(max) {
             return Err(too_many);
         }
-        // The larger budget must not take the memory of tasks for now.
+        // The higher limit for delayed tasks must not crowd out tasks that can start now.
         if delayed >= max_tasks && self.store.bytes() - self.store.ended_bytes() > max_bytes / 2 {
             return Err(SubmitError::Full { max: max_bytes / 2 });
         }
@@ -192,25 +193,26 @@ impl Tasks {
         (!wants_new_run).then_some(id)
     }
 
-    /// Returns the task that a submission would repeat. That is [`Tasks::duplicate_of`]. For a task that must start once in
-    /// the cluster, it may also be this member's copy of a task from another origin, with the same skill and needs.
+    /// Returns the task that a submission would duplicate, which is normally [`Tasks::duplicate_of`]. For a task that
+    /// must start at most once in the cluster, it may also be a replica of a task from another origin with the same
+    /// skill and needs.
     pub fn earlier_task(&self, task: &Task, extras: &Extras) -> Option<TaskId> {
         self.duplicate_of(extras).or_else(|| {
             let key = cluster_key_with_needs(task, extras)?;
             let with_key = self.store.all_with_idempotency_key(extras.idempotency_key()?);
-            // One of several may have been refused as a repetition.
+            // Prefer a task that was not itself rejected as a duplicate.
             let same = with_key.filter(|id| self.cluster_key_with_needs(*id) == Some(key));
             same.min_by_key(|id| self.store.get(*id).is_some_and(|record| record.has_ended() && record.starts == 0))
         })
     }
 
-    /// The hash of a task's skill and idempotency key, if that key holds in the whole cluster.
+    /// Returns the hash of a task's skill and idempotency key, if that key applies cluster-wide.
     #[doc(hidden)]
     pub fn cluster_key(&self, id: TaskId) -> Option<u128> {
         self.store.get(id).and_then(|record| cluster_key(&record.task, &record.extras))
     }
 
-    /// As [`Tasks::cluster_key`], but the hash also takes the task's needs. The two differ even if there are no needs.
+    /// Like [`Tasks::cluster_key`], but also hashes the task's needs. The two differ even if there are no needs.
     #[doc(hidden)]
     pub fn cluster_key_with_needs(&self, id: TaskId) -> Option<u128> {
         self.get_or_receipt(id).and_then(|record| cluster_key_with_needs(&record.task, &record.extras))
@@ -234,7 +236,8 @@ impl Tasks {
     /// Handles a peer's response to the copy of a task's record: the peer has stored the copy, or has refused it. In
     /// both cases a pending submission no longer waits for that peer.
     pub(crate) fn on_copy_response(&mut self, from: NodeId, id: TaskId, response: CopyResponse) {
-        // The ack of a peer that is short of memory proves nothing. A large copy has its memory before it is sent.
+        // An ack from a peer that is low on memory does not prove that it stored the copy, except for a large copy,
+        // whose memory is reserved in advance.
         let is_unproven =
             |record: &Record| !record.is_large() && record.missing_copies.iter().any(|it| it.keeper == from);
         let may_be_refused = response == CopyResponse::Stored
@@ -248,7 +251,7 @@ impl Tasks {
         }
     }
 
-    /// Notes that it is known whether a peer has its copy.
+    /// Stops a pending submission from waiting for this peer.
     pub(crate) fn stop_awaiting_copy(&mut self, from: NodeId, id: TaskId) {
         if let Some(responders) = self.owner.pending_submits.get_mut(&id) {
             responders.insert(from);
@@ -275,7 +278,7 @@ impl Tasks {
         }
 
         // The transport's ack of a copy counts as a response. But a peer that does not run the task protocol sends such
-        // acks too. So a response counts only once the peer has also sent a message of the task protocol.
+        // acks too, so a response counts only once the peer has also sent a message of the task protocol.
         let has_responded = |peer: NodeId| responders.contains(&peer) && self.greetings.has_heard(peer);
         let mut replicas = keepers.iter().filter(|keeper| keeper.id != self.me.id);
         if !replicas.all(|replica| has_responded(replica.id)) {
@@ -303,7 +306,7 @@ fn cluster_key_with_needs(task: &Task, extras: &Extras) -> Option<u128> {
     needs.skills.dedup();
 
     let mut canonical = Extras::default();
-    // Needs from a faulty peer may break a limit. They count as none.
+    // Needs from a faulty peer may exceed a limit, in which case they are ignored.
     _ = canonical.set_needs(&needs);
     Some(SipHasher24::new_with_key(&key).hash(canonical.as_bytes()).as_u128())
 }

@@ -9,18 +9,18 @@ use crate::replica::synced::Missing;
 use crate::task::{Record, TaskId};
 use crate::tasks::Tasks;
 
-/// The copies of a task on other members than its owner, from [`Tasks::copies`].
+/// A task's replication status, from [`Tasks::copies`]. The owner's own record is not counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Copies {
     /// Number of live members that hold a copy.
     pub held: usize,
-    /// Number of members that should: two, one in a cluster of two, and none if this member was never in a cluster
-    /// and is not joining one.
+    /// The target number of copies: two, or one in a cluster of two. It is zero if this member has never been in a
+    /// cluster and is not joining one.
     pub promised: usize,
 }
 
 impl Copies {
-    /// Whether the task has fewer copies than promised.
+    /// Returns whether the task is under-replicated.
     pub fn is_short(&self) -> bool {
         self.held < self.promised
     }
@@ -68,8 +68,9 @@ impl Tasks {
         }
     }
 
-    /// Counts the copies of a task. `None` unless this member owns it. Check this at [`crate::News::Kept`]: a member
-    /// that reaches too few others accepts tasks all the same.
+    /// Counts a task's copies. Returns `None` unless this member owns it.
+    ///
+    /// Check this on [`crate::News::Kept`], because a member accepts tasks even if it cannot reach enough replicas.
     pub fn copies<P: Peer>(&self, node: &Node<P>, id: TaskId) -> Option<Copies> {
         let is_owner = self.cluster.peek_replica_set(id.origin.id).first().is_some_and(|owner| owner.id == self.me.id);
         let held = self.count_copies(id).filter(|_| is_owner)?;
@@ -104,8 +105,8 @@ impl Tasks {
         self.store.set_has_copy(id, keeper, holds);
         if holds && is_keeper {
             self.confirm_unstarted(keeper, id);
-            // While this member prepares to leave, it asks whether the keeper stays. A keeper without memory sends its
-            // refusal before its response to that.
+            // A draining member asks whether the replica is staying. A replica without memory sends its rejection
+            // before that response.
             self.ask_whether_stays(keeper);
         }
     }

@@ -1,7 +1,9 @@
-//! The outcomes of tasks that are owed to members which show another one, but are no keepers.
+//! Tracks which members must be sent a task's outcome because they have a different one, but are no longer its
+//! replicas.
 //!
-//! [Keepers](crate::task) get each change of a record. A member that was a keeper during a fault still has its copy for a
-//! while. It is often down or just returning when the outcomes meet, so a correction stays owed until it is acknowledged.
+//! Current [keepers](crate::task) receive every change of a record. A member that was one during a failure retains its
+//! copy for a while. It is often down or just returning when the conflict is resolved, so a correction stays pending
+//! until it is acknowledged.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -10,16 +12,16 @@ use gossip_core::NodeId;
 
 use crate::task::TaskId;
 
-/// Maximum number of owed corrections. A further one is sent at once if that is possible, and is never repeated.
-/// It counts as [dropped](crate::Counters::dropped).
+/// Maximum number of pending corrections. Beyond that, a correction is sent once if possible and never retried, and
+/// counts as [dropped](crate::Counters::dropped).
 const MAX_OWED: usize = 4096;
 
-/// The tasks whose outcome is owed, each with the member that lacks it.
+/// The pending corrections: each task with the member that needs its outcome.
 #[derive(Debug, Default)]
 pub(crate) struct Corrections(BTreeSet<(TaskId, NodeId)>);
 
 impl Corrections {
-    /// Returns whether the correction is owed now.
+    /// Adds a correction if there is capacity. Returns whether it is now pending.
     pub(super) fn owe(&mut self, id: TaskId, member: NodeId) -> bool {
         if self.0.len() < MAX_OWED {
             self.0.insert((id, member));
@@ -35,7 +37,7 @@ impl Corrections {
         self.0.remove(&(id, member));
     }
 
-    /// Drops the corrections of forgotten tasks, and returns the others.
+    /// Drops the corrections for deleted tasks, and returns the others.
     pub(super) fn review(&mut self, is_known: impl Fn(TaskId) -> bool) -> Vec<(TaskId, NodeId)> {
         self.0.retain(|(id, _)| is_known(*id));
         self.0.iter().copied().collect()

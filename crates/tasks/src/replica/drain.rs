@@ -1,10 +1,11 @@
-//! The hand-over before a member leaves.
+//! Hands off a member's tasks and replicas before it leaves the cluster.
 //!
 //! A draining member owns its tasks until it has left, so that all members agree on the owner. It sends its records to
-//! the keepers that stay. The first of those is its *successor*.
+//! the replicas that are staying, the first of which is its *successor*.
 //!
-//! A copy counts once its receiver has also said that it stays. That receiver can only begin to drain later than this
-//! member, and then hands the copy on. So members that drain together never rely on each other in a circle.
+//! A copy only counts once its receiver has also confirmed that it is staying. That receiver can only start draining
+//! after this member did, and will then hand the copy off itself. Members that drain concurrently therefore never
+//! depend on each other in a cycle.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -19,15 +20,16 @@ use crate::wire::Message;
 
 #[derive(Debug, Default)]
 pub(crate) struct Drain {
-    /// Members that were told that this one drains.
+    /// Members that were notified that this one is draining.
     informed: BTreeSet<NodeId>,
-    /// Members that have answered a greeting since the drain began.
+    /// Members that have responded to a handshake since the drain began.
     answered: BTreeSet<NodeId>,
     /// Whether the waiting tasks are left to the next owner.
     pub(super) has_closed_queues: bool,
-    /// Tasks whose permit this member had or awaited then, without a claim. No other owner can use that permit.
+    /// Tasks whose permit this member held or had requested when it closed its queues. No other owner can use a permit
+    /// that has no claim.
     permitted: Vec<TaskId>,
-    /// Tasks whose last try was broken off here.
+    /// Tasks whose last attempt was aborted on this member.
     pub(crate) aborted_last_tries: BTreeSet<TaskId>,
 }
 
@@ -39,8 +41,10 @@ impl Drain {
 }
 
 impl Tasks {
-    /// Prepares to leave the cluster. This member runs no further task. Once its runs have ended, it gives out only tasks
-    /// whose permit no other owner could use. Members that stay get its tasks, copies and results. The node may leave once
+    /// Prepares to leave the cluster. This member starts no more tasks, and hands its tasks, copies and results to
+    /// members that are staying.
+    ///
+    /// Once its runs have ended, it only assigns tasks whose permit no other owner could use. The node may leave once
     /// [`Tasks::is_settled`] returns true.
     pub fn leave<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.run_command(node, now, |tasks| {
@@ -49,14 +53,14 @@ impl Tasks {
             tasks.cluster.clear_replica_cache();
             tasks.hand_over_held_tasks();
             for id in tasks.owned_unfinished() {
-                // An owner does not tell its keepers of each start.
+                // An owner does not replicate every start, so its replicas may be out of date.
                 tasks.store.get_mut_unindexed(id).into_iter().for_each(|record| record.synced = Synced::NONE);
             }
             tasks.close_queues_if_drained();
             tasks.rebalance(&BTreeSet::new());
         });
-        // Without an advert there are no more offers. The key-value store may be full of other keys, which harms nobody
-        // here.
+        // Withdrawing the advert stops further offers. It is harmless if that fails because the key-value store is
+        // full.
         _ = self.advertise(node, now);
     }
 
@@ -65,7 +69,7 @@ impl Tasks {
         owned.map(|(id, _)| id).collect()
     }
 
-    /// Leaves the waiting tasks to the next owner, once no run keeps this member from leaving.
+    /// Leaves the waiting tasks to the next owner, once no local run is delaying the shutdown.
     pub(crate) fn close_queues_if_drained(&mut self) {
         if !self.cluster.is_draining || self.running() > 0 || self.replica.drain.has_closed_queues {
             return;
@@ -73,7 +77,7 @@ impl Tasks {
         self.replica.drain.has_closed_queues = true;
         for id in self.owned_unfinished() {
             let Some(record) = self.store.get(id) else { continue };
-            // A worker that drains, too, gives its task back.
+            // A worker that is also draining returns its task.
             self.replica.drain.permitted.extend((record.permit != Permit::Missing).then_some(id));
             if !is_bound_by_permit(record) {
                 self.dequeue(id);
@@ -83,7 +87,7 @@ impl Tasks {
         self.rebalance(&BTreeSet::new());
     }
 
-    /// Whether no task runs here, and other members know everything that they should.
+    /// Returns whether no task is running on this member and all of its pending messages have been delivered.
     pub fn is_settled(&self) -> bool {
         self.running() == 0
             && self.outbox.is_empty()
@@ -103,7 +107,8 @@ impl Tasks {
             || self.awaits_last_reports()
     }
 
-    /// Whether all members drain, and some still run tasks that this one keeps. Nobody would be left to save the results.
+    /// Returns whether all members are draining and some are still running tasks that this one stores. If it left, no
+    /// member would persist their results.
     fn awaits_last_reports(&self) -> bool {
         let takes_part = |member: &NodeId| *member != self.me.id && self.cluster.takes_part(*member);
         let others = || self.cluster.live().filter(takes_part);
@@ -111,8 +116,8 @@ impl Tasks {
         others().all(|member| !self.cluster.stays(member)) && others().any(has_runs)
     }
 
-    /// The tasks that would suffer if the node left now, after [`Tasks::leave`]. No member that stays is known to have
-    /// their latest state, or their only start depends on this member. Looks at each task.
+    /// Returns the tasks that would be at risk if the node left now, after [`Tasks::leave`]: either no staying member
+    /// is known to have their latest state, or their only start depends on this member. This iterates over all tasks.
     pub fn owed(&self) -> BTreeSet<TaskId> {
         let in_flight: BTreeSet<_> = self.outbox.unsettled_copies().collect();
         let mut owed = self.replica.drain.aborted_last_tries.clone();
@@ -131,21 +136,21 @@ impl Tasks {
         owed
     }
 
-    /// Sends a change to the keepers that an owner which stays would keep to itself.
+    /// Replicates a change that an owner only needs to replicate while it is draining.
     pub(crate) fn replicate_if_draining(&mut self, id: TaskId) {
         if self.cluster.is_draining {
             self.replicate(id);
         }
     }
 
-    /// Tells a member once that this one drains, if it does.
+    /// If this member is draining, notifies `to` once.
     pub(crate) fn announce_drain(&mut self, to: NodeId) {
         if self.cluster.is_draining && self.cluster.is_live(to) && self.replica.drain.informed.insert(to) {
             self.greet_back(to);
         }
     }
 
-    /// Asks a member whether it stays, if this one drains.
+    /// If this member is draining, asks `member` whether it is staying.
     pub(crate) fn ask_whether_stays(&mut self, member: NodeId) {
         if self.cluster.is_draining && self.cluster.stays(member) && self.greetings.awaited().all(|it| it != member) {
             self.announce_drain(member);
@@ -153,7 +158,7 @@ impl Tasks {
         }
     }
 
-    /// Asks the successor for an origin whether it stays, if this member drains and has no answer yet.
+    /// If this member is draining, asks the origin's successor whether it is staying, unless it has already responded.
     pub(crate) fn ask_if_successor_stays(&mut self, origin: NodeId) {
         let successor = self.cluster.is_draining.then(|| self.cluster.successor(origin)).flatten();
         if let Some(successor) = successor.filter(|it| !self.replica.drain.answered.contains(it)) {
@@ -161,7 +166,7 @@ impl Tasks {
         }
     }
 
-    /// Handles a member's word on whether it drains.
+    /// Handles a member's report of whether it is draining.
     pub(crate) fn handle_intent(&mut self, from: Identity, is_draining: bool) {
         if self.cluster.is_live_generation(from) {
             self.cluster.note_answer(from.id, is_draining);
@@ -169,7 +174,7 @@ impl Tasks {
         }
     }
 
-    /// Tells a next owner that knows no claims, and has the record, that a task without retries has not started.
+    /// Tells a next owner that has the record but does not support claims that a task without retries has not started.
     pub(crate) fn confirm_unstarted(&mut self, holder: NodeId, id: TaskId) {
         let is_unstarted = self.greetings.is_legacy(holder) && self.store.get(id).is_some_and(Record::is_unstarted);
         if !is_unstarted || self.cluster.successor(id.origin.id) != Some(holder) {
@@ -190,7 +195,7 @@ impl Tasks {
         let Some(record) = self.store.get(id).filter(|record| !record.has_ended() && !record.is_unstarted()) else {
             return;
         };
-        // Only the owner knows that a worker has given the task back.
+        // Only the owner knows that a worker has returned the task.
         if record.state != State::Waiting && !is_from_owner {
             return;
         }
@@ -202,14 +207,15 @@ impl Tasks {
             record.claims.get_or_insert_default();
         });
         let successor = self.cluster.successor(id.origin.id).filter(|it| *it != self.me.id);
-        // The sender may drain, which this member does not know yet.
+        // The sender may be draining without this member knowing yet.
         if let Some(successor) = successor.filter(|it| *it != from || self.cluster.is_draining) {
             self.outbox.queue_copies(successor, [id]);
         }
     }
 }
 
-/// Whether a waiting task has or awaits the permit for its next start, and has no claim by which to pass it on.
+/// Returns whether a waiting task has or awaits the permit for its next start, but has no claim through which the
+/// permit could be transferred.
 pub(crate) fn is_bound_by_permit(record: &Record) -> bool {
     record.state == State::Waiting
         && record.task.needs_permit

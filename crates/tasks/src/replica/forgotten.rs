@@ -1,7 +1,7 @@
-//! Copies of tasks that have ended and are forgotten. They must not start again.
+//! Replicates tombstones, so that a stale copy of a task that has ended and been deleted cannot start it again.
 //!
-//! The keepers of an origin hand each other the numbers of such tasks, as they do records. A member that still has one
-//! open drops it. Where it was submitted somebody may wait for it, so it ends as lost there.
+//! Replicas exchange ranges of ended task numbers in the same way as records. A member that still has such a task as
+//! unfinished drops it. On the submitting member a caller may be waiting for it, so there it ends as lost.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,18 +12,18 @@ use crate::store::ends::Mark;
 use crate::task::{Moment, Outcome, Record, State, TaskId};
 use crate::tasks::Tasks;
 
-/// Maximum length of a mark in a message.
+/// Maximum encoded size of a tombstone in a message.
 const MARK_LEN: usize = 60;
-/// The reason of a task that ends so.
+/// The reason given for a task that a tombstone ends.
 const FORGOTTEN: &[u8] = b"it ended while this member was away, and its result is forgotten";
 
 impl Tasks {
-    /// The mark of a task of which this member knows only that it has ended.
+    /// Returns the tombstone of a task for which this member has no record.
     pub(crate) fn mark_of(&self, id: TaskId) -> Option<Mark> {
         self.store.tombstones.starting_at(self.now, id).filter(|_| self.store.get(id).is_none())
     }
 
-    /// The mark of a task, if a copy of it says less than that.
+    /// Returns the task's tombstone if it supersedes this copy.
     pub(super) fn mark_superseding(&self, id: TaskId, copy: &Record) -> Option<Mark> {
         let has_result = matches!(&copy.state, State::Ended { result, .. } if **result != *FORGOTTEN);
         self.mark_of(id).filter(|_| !has_result)
@@ -35,7 +35,7 @@ impl Tasks {
         }
     }
 
-    /// Sends the marks of each origin to its new keepers, if this member is one of the old or the new ones.
+    /// Sends each origin's tombstones to its new replicas, if this member is one of the old or new ones.
     pub(super) fn hand_over_marks(&mut self) {
         let mut by_keeper: BTreeMap<NodeId, Vec<Mark>> = BTreeMap::new();
         for origin in self.store.tombstones.origins().collect::<Vec<Identity>>() {
@@ -51,7 +51,7 @@ impl Tasks {
         by_keeper.into_iter().for_each(|(keeper, marks)| self.send_marks(keeper, &marks));
     }
 
-    /// Handles the marks that another member sent.
+    /// Handles tombstones from another member.
     pub(crate) fn handle_marks(&mut self, from: NodeId, ids: &[TaskId]) {
         let mut by_keeper: BTreeMap<NodeId, Vec<Mark>> = BTreeMap::new();
         for mark in ids.chunks(3).filter_map(Mark::from_ids) {
@@ -68,7 +68,7 @@ impl Tasks {
                     by_keeper.entry(keeper.id).or_default().push(mark.clone());
                 }
             }
-            // It may be the answer to a question.
+            // The tombstone may be the response to a query.
             self.stop_awaiting_copy(from, first);
             self.on_recovery_response(from, first);
             self.on_fetch_response(from, first);

@@ -1,4 +1,4 @@
-//! Keeps the [holders](crate::rules::holders) of each unfinished task up to date.
+//! Maintains each unfinished task's list of [holders](crate::rules::holders), the members that may have a copy of it.
 
 use gossip_core::{Identity, NodeId};
 
@@ -7,7 +7,7 @@ use crate::task::{Record, TaskId};
 use crate::tasks::Tasks;
 
 impl Tasks {
-    /// Lists further holders, without those that have left.
+    /// Adds holders, except for members that have left.
     pub(crate) fn add_holders(&mut self, id: TaskId, members: impl IntoIterator<Item = Identity>) {
         let Some(record) = self.store.get_mut_unindexed(id).filter(|record| !record.has_ended()) else { return };
         if record.holders.add(members.into_iter().filter(|member| !self.cluster.left.contains(&member.id))) {
@@ -15,12 +15,12 @@ impl Tasks {
         }
     }
 
-    /// Lists the receiver of a copy. A member that is not live has no known generation, so it gets the earliest.
+    /// Adds the receiver of a copy. If it is not live, its generation is unknown, so the earliest one is assumed.
     pub(crate) fn add_holder(&mut self, id: TaskId, member: NodeId) {
         self.add_holders(id, [Identity::new(member, self.cluster.generation(member).unwrap_or(0))]);
     }
 
-    /// Prepares the holders of a record from a peer or from disk, before it is stored.
+    /// Normalises the holders of a record from a peer or from disk, before it is stored.
     pub(super) fn join_holders(&self, record: &mut Record) {
         if record.has_ended() {
             return;
@@ -32,9 +32,9 @@ impl Tasks {
         record.holders.add([self.me]);
     }
 
-    /// Handles a member that has handed its tasks over, or was removed.
+    /// Removes a member that has handed off its tasks, or was removed, from all lists of holders.
     pub(crate) fn release_holder(&mut self, member: NodeId) {
-        // Two members that stop together must not both take themselves for the last holder.
+        // Two members that stop concurrently must not both conclude that they are the last holder.
         if self.cluster.is_draining {
             return;
         }

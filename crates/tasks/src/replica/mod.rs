@@ -1,11 +1,12 @@
 //! Replication of task records, and failover to a new owner.
 //!
-//! All tasks of one origin have the same few keepers. Keepers send each other copies of their records, and merge the
-//! copies that they receive. When the owner fails, the next keeper takes over.
+//! All tasks submitted at one member (their *origin*) are stored by the same few members, the *keepers*. Keepers send
+//! each other copies of their records and merge the copies that they receive. When the owner fails, the next keeper
+//! takes over.
 //!
 //! See [`crate::task`] for these roles, runs and outcomes, and [`crate::store`] for logs, generations and tombstones.
 //!
-//! - A member *drains* while it hands its tasks over before it leaves the cluster.
+//! - A member *drains* while it hands off its tasks before it leaves the cluster.
 //! - A record's field `starts` counts the runs so far.
 //! - The *rank* of an outcome resolves conflicts. If a task has two different outcomes, the higher rank wins.
 
@@ -62,7 +63,7 @@ impl Replica {
         self.drain.has_closed_queues
     }
 
-    /// Records that a task without retries left was aborted at this member while the member was draining.
+    /// Records that a task's last attempt was aborted on this member while it was draining.
     pub(crate) fn record_aborted_last_try(&mut self, id: TaskId) {
         self.drain.aborted_last_tries.insert(id);
     }
@@ -99,8 +100,8 @@ impl Tasks {
         self.send_outcome(id, member);
     }
 
-    /// Sends the first outcome of a task to the members that are owed it. An owner also tells its former replicas that
-    /// drain: they would keep the task as unfinished on their disks.
+    /// Sends a task's first outcome to the members with a pending correction. An owner also notifies former replicas
+    /// that are draining, which would otherwise keep the task on disk as unfinished.
     pub(crate) fn send_first_outcome(&mut self, id: TaskId) {
         let mut receivers: Vec<NodeId> = self.replica.corrections.receivers(id).collect();
         if let Some(log) = self.store.logs.get(&id.origin).filter(|_| self.store.owns(id.origin)) {
@@ -121,7 +122,7 @@ impl Tasks {
         }
     }
 
-    /// Sends the owed outcomes again, after members came or went.
+    /// Resends the pending corrections after a membership change.
     fn repeat_corrections(&mut self) {
         for (id, member) in self.replica.corrections.review(|id| self.store.get(id).is_some()) {
             self.send_outcome(id, member);
@@ -175,7 +176,7 @@ impl Tasks {
             let has_peer_ended = received.has_ended();
             is_new_state = self.merge_record(id, received);
             if has_peer_ended && self.store.get(id).is_some_and(|local| !local.has_ended()) {
-                // The peer has guessed that the task is lost, and this member knows better.
+                // The peer has presumed the task lost, but this member knows that it is not.
                 self.owe_outcome(id, from);
             }
         } else {
@@ -204,7 +205,7 @@ impl Tasks {
 
     /// Sends the local outcome to a peer that has a lower one, and to the replicas, which may have that one too.
     fn correct_outcome(&mut self, peer: NodeId, id: TaskId, legacy_members_agree: bool) {
-        // An older member would answer each correction with its own.
+        // An older version would respond to each correction with its own, in an endless loop.
         if legacy_members_agree || self.version(peer).is_none() || !self.greetings.is_legacy(peer) {
             self.owe_outcome(id, peer);
             self.replicate(id);
@@ -305,7 +306,7 @@ impl Tasks {
             return self.merge_unfinished(id, &received, sees_worker);
         }
 
-        // A member that could not reach the worker has guessed wrongly.
+        // A member that could not reach the worker has wrongly presumed the task lost.
         let is_refuted = received.outcome() == Some(Outcome::Lost) && sees_worker;
         if is_refuted || received.end_rank() <= local.end_rank() {
             return false;
@@ -318,12 +319,14 @@ impl Tasks {
         true
     }
 
-    /// `sees_worker` tells that this member is the owner, and that the task runs at a live worker by its record.
+    /// Merges two unfinished records. `sees_worker` means that this member is the owner and that its record shows the
+    /// task running on a live worker.
     fn merge_unfinished(&mut self, id: TaskId, received: &Record, sees_worker: bool) -> bool {
         let Some(mut merged) = self.store.get(id).cloned() else { return false };
         let owns = self.store.owns(id.origin);
 
-        // An owner learns the end of a run from its worker. The copy's sender may only have lost sight of that worker.
+        // An owner learns of a run's end from its worker. The copy's sender may merely have lost contact with that
+        // worker.
         let may_be_guess = received.state == State::Waiting && received.task.is_repeatable();
         let awaits_report = sees_worker && (may_be_guess || owns && !self.is_deferred(id));
         let knows_better = owns && received.worker() == Some(self.me) && !self.is_running(id);

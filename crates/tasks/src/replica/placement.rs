@@ -1,8 +1,9 @@
-//! The choice of the members that keep the tasks of an origin.
+//! Replica placement: selects the members that store the tasks submitted at one member, spreading them over failure
+//! domains.
 //!
-//! Versions up to 0.1.2 take the three members with the highest rank. They send reports and questions to the first one,
-//! and drop copies that their rule does not give them. So the owner is chosen by rank alone, and such a member keeps
-//! copies exactly where it expects to. The other copies go to the best places.
+//! Versions up to 0.1.2 select the three members with the highest rendezvous rank. They send reports and queries to the
+//! first one, and drop copies that their own rule does not assign to them. For compatibility, the owner is chosen by
+//! rank alone, and such a member gets exactly the copies that it expects. The remaining copies go to the best sites.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -13,14 +14,14 @@ use core::hash::Hasher as _;
 use gossip_core::{Identity, NodeId};
 use siphasher::sip::SipHasher13;
 
-/// Number of members that keep a task, the owner included.
+/// The replication factor, including the owner.
 pub(crate) const KEEPERS: usize = 3;
 
-/// The place of a member, for [`Tasks::set_site`](crate::Tasks::set_site).
+/// A member's failure domain and storage, for [`Tasks::set_site`](crate::Tasks::set_site).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Site {
-    /// Whether the member's tasks outlast its restart.
+    /// Whether the member's tasks survive a restart.
     pub has_disk: bool,
     /// The member's machine.
     pub host: Option<String>,
@@ -28,11 +29,11 @@ pub struct Site {
     pub zone: Option<String>,
     /// Whether the member is about to leave.
     pub is_draining: bool,
-    /// The first generation of the member that had its present disk.
+    /// The generation that created the member's current data directory.
     pub first_generation: Option<u64>,
 }
 
-/// A live member that can keep tasks.
+/// A live member that can store tasks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate<'a> {
     pub(crate) member: Identity,
@@ -43,16 +44,16 @@ pub(crate) struct Candidate<'a> {
 
 #[derive(Debug)]
 pub(crate) struct Choice {
-    /// The owner comes first. An owner that drains is followed by all keepers of the time after it.
+    /// The owner comes first. A draining owner is followed by the complete replica set that will succeed it.
     pub(crate) keepers: Arc<[Identity]>,
-    /// The members on which the choice depends. It would be the same without all others.
+    /// The members that determine the choice. Removing any other member would not change it.
     pub(crate) contenders: Vec<NodeId>,
 }
 
 pub(crate) fn choose(origin: NodeId, mut ranked: Vec<Candidate<'_>>) -> Choice {
     ranked.sort_by_cached_key(|it| (Reverse(rank(origin, it.member.id)), it.member));
     let owner = ranked.first().map(|owner| owner.member);
-    // If all members drain, the usual keepers get the last changes for their disks.
+    // If all members are draining, the usual replicas receive the last changes so that they can persist them.
     if ranked.iter().any(|it| it.stays) {
         ranked.retain(|it| it.stays);
     }
@@ -64,7 +65,7 @@ pub(crate) fn choose(origin: NodeId, mut ranked: Vec<Candidate<'_>>) -> Choice {
     Choice { keepers, contenders }
 }
 
-/// The first candidate, and those that are least likely to fail with it.
+/// Returns the first candidate, and those least likely to fail together with it.
 fn spread<'a>(ranked: &[Candidate<'a>]) -> Vec<Candidate<'a>> {
     let Some((first, others)) = ranked.split_first() else { return Vec::new() };
     let by_rank = others.iter().take(KEEPERS - 1).filter(|it| first.site.is_none() || it.site.is_none());
@@ -78,7 +79,7 @@ fn spread<'a>(ranked: &[Candidate<'a>]) -> Vec<Candidate<'a>> {
     chosen
 }
 
-/// The drawbacks of a site, the worst one first. A zone or a host without a name may be any.
+/// Returns a site's drawbacks, most important first. An unnamed zone or host is assumed to be shared.
 fn risk(site: &Site, chosen: &[Candidate<'_>]) -> [bool; 3] {
     let taken = || chosen.iter().filter_map(|it| it.site);
     let shares_zone = site.zone.is_none() || taken().any(|other| other.zone == site.zone);

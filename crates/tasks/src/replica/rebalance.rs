@@ -1,4 +1,5 @@
-//! Sends records to the keepers that lack them, and changes roles when members come and go.
+//! Rebalances tasks after a membership change: updates which member owns them, and sends records to replicas that are
+//! missing them.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -14,18 +15,18 @@ use crate::store::Role;
 use crate::task::{State, TaskId};
 use crate::tasks::Tasks;
 
-/// Changes of this time may not have reached all keepers when their owner failed. It is longer than the time after
-/// which a failure is noticed.
+/// Changes within this time of an owner's failure may not have reached all replicas. It is longer than failure
+/// detection takes.
 pub(crate) const REPLICATION_SETTLE_TIME: Duration = Duration::from_secs(60);
 
-/// The keepers that this member has to supply with the records of one origin.
+/// The members to which this one must send an origin's records.
 #[derive(Clone, Copy, Debug)]
 enum Duty {
-    /// An owner supplies all.
+    /// An owner sends them to all replicas.
     All,
-    /// A keeper supplies the owner.
+    /// A replica sends them to the owner.
     Owner,
-    /// A keeper that drains supplies all, unless the successor at this place has the record.
+    /// A draining replica sends them to all, unless the successor at this index has the record.
     AllUnless(usize),
 }
 
@@ -41,16 +42,16 @@ impl Duty {
 }
 
 impl Tasks {
-    /// Notes the place of a member, which may be this one. Copies prefer members with a disk, then other zones, then
-    /// other hosts. They move with the next command or change of the members.
+    /// Sets the site of a member, which may be this one. Replica placement prefers members with a disk, then other
+    /// zones, then other hosts. Copies move with the next command or membership change.
     ///
-    /// All members that have a site must be told the same sites. Pass `None` for a member that is gone, or that is told
-    /// none, such as one of version 0.1.2.
+    /// All members that have a site must be given the same sites. Pass `None` for a member that is gone or does not use
+    /// sites, such as one running version 0.1.2.
     pub fn set_site(&mut self, member: NodeId, site: Option<Site>) {
         self.cluster.set_site(member, site);
     }
 
-    /// Moves the records to where they belong, after members came or went. `left` are members that left in good order.
+    /// Moves records to their replica sets after a membership change. `left` lists the members that left gracefully.
     pub(crate) fn rebalance(&mut self, left: &BTreeSet<NodeId>) {
         self.cluster.has_changed = false;
         let keepers = self.cluster.replica_set(self.me.id).len();
@@ -72,12 +73,12 @@ impl Tasks {
         self.check_pending_submits();
     }
 
-    /// Returns whether the log has another owner than before.
+    /// Updates this member's role for an origin's log. Returns whether the owner has changed.
     fn update_role(&mut self, origin: Identity, left: &BTreeSet<NodeId>) -> bool {
         let Some(owner) = self.cluster.replica_set(origin.id).first().copied() else { return false };
         let Some(log) = self.store.logs.get_mut(&origin) else { return false };
         let before = log.role;
-        // A keeper names the owner first.
+        // On a replica, the owner is first in the list.
         let previous = if before == Role::Replica { log.other_keepers.first().copied() } else { Some(self.me) };
         if owner.id != self.me.id {
             log.role = Role::Replica;
@@ -93,7 +94,7 @@ impl Tasks {
         previous != Some(owner)
     }
 
-    /// Returns whether the log has other keepers than before.
+    /// Updates the replica set of an origin's log. Returns whether it has changed.
     fn update_keepers(&mut self, origin: Identity) -> bool {
         let now = self.now;
         let replica_set = self.cluster.replica_set(origin.id);
@@ -108,7 +109,7 @@ impl Tasks {
         before.iter().for_each(|keeper| log.add_former_keeper(keeper.id));
         let was_steady = log.replication_settles_at.replace(now + REPLICATION_SETTLE_TIME).is_some_and(|at| at <= now);
         for (number, record) in &mut log.records {
-            // The owner has had time to send an old result to all keepers. So they need not send it to each other.
+            // The owner has had time to send an old result to all replicas, so they need not send it to each other.
             if was_steady
                 && record.has_ended()
                 && record.since + REPLICATION_SETTLE_TIME <= now
@@ -120,7 +121,7 @@ impl Tasks {
             record.missing_copies.retain(|missing| log.other_keepers.iter().any(|keeper| keeper.id == missing.keeper));
             for new in log.other_keepers.iter().filter(|keeper| log.role != Role::Replica && !before.contains(keeper)) {
                 record.mark_copy_missing(new.id, now, MissingReason::InFlight);
-                // An answer from the keeper's last generation counts no more.
+                // A response from the replica's previous generation no longer counts.
                 self.owner.forget_copy_response(TaskId { origin, number: *number }, new.id);
             }
         }
@@ -134,7 +135,7 @@ impl Tasks {
         let is_successor_legacy = self.cluster.successor(origin.id).is_some_and(|it| self.greetings.is_legacy(it));
         let Some(log) = self.store.logs.get(&origin).filter(|log| !log.records.is_empty()) else { return };
         for (number, record) in &log.records {
-            // An acknowledgement may have been for an earlier state of an unfinished task.
+            // An ack may have been for an earlier state of an unfinished task.
             let is_repeated = !record.has_ended() && (is_new_owner || is_successor_legacy && record.is_unstarted());
             let synced = if is_repeated { Synced::NONE } else { record.synced };
             let id = TaskId { origin, number: *number };
@@ -143,7 +144,7 @@ impl Tasks {
         self.ask_if_successor_stays(origin.id);
     }
 
-    /// Passes on a record that is news to this member. Its sender may know other keepers.
+    /// Forwards a record that is new to this member, because its sender may have a different replica set.
     pub(crate) fn forward_record(&mut self, id: TaskId) {
         let duty = self.duty(id.origin);
         let Some(log) = self.store.logs.get(&id.origin) else { return };

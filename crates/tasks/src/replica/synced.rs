@@ -1,8 +1,9 @@
-//! The other keepers that are known to have a record, or to lack it.
+//! Tracks which replicas are known to have a task's latest record, and which are missing it.
 
 use gossip_core::{Identity, Instant, NodeId};
 
-/// A set of places in [`OriginLog::other_keepers`](crate::store::OriginLog::other_keepers), which has four at most.
+/// A bit set of indices into [`OriginLog::other_keepers`](crate::store::OriginLog::other_keepers), which has at most
+/// four entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Synced(u8);
 
@@ -18,7 +19,7 @@ impl Synced {
         self.0 = if holds { self.0 | (1 << place) } else { self.0 & !(1 << place) };
     }
 
-    /// The same members, by their places in a new list of keepers.
+    /// Remaps the set to the indices of a new replica list.
     pub(crate) fn renumbered(self, before: &[Identity], after: &[Identity]) -> Self {
         let mut synced = Self::NONE;
         for (place, keeper) in after.iter().enumerate() {
@@ -28,7 +29,7 @@ impl Synced {
     }
 }
 
-/// A keeper that is not known to hold its copy of a task.
+/// A replica that is not known to have its copy of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Missing {
     pub(crate) keeper: NodeId,

@@ -1,5 +1,7 @@
-//! An owner *claims* the only start of a task without retries before it gives the task out. It withdraws a claim that it
-//! will not use. So a task without an open claim has not started, whichever members have owned it.
+//! *Claims* ensure that a task without retries starts at most once, even if its owner changes.
+//!
+//! An owner claims the task's only start before assigning it, and withdraws a claim that it will not use. A task
+//! without an open claim has therefore not started, whichever members have owned it.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -14,14 +16,14 @@ pub(crate) const MAX_CLAIMS_LEN: usize = MAX_CLAIMANTS * 13;
 /// The latest claim of one owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Claim {
-    /// A random number that the owner has drawn for this task.
+    /// A random id that the owner generated for this task.
     pub(crate) claimant: u64,
-    /// Grows with each claim and each withdrawal, so it is odd while the claim is open.
+    /// Incremented by each claim and each withdrawal, so it is odd while the claim is open.
     pub(crate) count: u32,
 }
 
 impl Claim {
-    /// Reads the text form.
+    /// Parses the text form.
     pub fn parse(text: &str) -> Option<Self> {
         let (claimant, count) = text.split_once('-')?;
         Some(Self { claimant: u64::from_str_radix(claimant, 16).ok()?, count: count.parse().ok()? })
@@ -38,7 +40,7 @@ impl fmt::Display for Claim {
     }
 }
 
-/// The claims on one task, ascending. Copies merge by the higher count of each claimant.
+/// The claims on one task, sorted by claimant. Copies merge by taking the higher count for each claimant.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Claims(Vec<Claim>);
 
@@ -47,7 +49,7 @@ impl Claims {
         self.0.iter().copied().filter(Claim::is_open)
     }
 
-    /// Returns the open claim, unless there is none or it has a rival.
+    /// Returns the open claim, if there is exactly one.
     pub(crate) fn sole_open(&self) -> Option<Claim> {
         self.open().next().filter(|_| self.open().count() == 1)
     }
@@ -64,7 +66,8 @@ impl Claims {
         other.0.iter().for_each(|claim| self.insert(*claim));
     }
 
-    /// At the limit a withdrawn claim is forgotten. That may let the task count as started, but never the reverse.
+    /// Inserts a claim, evicting a withdrawn one at the limit. That can make an unstarted task count as started, but
+    /// never the reverse.
     pub(crate) fn insert(&mut self, claim: Claim) {
         match self.0.binary_search_by_key(&claim.claimant, |known| known.claimant) {
             Ok(at) => self.0[at] = self.0[at].max(claim),

@@ -1,7 +1,9 @@
-//! The *holders* of an unfinished task are the members that were sent a copy of it, and have not left.
+//! The *holders* of an unfinished task are the members that were sent a copy of it and have not left. They show whether
+//! the task can have a second owner.
 //!
-//! A member lists a receiver before it sends the copy, and each copy carries the list. So only a holder can give the task
-//! to a second owner. If all holders have confirmed a claim and name no further holder, there is no second owner.
+//! A member adds a receiver to the list before sending it a copy, and every copy carries the list, so only a holder can
+//! pass the task to a second owner. If all holders have confirmed a claim and list no other holder, there is no second
+//! owner.
 
 use alloc::vec::Vec;
 
@@ -12,10 +14,10 @@ use gossip_core::{Identity, NodeId};
 const MAX_HOLDERS: usize = 12;
 /// Maximum length of encoded holders, in bytes.
 pub(crate) const MAX_HOLDERS_LEN: usize = MAX_HOLDERS * 26;
-/// Stands for holders that nobody has listed. It is never heard.
+/// Placeholder for unlisted holders. It never counts as reachable.
 const UNKNOWN: Identity = Identity::new(NodeId::from_bytes([0xff; 16]), 0);
 
-/// Ascending, each with its first generation that had the task. The list is empty in a copy from an older version.
+/// Sorted by id, each with the first generation that had the task. The list is empty in a copy from an older version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(test, derive(PartialOrd, Ord))]
 pub(crate) struct Holders(Vec<Identity>);

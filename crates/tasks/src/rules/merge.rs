@@ -1,4 +1,4 @@
-//! Merges two copies of a task. The result does not depend on the order in which copies meet.
+//! Merges two replicas' records of a task. The result does not depend on the order of merging.
 
 use alloc::sync::Arc;
 use core::cmp::Reverse;
@@ -8,13 +8,13 @@ use gossip_core::Instant;
 
 use crate::task::{Moment, Outcome, Record, State};
 
-/// Ages that differ by less count as equal. Each copy loses the time that it has travelled.
+/// Ages that differ by less than this count as equal, because a copy's age excludes its time in transit.
 const AGE_TOLERANCE: Duration = Duration::from_secs(10);
 
 impl Record {
-    /// Each member keeps the end with the highest rank. `None` if the task has not ended.
+    /// Ranks the task's outcome. In a conflict, the highest rank wins. Returns `None` if the task has not ended.
     ///
-    /// Facts rank above guesses, whichever member has decided them.
+    /// Observed outcomes rank above presumed ones, regardless of which member decided them.
     pub(crate) fn end_rank(&self) -> Option<impl Ord + use<>> {
         let weight = match self.outcome()? {
             Outcome::Done => 4,
@@ -26,14 +26,14 @@ impl Record {
         Some((weight, self.legacy_end_rank()))
     }
 
-    /// The rank at members up to version 0.1.3. Any end beats `Lost`, and then the origin's end wins.
+    /// Returns the rank that versions up to 0.1.3 use: any outcome beats `Lost`, and then the origin's outcome wins.
     pub(crate) fn legacy_end_rank(&self) -> Option<impl Ord + use<>> {
         let State::Ended { outcome, by, result } = &self.state else { return None };
         let tie_break = (Reverse(*by), Reverse(*outcome as u8), Arc::clone(result));
         Some((*outcome != Outcome::Lost, self.is_decided_by_origin, tie_break))
     }
 
-    /// Takes the state of another unfinished copy, if it is later. Returns whether it is.
+    /// Adopts the state of another unfinished copy if it is newer. Returns whether it was.
     pub(crate) fn merge_state(&mut self, other: &Self) -> bool {
         // A task waits again only after its last run has ended.
         let progress = |record: &Self| {
@@ -51,7 +51,7 @@ impl Record {
         is_later
     }
 
-    /// Takes the claims and times of another unfinished copy. Returns whether this one has changed.
+    /// Merges the claims and times of another unfinished copy. Returns whether this one has changed.
     pub(crate) fn merge_details(&mut self, other: &Self, now: Instant) -> bool {
         let details = |it: &Self| (it.claims.clone(), it.extras.delay(), it.is_unconfirmed, it.age(now), it.adoption);
         let before = details(self);
@@ -65,7 +65,8 @@ impl Record {
             self.extras.lengthen_delay(other.extras.delay());
         }
 
-        // The age of a copy from disk rests on one member's date. Between two dates, the earlier one does less harm.
+        // The age of a copy from disk depends on one member's wall clock. If two clocks disagree, the earlier one does
+        // less harm.
         let is_other_younger = other.age(now).saturating_add(AGE_TOLERANCE) < self.age(now);
         if self.is_unconfirmed && (!other.is_unconfirmed || is_other_younger) {
             self.set_submitted(Moment::new(now).earlier(other.age(now)));

@@ -1,4 +1,5 @@
-//! The rules that decide who may start or end a task, and which copy of it counts. They send and store nothing.
+//! The rules for who may start or end a task, and how conflicting copies of it are merged. They neither send nor store
+//! anything.
 
 pub(crate) mod authority;
 pub(crate) mod claims;

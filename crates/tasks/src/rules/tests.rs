@@ -1,4 +1,4 @@
-//! Random copies of one task meet at a member.
+//! Property tests for merging random copies of one task.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -28,7 +28,7 @@ fn replica(version: u8) -> Tasks {
     tasks
 }
 
-/// Returns whether the replica answers with its own copy.
+/// Delivers a copy. Returns whether the replica responds with its own.
 fn receive(tasks: &mut Tasks, copy: &Record) -> bool {
     tasks.outbox.forget(member(2).id);
     tasks.handle_copies(member(2).id, vec![(id(), copy.clone())]);
@@ -85,7 +85,7 @@ proptest! {
         }
     }
 
-    /// A released member keeps the end with its higher rank, and answers a lower one.
+    /// A released version keeps the outcome that it ranks higher, and responds to a lower one with its own.
     #[test]
     fn the_exchange_with_a_released_member_ends(own in ended(), theirs in ended()) {
         let mut tasks = replica(2);

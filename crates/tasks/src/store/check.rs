@@ -1,4 +1,4 @@
-//! Compares the indexes of the store with its records.
+//! A consistency check of the task store's indexes against its records, for tests and fuzzing.
 
 use alloc::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ impl Tasks {
             && kept.running == built.running
             && kept.deletion_times == built.deletion_times
             && kept.ended_at == built.ended_at
-            // A task that has expired leaves this index at once. Only its owner ends it.
+            // An expired task leaves this index immediately, but only its owner ends it.
             && kept.expiries.is_subset(&built.expiries)
             && kept.bodies == built.bodies
             && kept.keys.values().all(|id| self.get_or_receipt(*id).is_some())

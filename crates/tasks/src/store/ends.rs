@@ -1,6 +1,7 @@
-//! The numbers of the tasks that have ended and are forgotten. A member that was away may still have such a task open.
+//! Tombstones: the numbers of tasks that have ended and whose records are deleted. A member that was offline may still
+//! have such a task as unfinished.
 //!
-//! Tasks end roughly in their order, so a few ranges hold all numbers of an origin.
+//! Tasks end roughly in submission order, so a few ranges cover all the numbers from one submitting member (origin).
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -11,32 +12,34 @@ use gossip_core::{Identity, Instant};
 
 use crate::task::TaskId;
 
-/// Time for which an origin's numbers are remembered after its last task was forgotten.
+/// How long an origin's tombstones are retained after its last task was deleted.
 pub(crate) const KEEP_ENDS: Duration = Duration::from_secs(7 * 24 * 3600);
-/// Maximum number of origins, of the ranges of one, and of all ranges. The oldest go first.
+/// Maximum numbers of origins, of ranges per origin, and of ranges in total. The oldest are evicted first.
 const MAX_ORIGINS: usize = 2048;
 const MAX_RANGES_EACH: usize = 1024;
 const MAX_RANGES: usize = 65_536;
-/// The lowest number that no task has.
+/// Task numbers from this value up are reserved for tombstone headers.
 const MARK: u64 = 1 << 63;
 
-/// Says that some tasks of an origin have ended.
+/// Records that a range of an origin's tasks has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) origin: Identity,
     pub(crate) numbers: RangeInclusive<u64>,
-    /// Time for which that is still remembered.
+    /// The remaining retention time.
     pub(crate) retention_left: Duration,
 }
 
 impl Mark {
-    /// Whether an id begins a mark, and so belongs to no task.
+    /// Returns whether an id is a tombstone's header rather than a task.
     pub(crate) fn is_header(id: TaskId) -> bool {
         id.number >= MARK
     }
 
-    /// A mark is written as three ids: one with the time, the first task and the last. Messages and files of earlier
-    /// versions have lists of tasks that their sender lacks. There these ids say nothing wrong.
+    /// Encodes the tombstone as three ids: a header with the retention time, the first task and the last.
+    ///
+    /// The ids are sent and stored in lists of tasks that the sender does not have, so older versions read them
+    /// harmlessly.
     pub(crate) fn to_ids(&self) -> [TaskId; 3] {
         let numbers = [MARK + self.retention_left.as_secs(), *self.numbers.start(), *self.numbers.end()];
         numbers.map(|number| TaskId { origin: self.origin, number })
@@ -58,26 +61,26 @@ impl Mark {
 pub(crate) struct Ends {
     origins: BTreeMap<Identity, Origin>,
     by_time: BTreeSet<(Instant, Identity)>,
-    /// Number of all ranges.
+    /// Total number of ranges.
     ranges: usize,
 }
 
 #[derive(Debug, Default)]
 struct Origin {
-    /// The last number of each range, by its first.
+    /// The ranges, as a map from first to last number.
     ranges: BTreeMap<u64, u64>,
     until: Instant,
-    /// The keepers at the last hand-over.
+    /// The replica set at the last handoff.
     keepers: Vec<Identity>,
 }
 
 impl Ends {
-    /// The mark for one task, if it is known to have ended.
+    /// Returns a tombstone for one task, if it is known to have ended.
     pub(crate) fn get(&self, now: Instant, id: TaskId) -> Option<Mark> {
         self.starting_at(now, id).map(|mark| Mark { numbers: id.number..=id.number, ..mark })
     }
 
-    /// The same with all ended tasks that follow it without a gap.
+    /// Like [`Self::get`], but includes all consecutive ended tasks that follow it.
     pub(crate) fn starting_at(&self, now: Instant, id: TaskId) -> Option<Mark> {
         let origin = self.origins.get(&id.origin)?;
         let (_, last) = origin.ranges.range(..=id.number).next_back()?;
@@ -85,8 +88,8 @@ impl Ends {
         (id.number <= *last).then_some(Mark { origin: id.origin, numbers: id.number..=*last, retention_left })
     }
 
-    /// Adds a mark. Returns whether it has new numbers, and is kept. Keepers with full tables would otherwise pass an
-    /// old mark round and round.
+    /// Adds a tombstone. Returns true only if it covers new numbers and was retained, because replicas with full tables
+    /// would otherwise forward an old one in a loop.
     pub(crate) fn add(&mut self, now: Instant, mark: &Mark) -> bool {
         let origin = self.origins.entry(mark.origin).or_default();
         let (mut first, mut last) = mark.numbers.clone().into_inner();
@@ -147,7 +150,7 @@ impl Ends {
         })
     }
 
-    /// Notes the keepers of an origin. Returns those before, if they were others.
+    /// Sets an origin's replica set. Returns the previous one if it was different.
     pub(crate) fn replace_keepers(&mut self, origin: Identity, keepers: &[Identity]) -> Option<Vec<Identity>> {
         let known = self.origins.get_mut(&origin).filter(|known| known.keepers != keepers)?;
         Some(core::mem::replace(&mut known.keepers, keepers.to_vec()))

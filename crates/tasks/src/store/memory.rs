@@ -1,5 +1,7 @@
-//! Memory for large inputs and results. Each is admitted before it arrives, up to a share of the limit. The shares rise
-//! along the way of a task, so that one that was accepted always finds room to end.
+//! Admission control for large task inputs and results.
+//!
+//! Memory is reserved before the data arrives, up to a share of the limit. The share grows with each stage of a task's
+//! life, so an accepted task always has the memory to finish.
 
 use core::time::Duration;
 
@@ -9,26 +11,26 @@ use crate::size::{LARGE, WEIGHT, accounted_bytes};
 use crate::task::TaskId;
 use crate::tasks::Tasks;
 
-/// More than the copies that one owner has in flight.
+/// Minimum free memory. It exceeds the size of the copies that one owner can have in flight.
 const MIN_RESERVE: usize = 8 << 20;
-/// Time for which the origin keeps a result although large data needs its room, so that the submitter can take it.
+/// How long the origin protects a new result from eviction, so that the submitter can read it.
 pub(super) const FRESH: Duration = Duration::from_secs(2);
 
 impl Tasks {
-    /// The longest input or result that fits into a quarter of the memory.
+    /// Returns the size of the largest input or result that fits in a quarter of the memory.
     pub(crate) fn longest_body(&self) -> usize {
         LARGE.max(self.config.max_bytes / 4 / WEIGHT)
     }
 
-    /// Whether the copies that are on their way here may not fit. Once it is so, it stays so down to a lower level.
+    /// Returns whether copies in flight to this member may not fit. The threshold has hysteresis.
     pub(crate) fn is_short_of_memory(&self) -> bool {
         let free = self.config.max_bytes.saturating_sub(self.store.bytes() - self.store.ended_bytes());
         let reserve = (self.config.max_bytes / 4).max(MIN_RESERVE);
         free < if self.greetings.was_short { reserve + reserve / 2 } else { reserve }
     }
 
-    /// Forgets old results, so that a new task with an input of this length fits. Returns false if that has to wait:
-    /// large inputs are accepted only up to half of the memory.
+    /// Evicts old results to make space for a new task with an input of `len` bytes. Returns false if the task has to
+    /// wait, because large inputs may only use half of the memory.
     pub fn make_room_for_input(&mut self, len: usize) -> bool {
         self.keeps_up(len) && self.make_room(len, self.share_of_inputs())
     }
@@ -41,16 +43,17 @@ impl Tasks {
         self.keeps_up(len) && self.make_room(len, self.config.max_bytes / 4 * 3)
     }
 
-    /// Forgets old results, so that a new one of this length fits. Returns false if it should wait for a moment.
+    /// Evicts old results to make space for a new one of `len` bytes. Returns false if the caller should retry shortly.
     pub fn make_room_for_result(&mut self, len: usize) -> bool {
-        // Waiting tasks may fill the memory, and only results make them end.
+        // Waiting tasks may fill the memory, and only results can free it.
         let is_stuck =
             |tasks: &Self| tasks.store.ended_bytes() + tasks.transfers.bytes() + tasks.outbox.large_bytes() == 0;
         self.keeps_up(len) && (self.make_room(len, usize::MAX) || is_stuck(self))
     }
 
-    /// The same for a result from another member. One at a time may exceed the limit, or two full members would wait
-    /// for each other. A keeper can forget its copy at once. An owner first has to get rid of its earlier results.
+    /// Makes space for a result from another member. One result at a time may exceed the limit, because two full
+    /// members would otherwise deadlock. A replica can evict its copy immediately, but an owner must evict its earlier
+    /// results first.
     pub(crate) fn make_room_for_report(&mut self, id: TaskId, len: usize) -> bool {
         if !self.keeps_up(len) {
             return false;
@@ -64,12 +67,12 @@ impl Tasks {
                 }
     }
 
-    /// Large data waits for a slow disk, because each write of the journal holds several copies of its bytes.
+    /// Applies backpressure from a slow disk to large data, because each journal write holds several copies of it.
     fn keeps_up(&self, len: usize) -> bool {
         len <= LARGE || self.unsaved_large_bytes() <= self.config.max_bytes / 16
     }
 
-    /// `share` limits the memory that cannot be freed by forgetting results.
+    /// Makes space for large data. `share` limits the memory that cannot be freed by evicting results.
     fn make_room(&mut self, len: usize, share: usize) -> bool {
         if len <= LARGE {
             return true;
@@ -78,10 +81,10 @@ impl Tasks {
         needed.saturating_add(self.store.bytes() - self.store.ended_bytes()) <= share && self.forget_results(needed)
     }
 
-    /// Drops results that nobody waits for, until `needed` bytes and a quarter of the memory are free.
-    /// Returns whether the bytes are.
+    /// Evicts results that no one is waiting for, until `needed` bytes and a quarter of the memory are free. Returns
+    /// whether `needed` bytes are free.
     fn forget_results(&mut self, needed: usize) -> bool {
-        // A keeper that misses the end would keep the task open.
+        // A replica that misses the outcome would keep the task as unfinished.
         let is_awaited = |id: TaskId, ended_at: Instant| {
             let is_fresh = id.origin.id == self.me.id && ended_at + FRESH > self.now;
             is_fresh || self.transfers.is_copying(id) || self.outbox.is_copying(id)
@@ -95,12 +98,12 @@ impl Tasks {
         }
     }
 
-    /// Memory of large data outside the records: on its way, at workers, and in parts of results.
+    /// Returns the memory of large data outside the records: in transfers, in local runs, and in streamed output.
     pub(crate) fn bytes_in_transit(&self) -> usize {
         self.running_tasks_bytes() + self.owner.bytes() + self.transfers.bytes() + self.outbox.large_bytes()
     }
 
-    /// Drops the data of runs that are over, and forgets results above the limit.
+    /// Drops the data of finished runs, and evicts results above the limit.
     pub(crate) fn free_memory(&mut self) {
         self.worker.drop_unused_inputs();
         let needed = self.bytes_in_transit();

@@ -1,10 +1,10 @@
 //! Saves and restores task records, so that tasks survive a restart of all members that store them.
 //!
 //! This module does no I/O. The application writes the encoded bytes to disk: a snapshot of all tasks, followed by a
-//! journal of changes. Both are sequences of entries. An entry is a record, the removal of a record, or a tombstone.
+//! journal of changes. Both are sequences of entries. An entry is a record, the removal of a record, or a
+//! [tombstone](Mark).
 //!
-//! A [tombstone](super) has the type [`Mark`]. The journal has each large input only once. See [`crate::task`] for
-//! large inputs and replicas.
+//! The journal contains each large input only once. See [`crate::task`] for large inputs and replicas.
 //!
 //! The *retention time* is how long a member stores the result or the tombstone of a task that has ended.
 
@@ -26,7 +26,7 @@ use crate::wire::{Reader, SavedEntry, Writer};
 /// shows the task as unfinished would make them run it again.
 const LEGACY_RESULT_RETENTION: Duration = Duration::from_secs(3600);
 
-/// The error for saved tasks that cannot be read.
+/// The error for saved tasks that are corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Damaged;
 
@@ -131,14 +131,14 @@ impl Tasks {
         total_bytes
     }
 
-    /// Restores tasks from bytes that were saved `age` ago. Call it first for the snapshot, and then for each batch of
+    /// Restores tasks from bytes that were saved `age` ago. Call it for the snapshot first, and then for each batch of
     /// changes in the order of saving. Newer state that this member has received from peers is not overwritten.
     ///
-    /// An unfinished task waits five seconds, or two after the first answer of a replica that stayed up. It also waits
-    /// until each of its replicas has said what it knows of the task, or has been silent for a minute.
+    /// An unfinished task waits five seconds, or two after the first response from a replica that stayed up. It also
+    /// waits until each of its replicas has responded, or has been unresponsive for a minute.
     ///
     /// # Errors
-    /// If the bytes are damaged. Tasks before the damage are restored.
+    /// Fails if the bytes are corrupt. Tasks before the corruption are restored.
     pub fn restore<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -149,11 +149,11 @@ impl Tasks {
         self.restore_aged(node, now, Age { served: Duration::ZERO, absent: age }, bytes)
     }
 
-    /// As [`Tasks::restore`], but `age` has two parts: how long the member kept running after it saved these bytes, and
-    /// how long it was down afterwards.
+    /// Like [`Tasks::restore`], but `age` has two parts: how long the member kept running after it saved these bytes,
+    /// and how long it was down afterwards.
     ///
     /// # Errors
-    /// If the bytes are damaged. Tasks before the damage are restored.
+    /// Fails if the bytes are corrupt. Tasks before the corruption are restored.
     pub fn restore_aged<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -214,10 +214,10 @@ impl Tasks {
         self.store.tombstones.add(self.now, mark);
     }
 
-    /// Stores a saved record, in place of any that was restored from an earlier entry.
+    /// Stores a saved record, replacing any that was restored from an earlier entry.
     ///
-    /// The times of its submission and expiry move back by the whole `age`. The time of its end moves back only by
-    /// `age.served`, so that a result does not grow older while the member is off.
+    /// Its submission and expiry times move back by the whole `age`. Its end time moves back only by `age.served`, so
+    /// that a result does not age while the member is down.
     fn restore_saved_record(&mut self, id: TaskId, mut record: Record, age: Age) {
         self.remove_if_from_disk(id);
 
@@ -238,7 +238,7 @@ impl Tasks {
         record.is_hidden_from_legacy_peers =
             is_unfinished_copy && age.absent >= LEGACY_RESULT_RETENTION / self.store.retention_divisor;
         record.is_unconfirmed = !record.has_ended();
-        // Unless starts wait for the disk, it may lack a claim.
+        // Unless starts wait for the disk, the saved record may be missing a claim.
         record.claims.take_if(|_| !self.owner.starts.has_driver_support);
         self.restore_record(id, record);
     }

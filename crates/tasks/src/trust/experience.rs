@@ -1,53 +1,53 @@
-//! First-hand experience with a worker, and its bytes in a member's opinions.
+//! A member's own observations of a worker's runs and results, and their encoding for sharing with other members.
 
 use alloc::vec::Vec;
 
 use gossip_core::NodeId;
 use siphasher::sip::SipHasher13;
 
-/// Good outcomes fade to nothing in this many seconds.
+/// Seconds over which good outcomes decay to zero.
 const GOOD_LASTS: f64 = 24.0 * 3600.0;
-/// The same for bad outcomes, so that a worker that is mended gets tasks again.
+/// Seconds over which bad outcomes decay to zero. It is shorter, so that a repaired worker gets tasks again.
 const BAD_LASTS: f64 = 45.0 * 60.0;
-/// Maximum counts. They keep a long good past from hiding a bad present.
+/// Caps on the counts, so that a long good history cannot hide recent bad results.
 const MAX: Experience = Experience { done: 12.0, failed: 12.0, good: 15.0, bad: 4.0 };
-/// An outcome leaves this share of the opposite ones.
+/// Each outcome multiplies the count of opposite outcomes by this factor.
 const DISPLACED: f64 = 7.0 / 8.0;
 
-/// First byte of the opinions.
+/// Format version in the first byte of encoded opinions.
 const FORMAT: u8 = 1;
 /// Maximum number of workers in the opinions of a member. With a signature they fit in one datagram.
 const MAX_ENTRIES: usize = 64;
-/// Length of an entry: the worker, four counts in sixteenths, and the age in units of two seconds.
+/// Size of an entry: the worker, four counts in sixteenths, and the age in units of two seconds.
 const ENTRY: usize = 8 + 4 + 2;
 
-/// A hash of a worker's id, half as long.
+/// An 8-byte hash of a worker's id.
 pub(super) type Subject = [u8; 8];
 
 pub(super) fn subject(id: NodeId) -> Subject {
     SipHasher13::new().hash(id.as_bytes()).to_be_bytes()
 }
 
-/// The application's judgement of a result.
+/// The application's rating of a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The result is right.
+    /// The result is correct.
     Good,
     /// The result is wrong.
     Bad,
 }
 
-/// Recent outcomes of a worker's tasks. The counts fade with time, and newer outcomes displace older ones.
+/// Recent outcomes of a worker's tasks. The counts decay over time, and newer outcomes displace older ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Experience {
-    /// Tasks that were done.
+    /// Tasks that succeeded.
     pub done: f64,
     /// Tasks that failed, or disappeared with the worker.
     pub failed: f64,
-    /// Results that were rated as good.
+    /// Results that were rated as correct.
     pub good: f64,
-    /// Results that were rated as bad.
+    /// Results that were rated as wrong.
     pub bad: f64,
 }
 
@@ -58,7 +58,7 @@ impl Experience {
         (*same, *other) = (*same + 1.0, *other * DISPLACED);
     }
 
-    /// Adds a verdict. Trust is lost faster than it is gained: a wrong result halves the good past.
+    /// Adds a rating. Trust is lost faster than it is gained: a wrong result halves the count of good ones.
     pub(super) fn add_verdict(&mut self, verdict: Verdict) {
         match verdict {
             Verdict::Good => (self.good, self.bad) = (self.good + 1.0, self.bad * DISPLACED),
@@ -71,7 +71,7 @@ impl Experience {
         *count = (*count - 1.0).max(0.0);
     }
 
-    /// The evidence for and against the worker. A verdict says more than the end of a run.
+    /// Returns the evidence for and against the worker. A rating weighs more than a run's outcome.
     fn sides(&self) -> (f64, f64) {
         (self.done / 4.0 + self.good, self.failed / 2.0 + self.bad * 4.0)
     }
@@ -85,18 +85,18 @@ impl Experience {
         (self.sides().0 + 1.0) / (self.mass() + 2.0)
     }
 
-    /// The experience without the ends of runs. The tasks may be to blame for a failure, and an unchecked result may be
-    /// wrong.
+    /// Returns only the ratings. Run outcomes are weaker evidence, because a failure may be the task's fault and an
+    /// unrated result may be wrong.
     pub(super) fn verdicts(self) -> Self {
         Self { done: 0.0, failed: 0.0, ..self }
     }
 }
 
-/// Experience as of a moment.
+/// Experience with the time at which it was recorded.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Dated {
     counts: Experience,
-    /// Seconds on this member's clock. It is negative for a moment before the clock began.
+    /// Seconds on this member's clock. Negative for a time before the clock started.
     pub(super) at: f64,
 }
 
@@ -114,7 +114,7 @@ impl Dated {
     }
 }
 
-/// Encodes as many entries as fit in `max_len` bytes. Warnings come first, then the strongest evidence.
+/// Encodes as many entries as fit in `max_len` bytes. Bad ratings come first, then the strongest evidence.
 pub(super) fn encode(mut entries: Vec<(Subject, Dated)>, now: f64, max_len: usize) -> Vec<u8> {
     let worth = |dated: &Dated| dated.faded(now).mass() + 100.0 * dated.faded(now).bad;
     entries.retain(|(_, dated)| worth(dated) > 0.0);
@@ -129,7 +129,7 @@ pub(super) fn encode(mut entries: Vec<(Subject, Dated)>, now: f64, max_len: usiz
     bytes
 }
 
-/// Reads opinions that were written at a moment. Each byte string is valid: counts are cut to their limits, and an
+/// Decodes opinions published at the time `written`. Any input is accepted: counts are clamped to their limits, and an
 /// unknown format has no entries.
 pub(super) fn decode(bytes: &[u8], written: f64) -> impl Iterator<Item = (Subject, Dated)> {
     let entries = bytes.strip_prefix(&[FORMAT]).unwrap_or_default().chunks_exact(ENTRY).take(MAX_ENTRIES);

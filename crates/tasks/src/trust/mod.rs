@@ -1,4 +1,5 @@
-//! Trust in workers: scores from a member's own experience and from the opinions of others.
+//! Worker reputation: trust scores computed from a member's own observations (*experience*) and those that other
+//! members publish (*opinions*).
 
 mod experience;
 mod opinions;
@@ -16,59 +17,59 @@ pub use opinions::Opinion;
 use opinions::{Author, Consensus};
 pub use rating::RateError;
 
-/// A worker is avoided if verdicts bring its score below this.
+/// A worker is avoided if ratings bring its score below this.
 const AVOID_BELOW: f64 = 0.45;
-/// Maximum number of workers with whom a member remembers its experience.
+/// Maximum number of workers for which a member keeps its own observations.
 const MAX_WORKERS: usize = 4096;
-/// Maximum number of members that are gone and whose verdicts are remembered.
+/// Maximum number of departed members whose ratings are retained.
 const MAX_GONE: usize = 1024;
-/// Opinions fade, so they are summed up again after this time.
+/// Opinions decay, so their aggregate is recomputed after this time.
 const SUMMARY_LASTS: Duration = Duration::from_secs(10);
-/// A verdict that moves the experience by this much is urgent news.
+/// A rating that changes the score by at least this much is published urgently.
 const URGENT_CHANGE: f64 = 0.05;
 
-/// A member's trust in another one, and its sources.
+/// A member's trust in another member, and its components.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Score {
     /// The score, from 0 to 1.
     pub value: f64,
-    /// The score by own experience alone, if there is any.
+    /// The score from this member's own observations alone, if it has any.
     pub own: Option<f64>,
-    /// The own experience.
+    /// This member's own observations.
     pub experience: Experience,
     /// The trimmed median of the opinions, if there are any.
     pub others: Option<f64>,
-    /// The share of `others` in the score: at most 0.3.
+    /// The weight of `others` in the score, at most 0.3.
     pub others_weight: f64,
     /// Number of opinions that count.
     pub opinions: usize,
-    /// Whether there is proof that the member has lied. The score is 0 then.
+    /// Whether there is proof that the member has equivocated, in which case the score is 0.
     pub has_lied: bool,
-    /// Whether tasks go to other workers while there are any. Only verdicts cause or end this.
+    /// Whether tasks go to other workers while any are available. Only ratings of results affect this.
     pub is_avoided: bool,
-    /// Whether only opinions speak against the member.
+    /// Whether the member is avoided only because of other members' ratings.
     pub(crate) is_avoided_only_by_peer_ratings: bool,
-    /// The score by verdicts alone.
+    /// The score from ratings alone.
     pub(crate) by_verdicts: f64,
 }
 
 impl Score {
-    /// The score of a member of which nothing is known.
+    /// The score of a member without any history.
     pub const NEUTRAL: f64 = 0.5;
 }
 
-/// The scores of one member, from [`crate::Tasks::trust`]. The application carries opinions between members.
+/// One member's trust scores, from [`crate::Tasks::trust`]. The application exchanges opinions between members.
 #[derive(Debug)]
 pub struct Trust {
     me: NodeId,
     own: BTreeMap<Subject, Dated>,
     authors: BTreeMap<NodeId, Author>,
     liars: BTreeSet<NodeId>,
-    /// The opinions on each worker, and when they were summed up. `None` after a change.
+    /// The aggregated opinions on each worker. `summed` is when they were computed, or `None` after a change.
     summary: BTreeMap<Subject, Consensus>,
     summed: Option<Instant>,
-    /// The time of the first change that is not in the last opinions, and whether any such change is urgent.
+    /// When the oldest unpublished change was made, and whether any such change is urgent.
     unpublished: Option<(Instant, bool)>,
     revision: u64,
 }
@@ -89,7 +90,7 @@ impl Trust {
         self.cached_score(now, member)
     }
 
-    /// The opinions that count for the score of a member, lowest first.
+    /// Returns the opinions that contribute to a member's score, lowest first.
     pub fn opinions_on(&self, now: Instant, member: NodeId) -> Vec<Opinion> {
         let opinion = |(id, author): (&NodeId, &Author)| {
             Opinion::new(
@@ -102,8 +103,8 @@ impl Trust {
         opinions::select(self.authors.iter().filter_map(opinion).collect())
     }
 
-    /// Takes the opinions of another member in place of its earlier ones. They were written `age` ago. This member
-    /// met the author at the time `met`, and the first of all members at the time `joined`.
+    /// Replaces another member's opinions with new ones, which were published `age` ago. `met` is when this member
+    /// first saw the author, and `joined` when it first saw any member.
     pub fn hear(&mut self, now: Instant, author: NodeId, bytes: &[u8], age: Duration, met: Instant, joined: Instant) {
         let entries = experience::decode(bytes, seconds(now) - age.as_secs_f64());
         let entries = entries.filter(|(other, _)| *other != subject(author)).collect();
@@ -111,7 +112,7 @@ impl Trust {
         self.invalidate();
     }
 
-    /// Notes that an author has left or is down, until it is [heard](Self::hear) again. Only its verdicts stay.
+    /// Marks an author as left or down until it is [heard](Self::hear) from again. Only its ratings are kept.
     pub fn note_gone(&mut self, now: Instant, id: NodeId) {
         let Some(author) = self.authors.get_mut(&id) else { return };
         author.is_gone = true;
@@ -136,7 +137,7 @@ impl Trust {
         }
     }
 
-    /// Takes the opinions that this member wrote before its restart. Newer experience stays.
+    /// Restores the opinions that this member published before its restart. Newer observations are kept.
     pub fn restore(&mut self, now: Instant, bytes: &[u8], age: Duration) {
         for (subject, dated) in experience::decode(bytes, seconds(now) - age.as_secs_f64()) {
             if self.own.len() < MAX_WORKERS {
@@ -146,8 +147,8 @@ impl Trust {
         self.invalidate();
     }
 
-    /// Notes proof that a member has lied. Its score is 0 from now on, and its opinions do not count. Members
-    /// without the proof get the worst opinion of it.
+    /// Records proof that a member has equivocated. Its score is 0 from now on, and its opinions are ignored. The worst
+    /// possible opinion of it is published for members that do not have the proof.
     pub fn convict(&mut self, now: Instant, liar: NodeId) {
         if self.liars.insert(liar) {
             self.change(now, liar, |experience| *experience = Experience { bad: f64::MAX, ..Experience::default() });
@@ -156,7 +157,8 @@ impl Trust {
         }
     }
 
-    /// The time of the oldest experience that [`Trust::publish`] has not returned yet, and whether others need it soon.
+    /// Returns the time of the oldest observation that [`Trust::publish`] has not returned yet, and whether publishing
+    /// is urgent.
     pub fn unpublished(&self) -> Option<(Instant, bool)> {
         self.unpublished
     }
@@ -167,12 +169,12 @@ impl Trust {
         experience::encode(self.own.iter().map(|(subject, dated)| (*subject, *dated)).collect(), seconds(now), max_len)
     }
 
-    /// A number that grows when a score may have changed.
+    /// Returns a counter that increases whenever a score may have changed.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Sums the opinions up, unless that was done a moment ago.
+    /// Aggregates the opinions, unless the cached aggregate is still fresh.
     pub(crate) fn refresh(&mut self, now: Instant) {
         if self.summed.is_some_and(|at| at + SUMMARY_LASTS > now) {
             return;
@@ -219,12 +221,12 @@ impl Trust {
         }
     }
 
-    /// Notes the end of a run.
+    /// Records a run's outcome.
     pub(crate) fn add_run(&mut self, now: Instant, worker: NodeId, is_done: bool) {
         self.change(now, worker, |experience| experience.add_run(is_done));
     }
 
-    /// Notes a verdict on a result, in place of an earlier one.
+    /// Records a rating of a result, replacing any `earlier` one.
     pub(crate) fn add_verdict(&mut self, now: Instant, worker: NodeId, verdict: Verdict, earlier: Option<Verdict>) {
         let before = self.experience(now, worker).verdicts().mean();
         self.change(now, worker, |experience| {
@@ -243,7 +245,7 @@ impl Trust {
             let oldest = self.own.iter().min_by(|(_, one), (_, other)| one.at.total_cmp(&other.at));
             oldest.map(|(subject, _)| *subject).map(|subject| self.own.remove(&subject));
         }
-        // Nobody counts a member's opinion of itself.
+        // Other members ignore a member's opinion of itself.
         if worker != self.me {
             self.unpublished.get_or_insert((now, false));
         }
@@ -254,7 +256,8 @@ impl Trust {
         self.own.get(&subject(worker)).map(|dated| dated.faded(seconds(now))).unwrap_or_default()
     }
 
-    /// The weight of an author, from 0 to 1. It is lower for a newcomer, and for a worker whose results were wrong.
+    /// Returns an author's weight, from 0 to 1. It is lower for a new member, and for a worker whose results were
+    /// wrong.
     fn standing(&self, now: Instant, id: NodeId, author: &Author) -> f64 {
         let honesty = (self.experience(now, id).verdicts().mean() / Score::NEUTRAL).min(1.0);
         if self.liars.contains(&id) { 0.0 } else { honesty * author.seniority(seconds(now)) }

@@ -1,4 +1,4 @@
-//! Opinions of other members, and their trimmed median.
+//! Aggregates other members' opinions of a worker into a trimmed, weighted median.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -8,47 +8,48 @@ use gossip_core::NodeId;
 use super::Score;
 use super::experience::{Dated, Experience, Subject};
 
-/// Maximum share of all opinions in a score.
+/// Maximum combined weight of all opinions in a score.
 const MAX_SHARE: f64 = 0.3;
-/// Weight of a member that has just arrived.
+/// Weight of a member that has just joined.
 const NEWCOMER: f64 = 0.1;
-/// Seconds after which a newcomer has the full weight.
+/// Seconds after which a new member has full weight.
 const SETTLED: f64 = 600.0;
-/// Evidence that gives an opinion without verdicts its full weight: twelve tasks that were done.
+/// The evidence that gives an opinion without ratings its full weight: twelve successful tasks.
 const FULL_MASS: f64 = 3.0;
-/// Opinions with verdicts replace the others once they have this weight together.
+/// Opinions based on ratings replace the others once their combined weight reaches this.
 const RATED_WEIGHT: f64 = 0.25;
 
 /// A member that has published opinions. Times are seconds on this member's clock.
 #[derive(Debug)]
 pub(super) struct Author {
     pub(super) entries: BTreeMap<Subject, Dated>,
-    /// When this member met the author.
+    /// When this member first saw the author.
     pub(super) met: f64,
-    /// When this member met the cluster.
+    /// When this member joined the cluster.
     pub(super) joined: f64,
     /// Whether the author has left or is down.
     pub(super) is_gone: bool,
 }
 
 impl Author {
-    /// Members that were there before this one are no newcomers, however short it has known them.
+    /// Returns the author's weight by age. Members that joined before this one do not count as new, however briefly it
+    /// has known them.
     pub(super) fn seniority(&self, now: f64) -> f64 {
         ((now - self.met + 1.0) / (now - self.joined + 1.0).clamp(1.0, SETTLED)).clamp(NEWCOMER, 1.0)
     }
 }
 
-/// The opinion of one member on a worker.
+/// One member's opinion of a worker.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Opinion {
     /// The member.
     pub author: NodeId,
-    /// The worker's score by that member's experience, from 0 to 1.
+    /// The worker's score according to that member's observations, from 0 to 1.
     pub score: f64,
     /// The weight of the opinion, up to 1.
     pub weight: f64,
-    /// Whether it rests on verdicts.
+    /// Whether it is based on ratings of results.
     pub is_rated: bool,
     /// Whether its author has left or is down.
     pub is_of_gone: bool,
@@ -69,10 +70,10 @@ impl Opinion {
     }
 }
 
-/// The opinions that count, lowest first. Members that never check a result cannot outvote those that do.
+/// Selects the opinions that count, lowest first. Members that never rate a result cannot outvote those that do.
 ///
-/// Members that are gone count with their strongest warning alone, and only as far as live members with verdicts have
-/// less than one voice together. So a machine gains no voice by joining again and again.
+/// Of all departed members, only the most negative opinion counts, and only while the live members with ratings have a
+/// combined weight below 1. A machine therefore gains no influence by rejoining repeatedly.
 pub(super) fn select(mut opinions: Vec<Opinion>) -> Vec<Opinion> {
     let praise = |opinion: &&Opinion| opinion.weight * (opinion.score - Score::NEUTRAL);
     let of_gone = opinions.iter().filter(|opinion| opinion.is_of_gone && opinion.is_rated);
@@ -92,11 +93,11 @@ fn weight<'a>(opinions: impl IntoIterator<Item = &'a Opinion>) -> f64 {
     opinions.into_iter().map(|opinion| opinion.weight).sum()
 }
 
-/// All opinions on a worker together.
+/// The aggregate of all opinions on a worker.
 #[derive(Debug)]
 pub(super) struct Consensus {
     pub(super) median: f64,
-    /// The share of the median in the score.
+    /// The median's weight in the score.
     pub(super) weight: f64,
     pub(super) count: usize,
     pub(super) is_rated: bool,
@@ -109,14 +110,14 @@ impl Consensus {
         let count = opinions.len();
         let kept = &opinions[count / 5..count - count / 5];
         let total = weight(kept);
-        // From below and from above, so that two equal sides meet in the middle.
+        // Average the lower and upper medians, so that an even split lands in the middle.
         let median = (middle(kept.iter(), total)? + middle(kept.iter().rev(), total)?) / 2.0;
         let is_rated = opinions.iter().all(|opinion| opinion.is_rated);
         Some(Self { median, weight: MAX_SHARE * total.min(1.0), count, is_rated })
     }
 }
 
-/// The score of the opinion with which half of the total weight is reached.
+/// Returns the score of the opinion at which half of the total weight is reached.
 fn middle<'a>(mut opinions: impl Iterator<Item = &'a Opinion>, total: f64) -> Option<f64> {
     let mut sum = 0.0;
     let found = opinions.find(|opinion| {

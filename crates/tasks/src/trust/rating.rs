@@ -1,4 +1,4 @@
-//! The owner's lessons from runs, and the application's verdicts on results.
+//! The application's interface for reading trust scores and rating task results.
 
 use core::fmt;
 
@@ -30,18 +30,18 @@ impl fmt::Display for RateError {
 impl core::error::Error for RateError {}
 
 impl Tasks {
-    /// This member's trust in the others.
+    /// Returns this member's trust scores.
     pub fn trust(&self) -> &Trust {
         &self.trust
     }
 
-    /// The same, to compute scores and to pass opinions in and out.
+    /// Returns the trust scores mutably, for computing scores and exchanging opinions.
     pub fn trust_mut(&mut self) -> &mut Trust {
         &mut self.trust
     }
 
-    /// Judges the result of a task, and returns its worker. While this member has the task, the same verdict again
-    /// changes nothing, and the other one replaces it.
+    /// Rates a task's result, and returns its worker. While this member has the task, repeating a rating has no effect,
+    /// and a different one replaces it.
     ///
     /// # Errors
     /// See [`RateError`].

@@ -62,7 +62,8 @@ pub(crate) enum Message {
     /// To the next owner: this task without retries has not started, so it need not be declared lost at a takeover.
     /// Only members up to version 2 get it. Later ones read the claims.
     Unstarted(TaskId),
-    /// Owner to replica: the claims on tasks that are about to start. The response has those that the replica has saved.
+    /// Owner to replica: the claims on tasks that are about to start. The response contains the claims that the replica
+    /// has persisted.
     Claims { is_response: bool, tasks: Vec<Claimed> },
 }
 
@@ -80,7 +81,7 @@ pub(crate) enum Offer {
 pub(crate) struct Claimed {
     pub(crate) id: TaskId,
     pub(crate) claims: Claims,
-    /// It is empty for members before version 4.
+    /// Empty for members with a protocol version before 4.
     pub(crate) holders: Holders,
 }
 
@@ -223,7 +224,7 @@ const CLAIMS: u8 = 17;
 const CLAIMS_WITH_HOLDERS: u8 = 18;
 const TAKE_WITHOUT_CRASHED: u8 = 19;
 
-/// The tag in the extras of a given task that has crashed.
+/// The extras tag that flags an assigned task whose last run crashed.
 const CRASHED: u8 = 24;
 
 impl Message {
@@ -432,7 +433,7 @@ mod tests {
         }
     }
 
-    /// The file has the bytes of version 0.1.2, a message in each line. Its lines never change.
+    /// The golden file has one message per line, as encoded by version 0.1.2. Its lines must never change.
     #[test]
     fn each_message_has_its_released_bytes() {
         let mut listing = String::new();

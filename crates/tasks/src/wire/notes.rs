@@ -1,5 +1,8 @@
-//! The *notes* of an unfinished record are its fields since version 3 of the protocol. They are written among its extras.
-//! Older members get none, because they would pass them on without keeping them current.
+//! Encodes the fields that protocol version 3 and later added to an unfinished task's record, such as claims and
+//! holders.
+//!
+//! They are stored as tags among the task's optional settings (extras). They are not sent to older versions, which
+//! would forward them without keeping them up to date.
 
 use alloc::vec::Vec;
 
@@ -14,11 +17,11 @@ const CLAIMS: u8 = 6;
 const RETURNED_STARTS: u8 = 8;
 const UNCONFIRMED: u8 = 10;
 const ADOPTION: u8 = 12;
-/// This note is written only to disk.
+/// Only written to disk.
 const DISPUTED: u8 = 14;
-/// This note needs version 4.
+/// Requires version 4.
 const HOLDERS: u8 = 16;
-/// Maximum length of extras with notes.
+/// Maximum size of the extras including these fields.
 pub(super) const MAX_LEN: usize = MAX_EXTRAS_LEN + MAX_CLAIMS_LEN + MAX_HOLDERS_LEN + 24;
 
 impl Record {
@@ -70,7 +73,7 @@ impl Record {
         extras
     }
 
-    /// Moves the notes from the extras to their fields. `None` if they are invalid.
+    /// Moves these tags from the extras into the record's fields. Returns `None` if they are invalid.
     pub(super) fn read_notes(&mut self) -> Option<()> {
         if let Some(bytes) = self.extras.get(CLAIMS) {
             self.claims = Some(Claims::decode(bytes)?);

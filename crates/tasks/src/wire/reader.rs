@@ -1,4 +1,4 @@
-//! Reads the fields of messages and of saved records.
+//! Decodes the fields of task messages and of records saved on disk.
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -1,4 +1,4 @@
-//! Writes the fields of messages and of saved records.
+//! Encodes the fields of task messages and of records saved on disk.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -49,7 +49,8 @@ impl Writer {
                 pieces.extend([core::mem::take(&mut self.bytes).into(), Arc::clone(body)]);
             }
             _ => {
-                // Reserve room for the fields that follow too, or they would make the large buffer double in size.
+                // Also reserve space for the fields that follow, which would otherwise double the size of the large
+                // buffer.
                 self.bytes.reserve(body.len() + 128);
                 self.bytes.extend_from_slice(body);
             }
@@ -134,7 +135,7 @@ impl Writer {
         self.optional_duration(Some(
             self.now.since(record.since).saturating_add(record.state_changed_at().before_zero),
         ));
-        // The receiver has another clock, so it gets the time that is left.
+        // The receiver has a different clock, so send the remaining time.
         let expires = record.expiry.map(|at| at.since(self.now));
         self.task(&Task { expires, ..record.task.clone() }, extras.as_bytes());
         match &record.state {
@@ -167,7 +168,8 @@ impl Writer {
         }
     }
 
-    /// Older versions read a receipt as a record with an empty result. The removal makes them drop it again.
+    /// Writes a receipt followed by its removal. Older versions read a receipt as a record with an empty result, and
+    /// the removal makes them drop it again.
     pub(crate) fn saved_receipt(&mut self, id: TaskId, receipt: &Record) {
         self.saved(id, Some(receipt));
         self.saved(id, None);

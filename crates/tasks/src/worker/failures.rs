@@ -1,4 +1,5 @@
-//! The failed runs at this member, for each skill and for each task.
+//! Tracks the runs that have failed on this member's workers, to back off from failing skills and retry tasks on a
+//! different worker.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,11 +11,11 @@ use crate::task::{Skill, TaskId};
 /// Number of failed runs whose registered worker is remembered.
 const MAX_FAILED_RUNS: usize = 16_384;
 
-/// The runs of one skill that have failed in a row. If their tasks were submitted at several members, the fault is
-/// probably at this member. It then *backs off*: it requests no such tasks for a while.
+/// Consecutive failed runs of one skill. If their tasks were submitted at several members, this member is probably at
+/// fault, so it *backs off* and requests no such tasks for a while.
 #[derive(Debug, Default)]
 struct FailureStreak {
-    /// The number of failed first tries. A task that fails again may be at fault itself, so it does not lengthen the
+    /// The number of failed first attempts. A task that fails again may itself be at fault, so it does not extend the
     /// backoff. Otherwise a few such tasks would stop all workers for a minute.
     count: u32,
     /// The member that submitted the last failed task.
@@ -28,16 +29,16 @@ struct FailureStreak {
 #[derive(Debug, Default)]
 struct SeatStreak {
     count: u32,
-    /// Until then the worker leaves the skill to local ones that do better.
+    /// Until this time, the worker leaves the skill to local workers that are succeeding.
     yields_until: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Failures {
     streaks: BTreeMap<Skill, FailureStreak>,
-    /// The failures in a row of each registered worker, by skill.
+    /// Each registered worker's consecutive failures, by skill.
     by_seat: BTreeMap<u64, BTreeMap<Skill, SeatStreak>>,
-    /// Tasks, each with a registered worker at which it has failed. `order` has the same, the oldest first.
+    /// Pairs of a task and a registered worker on which it failed. `order` has the same entries, oldest first.
     runs: BTreeSet<(TaskId, u64)>,
     order: VecDeque<(TaskId, u64)>,
 }

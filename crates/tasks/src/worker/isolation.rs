@@ -55,8 +55,9 @@ pub(super) struct Suspects {
 struct Group {
     isolation: Isolation,
     tasks: BTreeSet<TaskId>,
-    /// The seats that have declined an exclusive attempt, each with its owner. A request can only accept or refuse all
-    /// suspects, so these seats refuse them until the group has finished. The owner would otherwise resend the task.
+    /// The workers that have declined an exclusive attempt, each with the task's owner. A request can only accept or
+    /// refuse all suspects, so these workers refuse them until the group has finished. The owner would otherwise resend
+    /// the task.
     declined: BTreeSet<(u64, NodeId)>,
 }
 
@@ -69,7 +70,7 @@ impl Suspects {
         self.pools.get(&pool).is_none_or(|group| group.isolation.allows(isolation))
     }
 
-    /// Whether a seat should request suspects from `owner`.
+    /// Whether a worker should request suspects from `owner`.
     pub(super) fn wants_more(&self, pool: u64, seat: u64, owner: NodeId) -> bool {
         let is_open = |group: &Group| group.isolation == Isolation::Shared && !group.declined.contains(&(seat, owner));
         self.pools.get(&pool).is_none_or(is_open)

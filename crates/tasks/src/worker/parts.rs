@@ -1,5 +1,6 @@
-//! Parts of a result, which a worker streams to the owner while it runs. They are a preview without copies: the report
-//! of the run has the whole result again.
+//! Streams a running task's partial output from the worker to the owner.
+//!
+//! This is an unreplicated preview: the run's final report contains the whole result again.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -14,18 +15,18 @@ use crate::wire::{Message, PART_HEADER};
 
 #[derive(Debug, Default)]
 pub(crate) struct Parts {
-    /// The results so far of the runs here.
+    /// The output so far of each local run.
     outputs: BTreeMap<TaskId, Output>,
 }
 
 #[derive(Debug, Default)]
 struct Output {
     bytes: Vec<u8>,
-    /// The owner that gets the parts, and its number of the start.
+    /// The owner that receives the output, and its start number for the run.
     reader: Option<(Identity, u32)>,
-    /// Number of bytes that it has.
+    /// Number of bytes that the owner has acknowledged.
     sent: usize,
-    /// The end of the part in flight. There is only one, so parts keep their order.
+    /// The end offset of the part in flight. Only one is in flight at a time, which keeps parts in order.
     in_flight: Option<usize>,
 }
 
@@ -34,7 +35,7 @@ impl Parts {
         self.outputs.values().map(|output| accounted_bytes(output.bytes.len())).sum()
     }
 
-    /// Takes the result so far of a run that is over.
+    /// Removes and returns the streamed output of a run that has ended.
     pub(crate) fn take(&mut self, id: TaskId) -> Vec<u8> {
         self.outputs.remove(&id).map(|output| output.bytes).unwrap_or_default()
     }
@@ -47,8 +48,10 @@ impl Parts {
 }
 
 impl Tasks {
-    /// Adds a part to the result of a run: the result is all parts, followed by the output of [`Tasks::end`]. Returns
-    /// its length so far. `None` if the task does not run here, or if the result is too long, which fails the run.
+    /// Streams part of a run's result. The final result is all parts, followed by the output passed to [`Tasks::end`].
+    ///
+    /// Returns the length so far, or `None` if the task is not running on this member or the result is too long. The
+    /// latter fails the run.
     pub fn part<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId, part: &[u8]) -> Option<usize> {
         if !self.is_running(id) {
             return None;
@@ -64,7 +67,7 @@ impl Tasks {
         Some(len)
     }
 
-    /// Length of the parts of a run here.
+    /// Returns the number of bytes that a local run has streamed.
     pub fn streamed(&self, id: TaskId) -> usize {
         self.worker.parts.outputs.get(&id).map_or(0, |output| output.bytes.len())
     }

@@ -1,8 +1,8 @@
-//! A *pool* is the workers of one process, which share a limit on their runs.
+//! A *pool* is the set of workers in one process, which share a concurrency limit.
 //!
-//! Runs belong to their process, and not to its connection. After a restart of the member or a break of the connection,
-//! the process opens a new pool and names the runs that go on. The member *adopts* them. `owner/adoption.rs` has the
-//! owner's side.
+//! Runs belong to their process rather than its connection. After the member restarts or the connection breaks, the
+//! process opens a new pool and lists the runs still in progress, which the member then *adopts*. `owner/adoption.rs`
+//! has the owner's side.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -21,18 +21,19 @@ use crate::task::Skill;
 use crate::tasks::Tasks;
 use crate::wire::ReportKind;
 
-/// Time for a process to connect again. The tasks of a process that has crashed start so much later.
+/// Time for a process to reconnect. It also delays the retry of a crashed process's tasks.
 const RECONNECT_TIME: Duration = Duration::from_secs(2);
 
 /// The whole state of a pool, for [`Tasks::update_pool`].
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct PoolState {
-    /// The workers, by numbers that the process chooses. One that is no longer listed is removed.
+    /// The workers, keyed by numbers that the process chooses. A worker that is no longer listed is removed.
     pub workers: BTreeMap<u32, PoolWorker>,
-    /// How many tasks they run at a time, together. `None` sets no limit.
+    /// The maximum number of tasks that they run concurrently in total, or `None` for no limit.
     pub slots: Option<u16>,
-    /// Whether the process is about to stop as planned. The runs that it then leaves use no try.
+    /// Whether the process is shutting down gracefully, in which case the runs that it abandons do not count as
+    /// attempts.
     pub is_stopping: bool,
 }
 
@@ -42,7 +43,7 @@ pub struct PoolState {
 pub struct PoolWorker {
     /// Its skills. A later update does not change them.
     pub skills: Vec<Skill>,
-    /// How many tasks it runs at a time.
+    /// How many tasks it runs concurrently.
     pub slots: u16,
     /// The limit for [`Tasks::handle_pool_load`]. A later update does not change it.
     pub max_load: Option<u8>,
@@ -51,7 +52,7 @@ pub struct PoolWorker {
     pub runs: Vec<Ticket>,
 }
 
-/// The reason why [`Tasks::update_pool`] has added no worker.
+/// The reason why [`Tasks::update_pool`] added no worker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PoolError {
@@ -78,10 +79,10 @@ impl fmt::Display for PoolError {
 impl core::error::Error for PoolError {}
 
 impl Tasks {
-    /// Opens a pool for the workers of one process, and returns its id. `None` after [`Tasks::leave`].
+    /// Opens a pool for the workers of one process, and returns its id. Returns `None` after [`Tasks::leave`].
     ///
-    /// `outlives_member` says that the process goes on when this member stops. Owners then wait 20 s for the member to
-    /// return and adopt the runs, before they start the tasks again.
+    /// `outlives_member` means that the process keeps running when this member stops. Owners then wait 20 s for the
+    /// member to return and adopt the runs before they restart the tasks.
     pub fn open_pool(&mut self, outlives_member: bool) -> Option<u64> {
         (!self.cluster.is_draining).then(|| self.worker.slots.seats.insert_pool(outlives_member))
     }
@@ -91,8 +92,8 @@ impl Tasks {
         self.worker.slots.seats.pools.get(&pool).filter(|pool| pool.expires_at.is_none()).map(|pool| &pool.seats)
     }
 
-    /// Adds, changes and removes the workers of a pool. It adopts their runs before they get further tasks.
-    /// A repeated call changes nothing.
+    /// Adds, updates and removes a pool's workers. Their runs are adopted before they get new tasks. The call is
+    /// idempotent.
     ///
     /// # Errors
     /// See [`PoolError`].
@@ -116,7 +117,7 @@ impl Tasks {
         }
         self.set_pool_slots(pool, state);
 
-        // Owners can do with an outdated number of slots, but not without the skills.
+        // Owners can tolerate an outdated number of slots, but not missing skills.
         if let Some(error) = self.advertise(node, now).err().filter(|_| !new.is_empty()) {
             self.run_command(node, now, |tasks| tasks.retain_in_pool(pool, |number| before.contains_key(&number)));
             return Err(PoolError::Advert(error));
@@ -168,7 +169,7 @@ impl Tasks {
         }
     }
 
-    /// Records a run that an earlier pool has begun, and reports it to its owner.
+    /// Records a run that an earlier pool started, and reports it to its owner.
     fn adopt(&mut self, seat: u64, ticket: &Ticket) {
         let id = ticket.id;
         let known = self.worker.slots.running.get(&id);
@@ -180,7 +181,7 @@ impl Tasks {
             return self.news.push_back(News::Stop { seat, id });
         }
 
-        // The earlier pool still has the run if only the connection has broken.
+        // The earlier pool still has the run if only the connection broke.
         let start = known.map_or(ticket.start, |run| run.start);
         self.stop_run(id);
 
@@ -190,11 +191,11 @@ impl Tasks {
         self.report_to_owner(id, start, ReportKind::Running(String::new()));
     }
 
-    /// Closes the pool of a process whose connection has ended. Unless its stop was planned, a process that outlives the
-    /// member has 2 s to bring its runs to a new pool.
+    /// Closes the pool of a process whose connection has ended. Unless it stopped gracefully, a process that outlives
+    /// the member has 2 s to move its runs to a new pool.
     ///
     /// # Errors
-    /// If the advert cannot be written: see [`KvError`].
+    /// Fails if the advert cannot be written: see [`KvError`].
     pub fn close_pool<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, pool: u64) -> Result<(), KvError> {
         let registry = &self.worker.slots.seats;
         let Some(closing) = registry.pools.get(&pool) else { return Ok(()) };
@@ -223,7 +224,7 @@ impl Tasks {
     /// its next start to adopt. The others end as with [`Tasks::give_back`].
     ///
     /// # Errors
-    /// If the advert cannot be written: see [`KvError`].
+    /// Fails if the advert cannot be written: see [`KvError`].
     pub fn stop_all_work<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), KvError> {
         self.run_command(node, now, |tasks| {
             tasks.detach_runs();
@@ -235,7 +236,7 @@ impl Tasks {
         self.advertise(node, now)
     }
 
-    /// Forgets the runs that will go on without this member, and sends no report about them.
+    /// Forgets the runs that will continue without this member, without reporting them.
     fn detach_runs(&mut self) {
         let registry = &self.worker.slots.seats;
         let goes_on = |pool: &Pool| pool.outlives_member && pool.expires_at.is_none();
@@ -249,10 +250,10 @@ impl Tasks {
         self.note_planned_stop(self.me.id);
     }
 
-    /// As [`Tasks::handle_load`], for each worker of a pool that has a limit.
+    /// Like [`Tasks::handle_load`], for each worker of a pool that has a limit.
     ///
     /// # Errors
-    /// If the advert cannot be written: see [`KvError`]. The workers still pause.
+    /// Fails if the advert cannot be written: see [`KvError`]. The workers still pause.
     pub fn handle_pool_load<P: Peer>(
         &mut self,
         node: &mut Node<P>,

@@ -1,4 +1,5 @@
-//! The workers and [pools](super::pools) that are registered at this member, and the numbers of their busy slots.
+//! The registry of this member's workers and their [pools](super::pools) (processes), with the number of busy slots of
+//! each.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -11,7 +12,7 @@ use crate::task::Skill;
 /// A hot worker resumes below this CPU load, or below three quarters of its limit if that is less.
 const RESUME_LOAD_PERCENT: u8 = 30;
 /// A hot worker also resumes once the load has been within its limit for this long. Otherwise a steady load just below
-/// the limit would pause it for ever.
+/// the limit would pause it forever.
 const RESUME_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A worker that the application has registered at this member, such as a process.
@@ -89,9 +90,9 @@ pub(crate) struct Pool {
     busy_slots: u16,
     /// The id of each worker, by the number that the process has given it.
     pub(crate) seats: BTreeMap<u32, u64>,
-    /// Whether the process goes on when this member stops.
+    /// Whether the process keeps running when this member stops.
     pub(crate) outlives_member: bool,
-    /// Whether the process is about to stop as planned.
+    /// Whether the process is shutting down gracefully.
     pub(crate) is_stopping: bool,
     /// The latest CPU load, in percent.
     pub(crate) load: u8,
@@ -103,7 +104,8 @@ pub(crate) struct Pool {
 pub(crate) struct Registry {
     seats: BTreeMap<u64, Seat>,
     pub(crate) pools: BTreeMap<u64, Pool>,
-    /// The workers of each skill. Pools may have thousands together, so no task looks at all of them.
+    /// The workers with each skill. Pools may have thousands in total, so scanning them for each task would be too
+    /// slow.
     by_skill: BTreeMap<Skill, BTreeSet<u64>>,
     without_pool: BTreeSet<u64>,
     /// The id of the worker or pool that was registered last.
@@ -173,7 +175,7 @@ impl Registry {
         self.pools.get(&seat.pool?)
     }
 
-    /// The number of further tasks that a worker and its pool allow.
+    /// Returns how many more tasks a worker and its pool can take.
     pub(crate) fn free_slots(&self, seat: &Seat) -> u16 {
         let of_pool = self.pool_of(seat).map_or(u16::MAX, |pool| pool.slots.saturating_sub(pool.busy_slots));
         seat.slots.saturating_sub(seat.busy_slots).min(of_pool)

@@ -1,6 +1,6 @@
-//! Registers and removes the application's workers, and advertises them to the other members.
+//! Registers and removes the application's workers, and advertises their skills and slots to the other members.
 //!
-//! See [`crate::worker`] for seats, adverts and hot workers.
+//! See [`crate::worker`] for registered workers, adverts and hot workers.
 
 use core::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::cluster::{Advert, MAX_ADVERTISED};
 use crate::task::{Skill, TaskId};
 use crate::tasks::{ADVERT_KEY, Tasks};
 
-/// Time after which an advert expires, because a worker that is killed cannot delete it. It is renewed after half of that.
+/// TTL of an advert, because a member that is killed cannot delete it. It is renewed after half of this time.
 const ADVERT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 const ADVERT_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -20,7 +20,7 @@ impl Tasks {
     /// [`News::Run`](crate::News::Run) names as `seat`.
     ///
     /// # Errors
-    /// If the advert cannot be written: see [`KvError`].
+    /// Fails if the advert cannot be written: see [`KvError`].
     pub fn work<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -32,21 +32,21 @@ impl Tasks {
         self.finish_registration(node, now, skills, seat)
     }
 
-    /// As [`Tasks::work`], for a single task. Until [`Tasks::accept`], [`Tasks::stop_work`] gives the task back, and it
-    /// has not used up a try.
+    /// Like [`Tasks::work`], for a single task. Until [`Tasks::accept`] is called, [`Tasks::stop_work`] returns the
+    /// task without counting an attempt.
     ///
     /// # Errors
-    /// If the advert cannot be written: see [`KvError`].
+    /// Fails if the advert cannot be written: see [`KvError`].
     pub fn reserve<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, skills: &[Skill]) -> Result<u64, KvError> {
         let seat = self.worker.slots.register_single_task_worker(skills.into());
         self.finish_registration(node, now, skills, seat)
     }
 
-    /// Advertises skills without taking a task, for a worker that [reserves](Tasks::reserve) tasks now and then. In
+    /// Advertises skills without taking a task, for a worker that occasionally [reserves](Tasks::reserve) tasks. In
     /// between, owners count it as busy.
     ///
     /// # Errors
-    /// If the advert cannot be written: see [`KvError`].
+    /// Fails if the advert cannot be written: see [`KvError`].
     pub fn stand_by<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, skills: &[Skill]) -> Result<u64, KvError> {
         let seat = self.worker.slots.register_standby_worker(skills.into());
         self.finish_registration(node, now, skills, seat)
@@ -55,12 +55,13 @@ impl Tasks {
     /// Maximum number of skills of all workers at this member together, and of their different lists of skills.
     pub const MAX_SKILLS: usize = MAX_ADVERTISED;
 
-    /// Whether a further worker with these skills stays within [`Self::MAX_SKILLS`]. If not, its registration fails.
+    /// Returns whether another worker with these skills would stay within [`Self::MAX_SKILLS`]. If not, its
+    /// registration fails.
     pub fn has_room_for(&self, skills: &[Skill]) -> bool {
         Advert::holds(self.worker.slots.seats.values().map(|seat| &seat.skills[..]).chain([skills]))
     }
 
-    /// Accepts a reserved task. From now on the run counts as one of the task's tries.
+    /// Accepts a reserved task. From now on, the run counts as one of the task's attempts.
     pub fn accept(&mut self, id: TaskId) {
         self.worker.slots.accept_single_task(id);
     }
@@ -89,7 +90,7 @@ impl Tasks {
     /// Changes the number of slots of a worker. With zero, it finishes its running tasks and takes no new ones.
     ///
     /// # Errors
-    /// If the advert cannot be written: see [`KvError`].
+    /// Fails if the advert cannot be written: see [`KvError`].
     pub fn set_slots<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -112,27 +113,29 @@ impl Tasks {
     /// same as [`Tasks::give_back`].
     ///
     /// # Errors
-    /// If the advert cannot be written: see [`KvError`].
+    /// Fails if the advert cannot be written: see [`KvError`].
     pub fn stop_work<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, seat: u64) -> Result<(), KvError> {
         self.run_command(node, now, |tasks| tasks.unregister_worker(seat, tasks.cluster.is_draining));
         self.advertise(node, now)
     }
 
-    /// Removes a worker whose stop is planned. Its runs use no try, if their tasks allow retries and need no permit.
+    /// Removes a worker that is stopping gracefully. Its runs do not count as attempts, provided that their tasks allow
+    /// retries and need no permit.
     ///
     /// # Errors
-    /// If the advert cannot be written: see [`KvError`].
+    /// Fails if the advert cannot be written: see [`KvError`].
     pub fn give_back<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, seat: u64) -> Result<(), KvError> {
         self.run_command(node, now, |tasks| tasks.unregister_worker(seat, true));
         self.advertise(node, now)
     }
 
-    /// The time for which this member's workers still take no tasks of a skill, because their last ones have failed.
+    /// Returns the remaining backoff during which this member's workers take no tasks of a skill, after consecutive
+    /// failures.
     pub fn rest_left(&self, now: Instant, skill: &Skill) -> Duration {
         self.worker.slots.failures.backoff_until(skill).since(now)
     }
 
-    /// Writes the advert, if it has changed or is old.
+    /// Writes the advert if it has changed or is due for renewal.
     pub(crate) fn advertise<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), KvError> {
         let scope = Scope::Own(self.me.id);
         let text = self.worker.slots.advert();
@@ -153,11 +156,10 @@ impl Tasks {
 
     /// Passes the CPU load and a worker's limit, both in percent. Above the limit the worker becomes hot: it finishes
     /// its tasks, and takes no new ones. It resumes once the load is below 30 and below three quarters of the limit, or
-    /// has been within the limit for 30 s.
-    /// Returns whether the worker is hot, or `None` if there is no such worker.
+    /// has been within the limit for 30 s. Returns whether the worker is hot, or `None` if there is no such worker.
     ///
     /// # Errors
-    /// If the advert cannot be written: see [`KvError`]. The worker still pauses.
+    /// Fails if the advert cannot be written: see [`KvError`]. The worker still pauses.
     pub fn handle_load<P: Peer>(
         &mut self,
         node: &mut Node<P>,

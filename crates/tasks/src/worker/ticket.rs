@@ -1,4 +1,4 @@
-//! The facts about a run that its process keeps, so that a restarted member can adopt the run.
+//! [`Ticket`]: the details of a run that its worker process keeps, so that a restarted member can adopt the run.
 
 use core::fmt;
 
@@ -6,7 +6,7 @@ use gossip_core::Identity;
 
 use crate::task::{Skill, Task, TaskId};
 
-/// Names a run for [`PoolWorker::runs`](crate::PoolWorker::runs). Later versions read its text form, too.
+/// Identifies a run for [`PoolWorker::runs`](crate::PoolWorker::runs). Its text form stays readable by later versions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ticket {
     pub(crate) id: TaskId,
@@ -17,13 +17,13 @@ pub struct Ticket {
 }
 
 impl Ticket {
-    /// Takes the fields of [`News::Run`](crate::News::Run).
+    /// Creates a ticket from the fields of [`News::Run`](crate::News::Run).
     pub fn new(id: TaskId, start: u32, task: &Task) -> Self {
         let is_last_try = start > task.retries.into();
         Self { id, start, skill: task.skill.clone(), is_last_try, is_repeatable: task.is_repeatable() }
     }
 
-    /// Reads the text form. Further fields are ignored.
+    /// Parses the text form, ignoring any extra fields.
     pub fn parse(text: &str) -> Option<Self> {
         let mut fields = text.split('/');
         let origin = Identity::new(fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);

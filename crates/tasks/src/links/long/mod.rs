@@ -1,4 +1,4 @@
-//! Long messages: those that fit into no packet go in pieces, as a *transfer*.
+//! Fragmentation of task messages that do not fit in one packet. Each is sent in pieces, as a *transfer*.
 //!
 //! ```text
 //! sender                          receiver
@@ -23,14 +23,14 @@ pub(crate) use self::sending::Piece;
 
 #[derive(Debug, Default)]
 pub(crate) struct Transfers {
-    /// One message at a time goes to each member.
+    /// Only one transfer to each member is active at a time.
     outgoing: BTreeMap<NodeId, Peer>,
     incoming: BTreeMap<NodeId, Incoming>,
-    /// Whether a message was added that no flush has looked at.
+    /// Whether a message was added since the last flush.
     pub(crate) has_new: bool,
-    /// When the node may take pieces again.
+    /// When to retry after the node rejected a piece.
     retry: Option<Instant>,
-    /// Number of the last transfer from here.
+    /// The id of the last outgoing transfer.
     last: u64,
 }
 
@@ -40,7 +40,7 @@ impl Transfers {
         self.outgoing.values().filter_map(|peer| peer.poll_timeout(now)).chain(incoming).chain(self.retry).min()
     }
 
-    /// Whether a long message from this member is arriving.
+    /// Returns whether a transfer from this member is in progress.
     pub(crate) fn is_receiving(&self, from: NodeId) -> bool {
         self.incoming.contains_key(&from)
     }

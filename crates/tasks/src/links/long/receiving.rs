@@ -1,4 +1,4 @@
-//! The receiver's side of long messages.
+//! The receiving side of a fragmented task message: reserves memory for it, and reassembles its pieces.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -15,22 +15,22 @@ use crate::task::{State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Begin, Message, Reply, digest};
 
-/// A transfer is dropped if no piece comes for this time.
+/// A transfer is dropped if no piece arrives for this long.
 const SILENCE: Duration = Duration::from_secs(30);
-/// Maximum length of a head. It has the reason of a failure at most.
+/// Maximum size of a head. Its largest possible content is a failure reason.
 const MAX_HEAD: usize = 2 * LARGE;
-/// Maximum number of gaps between the pieces that have come.
+/// Maximum number of gaps between received pieces.
 const MAX_GAPS: usize = 4096;
 
 #[derive(Debug)]
 pub(super) struct Incoming {
-    /// Generation of the sender, and its number for the transfer.
+    /// The sender's generation and its id for the transfer.
     transfer: (u64, u64),
     head: Vec<u8>,
     body: Arc<[u8]>,
-    /// Number of bytes that have to come.
+    /// Number of bytes expected.
     len: usize,
-    /// Start and end of each run of bytes that have come.
+    /// The start and end of each contiguous range received.
     runs: BTreeMap<usize, usize>,
     pub(super) deadline: Instant,
 }
@@ -56,7 +56,7 @@ impl Incoming {
 }
 
 impl Transfers {
-    /// Memory of the messages that are not complete.
+    /// Returns the memory used by incomplete messages.
     pub(crate) fn bytes(&self) -> usize {
         self.incoming.values().map(|incoming| accounted_bytes(incoming.len)).sum()
     }
@@ -87,7 +87,7 @@ impl Tasks {
         self.reply(from.id, begin.transfer, reply);
     }
 
-    /// The input of a task, or its result with this digest, if this member has it already.
+    /// Returns the task's input, or its result with this digest, if this member already has it.
     fn known_body(&self, id: TaskId, result: Option<u64>, len: usize) -> Option<Arc<[u8]>> {
         let record = self.store.get(id);
         let body = match (result, record.map(|record| &record.state)) {

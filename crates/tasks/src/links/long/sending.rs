@@ -1,4 +1,4 @@
-//! The sender's side of long messages.
+//! The sending side of fragmented task messages: queues them for each peer, and sends their pieces with flow control.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -16,27 +16,27 @@ use crate::task::TaskId;
 use crate::tasks::{PORT, Tasks};
 use crate::wire::{Begin, Body, Message, PIECE_HEADER, Reply, digest, encode_piece};
 
-/// A transfer fails if its receiver acknowledges nothing for this time.
+/// A transfer fails if its receiver acknowledges nothing for this long.
 const SILENCE: Duration = Duration::from_secs(15);
-/// An input is offered for this time to a member without room. A result is offered until there is room.
+/// How long an input is retried while the receiver has no memory for it. A result is retried indefinitely.
 const ROOM_TIME: Duration = Duration::from_secs(10);
 /// Maximum number of pieces in flight to one member.
 const MAX_PIECES: usize = 48;
-/// Pieces wait while the node has this many messages in flight, so that others find room.
+/// Pieces wait while the node has this many messages in flight, to leave capacity for other messages.
 const MAX_PENDING: usize = 256;
 
-/// A message of a transfer in flight. That which begins the transfer has no bytes.
+/// A message in flight that belongs to a transfer. The initial announcement has an empty range.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Piece {
     transfer: u64,
     bytes: Range<usize>,
 }
 
-/// The long messages for one member.
+/// The outgoing transfers for one member.
 #[derive(Debug, Default)]
 pub(super) struct Peer {
     queue: VecDeque<Queued>,
-    /// Copies are written when their turn comes, so that they are current.
+    /// Copies are only encoded when their turn comes, so that they are up to date.
     copies: BTreeSet<TaskId>,
     active: Option<Active>,
 }
@@ -45,7 +45,7 @@ pub(super) struct Peer {
 struct Queued {
     message: Message,
     sent: Sent,
-    /// When the receiver first had no room.
+    /// When the receiver first had no memory for it.
     refused: Option<Instant>,
     not_before: Instant,
 }
@@ -57,9 +57,9 @@ struct Active {
     head: Vec<u8>,
     body: Arc<[u8]>,
     is_input: bool,
-    /// The bytes that are still to be sent, once the receiver has agreed. The body follows the head.
+    /// The ranges still to be sent, once the receiver has accepted the transfer. The body follows the head.
     unsent: Option<VecDeque<Range<usize>>>,
-    /// Whether each byte was sent at least once, so that the receiver may have handled the message.
+    /// Whether every byte has been sent at least once, so the receiver may have handled the message.
     is_out: bool,
     /// Numbers of pieces and bytes in flight.
     in_flight: (usize, usize),
@@ -88,13 +88,13 @@ impl Transfers {
         self.outgoing.entry(to).or_default().copies.insert(id);
     }
 
-    /// Whether a copy of the task is on its way to a member.
+    /// Returns whether a copy of the task is being transferred to any member.
     pub(crate) fn is_copying(&self, id: TaskId) -> bool {
         let is_copy = |sent: &Sent| matches!(sent, Sent::Copies(ids) if ids.contains(&id));
         self.outgoing.values().any(|peer| peer.copies.contains(&id) || peer.messages().any(is_copy))
     }
 
-    /// Whether the task is on its way to this worker.
+    /// Returns whether the task is being transferred to this worker.
     pub(crate) fn is_giving(&self, worker: NodeId, id: TaskId) -> bool {
         let is_it = |sent: &Sent| matches!(sent, Sent::Give(_, tasks) if tasks.iter().any(|(other, _)| *other == id));
         self.outgoing.get(&worker).is_some_and(|peer| peer.messages().any(is_it))
@@ -106,7 +106,7 @@ impl Transfers {
 }
 
 impl Tasks {
-    /// Begins transfers, and sends the pieces for which the links have room.
+    /// Starts transfers, and sends as many pieces as the links allow.
     pub(crate) fn send_long<P: gossip_core::Peer>(&mut self, node: &mut Node<P>) {
         for to in self.transfers.outgoing.keys().copied().collect::<Vec<_>>() {
             if !self.cluster.is_live(to) {
@@ -123,11 +123,11 @@ impl Tasks {
         self.transfers.outgoing.retain(|_, peer| peer.messages().next().is_some() || !peer.copies.is_empty());
     }
 
-    /// The next message for a member, unless one is on its way.
+    /// Returns the next message for a member, unless a transfer to it is active.
     fn next_long(&mut self, to: NodeId) -> Option<Queued> {
         loop {
             let peer = self.transfers.outgoing.get_mut(&to).filter(|peer| peer.active.is_none())?;
-            // A copy that waits for room must not keep the result back that makes room.
+            // A copy that is waiting for memory must not block the result that would free it.
             let has_copy = peer.queue.iter().any(|it| matches!(it.sent, Sent::Copies(_)) && it.refused.is_none());
             let Some(id) = (!has_copy).then(|| peer.copies.pop_first()).flatten() else {
                 return peer.queue.remove(peer.queue.iter().position(|queued| queued.not_before <= self.now)?);
@@ -139,7 +139,8 @@ impl Tasks {
         }
     }
 
-    /// A member of version 1 knows no pieces, but its stream lane may take the message.
+    /// Sends a message unfragmented. Protocol version 1 does not support pieces, but a stream frame may be large
+    /// enough.
     fn send_whole<P: gossip_core::Peer>(&mut self, node: &mut Node<P>, to: NodeId, mut queued: Queued) {
         let fits = queued.message.body().is_none_or(|(_, _, body)| body.len() <= self.lanes.whole);
         match fits.then(|| node.send_to(self.now, to, PORT, &queued.message.encode(self.now))) {
@@ -174,7 +175,7 @@ impl Tasks {
     fn send_pieces<P: gossip_core::Peer>(&mut self, node: &mut Node<P>, to: NodeId) {
         let Some(Peer { active: Some(active), .. }) = self.transfers.outgoing.get_mut(&to) else { return };
         let Some(unsent) = &mut active.unsent else { return };
-        // More datagrams would crowd out the frame that tests the lane.
+        // More datagrams would compete with the frame that is probing the stream.
         let is_testing = node.stream_health(self.now, to) == StreamHealth::Testing;
         let window = if is_testing { self.lanes.datagram } else { node.link(to).max_in_flight() };
         while active.in_flight.0 < MAX_PIECES && active.in_flight.1 < window {
@@ -208,7 +209,7 @@ impl Tasks {
         }
     }
 
-    /// Handles the fate of a piece.
+    /// Handles a piece's delivery result.
     pub(crate) fn piece_settled(&mut self, to: NodeId, piece: Piece, failure: Option<Failure>) {
         let Some(active) = self.transfers.active(to, piece.transfer) else { return };
         active.in_flight = (active.in_flight.0 - 1, active.in_flight.1 - piece.bytes.len());
@@ -247,7 +248,7 @@ impl Tasks {
         let Some(active) = self.transfers.outgoing.get_mut(&to).and_then(|peer| peer.active.take()) else { return };
         let sent = active.queued.sent;
         match failure {
-            // A task that its worker cannot have seen keeps its try.
+            // If the worker cannot have received the task, the attempt does not count.
             Some(Failure::Silent | Failure::Gone | Failure::Refused)
                 if !active.is_out && matches!(sent, Sent::Give(..)) =>
             {
@@ -258,7 +259,7 @@ impl Tasks {
         }
     }
 
-    /// Gives up transfers that make no progress.
+    /// Aborts transfers that have timed out.
     pub(crate) fn handle_transfers(&mut self) {
         let now = self.now;
         self.transfers.retry.take_if(|at| *at <= now);
@@ -268,7 +269,7 @@ impl Tasks {
         silent.collect::<Vec<_>>().into_iter().for_each(|to| self.end_transfer(to, Some(Failure::Silent)));
     }
 
-    /// Gives up the transfers with a member that is gone or has restarted.
+    /// Aborts the transfers to and from a member that is gone or has restarted.
     pub(crate) fn forget_transfers(&mut self, member: NodeId) {
         self.transfers.incoming.remove(&member);
         self.end_transfer(member, Some(Failure::Gone));

@@ -1,11 +1,11 @@
-//! Load: a seat that pauses on a hot machine, and the use of slots.
+//! Worker load statistics: slot utilisation, and which workers are paused by high CPU load (*hot*).
 
 use gossip_core::{Instant, NodeId};
 
 use crate::task::Skill;
 use crate::tasks::Tasks;
 
-/// The use of slots, from [`Tasks::load`].
+/// Slot utilisation, from [`Tasks::load`].
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Load {
@@ -13,26 +13,26 @@ pub struct Load {
     pub slots: u32,
     /// Number of live workers.
     pub workers: usize,
-    /// Number of those that take no tasks because of their processor load.
+    /// Number of live workers that are paused by CPU load.
     pub hot: usize,
-    /// Number of those that this member avoids.
+    /// Number of live workers that this member avoids for their low trust score.
     pub avoided: usize,
-    /// The share of slots with tasks of this member at the busiest worker, minus that at the idlest one.
+    /// The difference between the busiest and the idlest worker in the fraction of slots that run this member's tasks.
     pub spread: f64,
 }
 
 impl Tasks {
-    /// Whether a worker takes no tasks of one of its skills, because of its processor load.
+    /// Returns whether CPU load has paused a worker for any of its skills.
     pub fn is_hot(&self, worker: NodeId) -> bool {
         self.cluster.advert(worker).is_some_and(|it| it.skills.iter().any(|skill| self.cluster.is_hot(worker, skill)))
     }
 
-    /// Number of tasks that this member owns and that run at a worker.
+    /// Returns the number of tasks owned by this member that are running on `worker`.
     pub fn running_at(&self, worker: NodeId) -> usize {
         self.store.running_at(worker).filter(|id| self.store.owns(id.origin)).count()
     }
 
-    /// The use of slots. Looks at each worker.
+    /// Returns the slot utilisation. This iterates over all workers.
     pub fn load(&mut self, now: Instant) -> Load {
         self.trust.refresh(now);
         let mut load = Load { slots: self.cluster.advert(self.me.id).map_or(0, |it| it.slots), ..Load::default() };
@@ -47,7 +47,7 @@ impl Tasks {
         Load { spread: (most - least).max(0.0), ..load }
     }
 
-    /// Whether a worker takes no tasks of this skill, because of its processor load.
+    /// Returns whether CPU load has paused a worker for this skill.
     pub fn is_hot_for(&self, worker: NodeId, skill: &Skill) -> bool {
         self.cluster.is_hot(worker, skill)
     }

@@ -1,7 +1,7 @@
-//! The workers that meet the needs of a task, and the queues in which it waits for them.
+//! Matches a task's requirements (*needs*) to workers, and places the task in the corresponding queues.
 //!
-//! Tasks with equal needs form a group, which is matched as a whole. A worker is offered a task under those of its
-//! skills that the worker has, so a task with several skills may wait in several queues.
+//! Tasks with equal needs form a group, which is matched as a whole. A task is offered to a worker under the subset of
+//! its skills that the worker has, so a task with several skills may wait in several queues.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -25,7 +25,8 @@ use crate::tasks::Tasks;
 /// Head start of the workers with more of a task's skills. It is shorter than a round of offers.
 const HEAD_START: Duration = Duration::from_millis(350);
 
-/// A member's rank for a key: the highest one owns it (rendezvous hashing; Thaler and Ravishankar 1998).
+/// Returns a member's rank for a routing key. The highest-ranked member gets the key's tasks (rendezvous hashing;
+/// Thaler and Ravishankar 1998).
 pub fn rank_for_key(key: &[u8], member: NodeId) -> u64 {
     let mut hasher = SipHasher13::new();
     hasher.write(member.as_bytes());
@@ -36,7 +37,7 @@ pub fn rank_for_key(key: &[u8], member: NodeId) -> u64 {
 /// The workers that may take a task with needs from one queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Audience {
-    /// The workers, ascending.
+    /// The workers, in ascending order.
     pub(crate) workers: Arc<[NodeId]>,
     /// The workers of all queues that the task waits in.
     pub(super) capable_workers: Arc<[NodeId]>,
@@ -51,7 +52,7 @@ type GroupId = (Skill, Arc<[u8]>);
 
 #[derive(Debug)]
 struct Group {
-    /// `None` if they cannot be read. No worker meets them then.
+    /// `None` if the needs cannot be decoded, in which case no worker meets them.
     needs: Option<Needs>,
     matches: Matches,
     tasks: BTreeSet<TaskId>,
@@ -61,7 +62,7 @@ struct Group {
 pub(crate) struct Routing {
     tags: BTreeMap<NodeId, Tags>,
     groups: BTreeMap<GroupId, Group>,
-    /// The waiting tasks with needs, and their places in the queues.
+    /// The waiting tasks that have needs, with their queue positions.
     filed: BTreeMap<TaskId, (GroupId, Place, Matches)>,
     /// The revisions of the workers and of the scores with which the groups were matched.
     matched: (u64, u64),
@@ -71,7 +72,8 @@ pub(crate) struct Routing {
 }
 
 impl Tasks {
-    /// Notes the tags of a member, which [`Needs::tags`] refers to. Waiting tasks follow with the next round of offers.
+    /// Sets a member's tags, which [`Needs::tags`] matches against. Waiting tasks are rematched with the next round of
+    /// offers.
     pub fn set_tags(&mut self, member: NodeId, tags: BTreeMap<String, String>) {
         self.cluster.revision += 1;
         if tags.is_empty() {
@@ -87,7 +89,8 @@ impl Tasks {
         self.owner.routing.tags.entry(member).or_default().add(key, value);
     }
 
-    /// The live workers that may get a task. With a key, these are the best matches in the order in which they own it.
+    /// Returns the live workers that are eligible for a task. With a routing key, returns the best matches in order of
+    /// preference for that key.
     pub fn workers_for(&mut self, now: Instant, skill: &Skill, needs: &Needs) -> Vec<NodeId> {
         self.trust.refresh(now);
         let matches = self.find_matches(now, skill, needs);
@@ -99,7 +102,7 @@ impl Tasks {
         workers
     }
 
-    /// The live workers that may get a task that this member has.
+    /// Returns the live workers that are eligible for a task stored on this member.
     pub fn candidates(&self, id: TaskId) -> Arc<[NodeId]> {
         let Some(record) = self.store.get(id) else { return Arc::default() };
         let matches = match (self.owner.routing.filed.get(&id), record.extras.needs()) {
@@ -110,7 +113,7 @@ impl Tasks {
         matches.first().map(|(_, audience)| Arc::clone(&audience.capable_workers)).unwrap_or_default()
     }
 
-    /// Number of tasks that wait here for a worker.
+    /// Returns the number of tasks on this member that are waiting for a worker.
     pub fn waiting(&self) -> usize {
         self.owner.queues.values().map(|queue| queue.count_without_audience()).sum::<usize>()
             + self.owner.routing.filed.len()
@@ -136,8 +139,8 @@ impl Tasks {
         without_needs.chain(with_needs)
     }
 
-    /// Puts a task into its queues. A member that is leaving queues only tasks that a permit binds to it, and
-    /// leaves the others to the next owner.
+    /// Adds a task to its queues. A draining member only queues tasks that a permit binds to it, and leaves the others
+    /// to the next owner.
     pub(crate) fn enqueue(&mut self, id: TaskId) {
         self.dequeue(id);
         if !self.store.owns(id.origin) {
@@ -186,7 +189,7 @@ impl Tasks {
         }
     }
 
-    /// Moves the waiting tasks whose workers have changed.
+    /// Requeues the waiting tasks whose eligible workers have changed.
     pub(crate) fn update_eligible_workers(&mut self) {
         if !self.owner.queues.is_empty() {
             self.trust.refresh(self.now);
@@ -214,7 +217,8 @@ impl Tasks {
         self.owner.routing.groups = groups;
     }
 
-    /// The matches of a group. Without any, its tasks wait for nobody under their first skill, so that rounds go on.
+    /// Matches a group. Without a match, its tasks are queued under their first skill with an empty audience, so that
+    /// offer rounds continue.
     fn match_group(&mut self, skill: &Skill, needs: Option<&Needs>) -> Matches {
         self.trust.refresh(self.now);
         let matches = needs.map(|needs| self.find_matches(self.now, skill, needs)).filter(|found| !found.is_empty());
@@ -284,7 +288,7 @@ fn best(matches: &Matches) -> impl Iterator<Item = (&Skill, NodeId)> {
     best.flat_map(|(skill, audience)| audience.workers.iter().map(move |worker| (skill, *worker)))
 }
 
-/// The matches for one task: with a key, only its owner.
+/// Narrows a group's matches for one task: with a routing key, to the worker that ranks highest for it.
 fn narrow(matches: &Matches, record: &Record) -> Matches {
     let owner =
         record.extras.get(KEY).and_then(|key| best(matches).max_by_key(|(_, worker)| rank_for_key(key, *worker)));

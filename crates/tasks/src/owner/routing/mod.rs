@@ -1,4 +1,5 @@
-//! The choice of a worker: the needs of a task, the workers that meet them, the order of offers, and load.
+//! Task routing: a task's requirements, the workers that meet them, the order in which workers get offers, and their
+//! load.
 
 mod load;
 mod matching;

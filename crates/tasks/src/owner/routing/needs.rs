@@ -1,4 +1,4 @@
-//! The needs of a task beyond one skill, and their bytes in its extras.
+//! [`Needs`]: a task's worker requirements beyond a single skill, and their encoding in its optional settings.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -8,29 +8,30 @@ use core::fmt;
 use crate::extras::Extras;
 use crate::task::{MAX_SKILLS, Skill};
 
-/// Tag of the extras for the needs without the key: the share, the least trust in thousandths, and the other skills.
-/// Keys and values of tags follow, each behind a [`SEPARATOR`].
+/// Extras tag for the needs other than the key: the share, the minimum trust in thousandths, and the additional skills.
+/// The tags' keys and values follow, each preceded by a [`SEPARATOR`].
 pub(super) const FILTER: u8 = 3;
 /// Tag of the extras for the key.
 pub(super) const KEY: u8 = 5;
-/// A byte that UTF-8 never has.
+/// A byte that never occurs in UTF-8.
 const SEPARATOR: u8 = 0xff;
 const MAX_KEY: usize = 256;
 const MAX_TAGS: usize = 1024;
 
-/// Conditions for the worker of a task, for [`Extras::set_needs`]. The default has none.
+/// Requirements for a task's worker, for [`Extras::set_needs`]. The default has none.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Needs {
-    /// Up to 15 skills beside [`crate::Task::skill`].
+    /// Up to 15 skills in addition to [`crate::Task::skill`].
     pub skills: Vec<Skill>,
-    /// One seat of the worker needs more than this percentage of the skills, or all of them. Default 70.
+    /// A single registered worker must have more than this percentage of the skills, or all of them. Default 70.
     pub share: u8,
-    /// Tags that the worker's member has: see [`crate::Tasks::set_tags`].
+    /// Tags that the worker's member must have: see [`crate::Tasks::set_tags`].
     pub tags: BTreeMap<String, String>,
-    /// Tasks with the same key and the same other needs go to the same worker while it lives. Up to 256 bytes.
+    /// A routing key of up to 256 bytes. Tasks with the same key and otherwise equal needs go to the same worker while
+    /// it is alive.
     pub key: Option<String>,
-    /// The least [score](crate::Score) of the worker at the task's owner, from 0 to 1.
+    /// The minimum [score](crate::Score) that the task's owner must have for the worker, from 0 to 1.
     pub min_trust: f64,
 }
 
@@ -40,7 +41,7 @@ impl Default for Needs {
     }
 }
 
-/// The error for [`Needs`] that break a limit. Its text names the limit.
+/// The error for [`Needs`] that exceed a limit. Its message names the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InvalidNeeds(&'static str);
 
@@ -69,7 +70,7 @@ impl Needs {
         rules.into_iter().try_for_each(|(holds, rule)| holds.then_some(()).ok_or(InvalidNeeds(rule)))
     }
 
-    /// Reads the needs without the key. Empty bytes are the default.
+    /// Decodes the needs other than the key. Empty input gives the default.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let Some((&[share, high, low], rest)) = bytes.split_first_chunk() else {
             return bytes.is_empty().then(Self::default);
@@ -85,7 +86,7 @@ impl Needs {
 }
 
 impl Extras {
-    /// Sets the conditions for the task's worker. Members of version 0.1 keep no copy of a task that has any.
+    /// Sets the requirements for the task's worker. Members running version 0.1 do not replicate a task that has any.
     ///
     /// # Errors
     /// See [`InvalidNeeds`].
@@ -105,7 +106,7 @@ impl Extras {
         Ok(())
     }
 
-    /// The conditions for the task's worker, if there are any.
+    /// Returns the requirements for the task's worker, if there are any.
     pub fn needs(&self) -> Option<Needs> {
         let key = self.get(KEY).map(|key| String::from_utf8_lossy(key).into_owned());
         let needs = Needs { key, ..Needs::decode(self.get(FILTER).unwrap_or_default())? };

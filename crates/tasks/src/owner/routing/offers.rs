@@ -147,7 +147,8 @@ impl Tasks {
         }
     }
 
-    /// The priority of the next task for a worker, as far as the worker's version can be told.
+    /// Returns the priority of the next task for a worker, or 0 if the worker's version does not support priorities in
+    /// offers.
     pub(crate) fn offered_priority(&mut self, worker: NodeId, skill: &Skill) -> u8 {
         let next = self.next_eligible_task(worker, skill, |_| true).and_then(|id| self.store.get(id));
         let priority = next.map_or(0, |record| record.task.priority);

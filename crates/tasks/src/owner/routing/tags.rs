@@ -1,13 +1,14 @@
-//! The tags of a member, as the choice of workers keeps them.
+//! A compact representation of a member's tags, for matching tasks to workers.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 
-/// Ends each key and each value. UTF-8 never has this byte.
+/// Terminates each key and value. This byte never occurs in UTF-8.
 const END: u8 = 0xff;
 
-/// Keys and values in one allocation. They are kept for each member, and a map takes 544 bytes for its first tag.
+/// Keys and values in a single allocation. Tags are stored for every member, and a map would take 544 bytes for the
+/// first one.
 #[derive(Debug, Default)]
 pub(super) struct Tags(Box<[u8]>);
 

@@ -1,4 +1,5 @@
-//! Adds joins, restarts and write-offs, after which members disagree about the size of the cluster.
+//! Extends the model of at-most-once starts with joins, restarts and write-offs (a majority ceasing to count missing
+//! members), after which members disagree about the cluster's size.
 //!
 //! The parent model covers claims and the lists of holders. Here both sides of the partition have a holder, and any
 //! running member may become the owner on its side. Sets of members are bit masks.
