@@ -20,9 +20,9 @@ use crate::tasks::Tasks;
 use crate::wire::Message;
 
 /// Time to wait for a response before querying more members.
-const TURN: Duration = Duration::from_secs(1);
+const QUERY_STAGGER: Duration = Duration::from_secs(1);
 /// Timeout for a live member's response, which may be queued behind many copies.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of members queried concurrently after the replicas.
 const FAN_OUT: usize = 16;
 /// Maximum number of resolved origins that are cached.
@@ -60,7 +60,7 @@ impl Tasks {
             }
             // Callers share a pending lookup, unless the task is known: its state may have changed since the last
             // query.
-            !is_known && tasks.is_fetching(id) || tasks.ask_further(id, Lookup::default())
+            !is_known && tasks.is_fetching(id) || tasks.query_next_members(id, Lookup::default())
         })
     }
 
@@ -89,7 +89,7 @@ impl Tasks {
     }
 
     /// Responds to a query for a partial id.
-    pub(crate) fn tell_origin<P: Peer>(&mut self, node: &Node<P>, to: NodeId, partial: TaskId) {
+    pub(crate) fn send_origin<P: Peer>(&mut self, node: &Node<P>, to: NodeId, partial: TaskId) {
         self.send_refusal(to, core::iter::once(partial).chain(self.complete(node, partial)).collect());
     }
 
@@ -109,7 +109,7 @@ impl Tasks {
     pub(crate) fn on_fetch_response(&mut self, from: NodeId, id: TaskId) {
         let Some(mut lookup) = self.lookups.open.remove(&id) else { return };
         lookup.awaited.remove(&from);
-        if self.store.get(id).is_some() || !self.ask_further(id, lookup) {
+        if self.store.get(id).is_some() || !self.query_next_members(id, lookup) {
             self.end_lookup(id);
         }
     }
@@ -130,42 +130,42 @@ impl Tasks {
                 if self.transfers.is_receiving(*member) {
                     *since = self.now;
                 }
-                self.cluster.takes_part(*member) && *since + ANSWER_TIMEOUT > self.now
+                self.cluster.participates(*member) && *since + RESPONSE_TIMEOUT > self.now
             });
-            if !self.ask_further(id, lookup) {
+            if !self.query_next_members(id, lookup) {
                 self.end_lookup(id);
             }
         }
     }
 
     /// Queries the next members. Returns whether the lookup is still pending.
-    fn ask_further(&mut self, id: TaskId, mut lookup: Lookup) -> bool {
+    fn query_next_members(&mut self, id: TaskId, mut lookup: Lookup) -> bool {
         // If this member already has the task, only its owner can know more.
         let needs_more = lookup.asked.is_empty() || self.store.get(id).is_none();
-        if needs_more && lookup.awaited.values().all(|since| *since + TURN <= self.now) {
-            for member in self.next_to_ask(id, &lookup.asked) {
+        if needs_more && lookup.awaited.values().all(|since| *since + QUERY_STAGGER <= self.now) {
+            for member in self.next_to_query(id, &lookup.asked) {
                 lookup.asked.insert(member);
                 lookup.awaited.insert(member, self.now);
                 // The handshake excludes a member that does not support this protocol.
-                self.greet(member);
+                self.send_handshake(member);
                 self.queue_message(member, &Message::Want(id), Sent::Want(id));
             }
         }
         let is_open = !lookup.awaited.is_empty() || self.joining.waits_until().is_some();
         if is_open {
             self.lookups.open.insert(id, lookup);
-            self.lookups.deadline.get_or_insert(self.now + TURN);
+            self.lookups.deadline.get_or_insert(self.now + QUERY_STAGGER);
         }
         is_open
     }
 
-    fn next_to_ask(&mut self, id: TaskId, asked: &BTreeSet<NodeId>) -> Vec<NodeId> {
+    fn next_to_query(&mut self, id: TaskId, asked: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let is_new = |member: &NodeId| *member != self.me.id && !asked.contains(member);
         match self.cluster.replica_set(id.origin.id).iter().map(|keeper| keeper.id).find(is_new) {
             Some(keeper) => vec![keeper],
             None if self.cluster.is_live_generation(id.origin) => Vec::new(),
             None => {
-                self.cluster.live().filter(is_new).filter(|it| self.cluster.takes_part(*it)).take(FAN_OUT).collect()
+                self.cluster.live().filter(is_new).filter(|it| self.cluster.participates(*it)).take(FAN_OUT).collect()
             }
         }
     }

@@ -435,7 +435,7 @@ impl Record {
     }
 
     /// Returns whether the task has an attempt left.
-    pub(crate) fn has_tries_left(&self) -> bool {
+    pub(crate) fn has_attempts_left(&self) -> bool {
         self.starts <= u32::from(self.task.retries)
     }
 

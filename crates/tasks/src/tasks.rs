@@ -18,10 +18,10 @@ use crate::cluster::Cluster;
 use crate::config::TasksConfig;
 use crate::counters::Counters;
 use crate::joining::Joining;
-use crate::links::greeting::Greetings;
+use crate::links::handshake::Handshakes;
 use crate::links::lanes::Lanes;
-use crate::links::long::Transfers;
 use crate::links::outbox::Outbox;
+use crate::links::transfer::Transfers;
 use crate::lookup::Lookups;
 use crate::news::News;
 use crate::owner::Owner;
@@ -61,7 +61,7 @@ pub struct Tasks {
     /// Outgoing messages that are queued or not yet acknowledged.
     pub(crate) outbox: Outbox,
     /// The handshakes that tell whether a peer speaks the task protocol, and which version.
-    pub(crate) greetings: Greetings,
+    pub(crate) handshakes: Handshakes,
     /// Pending queries for tasks that other members store.
     pub(crate) lookups: Lookups,
     /// Whether this member is still joining its cluster. Submissions and queries then wait for a few seconds.
@@ -102,7 +102,7 @@ impl Tasks {
             worker: Worker::default(),
             trust: Trust::new(me.id),
             outbox: Outbox::default(),
-            greetings: Greetings::default(),
+            handshakes: Handshakes::default(),
             lookups: Lookups::default(),
             joining: Joining::Done,
             news: VecDeque::new(),
@@ -137,7 +137,7 @@ impl Tasks {
 
     /// Maximum length of an input or a result, in bytes.
     pub fn max_payload(&self) -> usize {
-        self.config.max_payload.min(self.longest_body())
+        self.config.max_payload.min(self.max_body_len())
     }
 
     /// Replaces the weights by which this member compares workers: see [`TasksConfig::weights`].

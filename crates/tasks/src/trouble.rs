@@ -11,9 +11,9 @@ use crate::task::Record;
 use crate::tasks::Tasks;
 
 /// Time after which a copy in flight counts as missing.
-const COPY_TIME: Duration = Duration::from_secs(10);
+const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time after which a task without a worker is reported. Workers often start slightly later than submitters.
-const WORKER_TIME: Duration = Duration::from_secs(10);
+const NO_WORKER_REPORT_DELAY: Duration = Duration::from_secs(10);
 
 /// A problem with the task queue, from [`Tasks::troubles`], [`Tasks::lack_of_workers`] or [`Tasks::held_tasks`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ impl Tasks {
 
     fn lack_of_copies<P: Peer>(&self, node: &Node<P>, now: Instant) -> Option<Trouble> {
         let wanted = self.promised_copies(node, |status| status != Status::Left);
-        let is_overdue = |missing: &&Missing| missing.is_refused || missing.since + COPY_TIME <= now;
+        let is_overdue = |missing: &&Missing| missing.is_refused || missing.since + COPY_TIMEOUT <= now;
         let missing_since = |record: &Record| {
             let since = record.missing_copies.iter().filter(is_overdue).map(|missing| missing.since).min()?;
             Some(since.max(record.submitted))
@@ -113,7 +113,7 @@ impl Tasks {
     pub fn lack_of_workers(&self, now: Instant) -> Option<Trouble> {
         let stalled = self.tasks_without_worker().filter(|id| self.store.owns(id.origin) && !self.is_deferred(*id));
         let queued_at = stalled.filter_map(|id| Some(self.store.get(id)?.since));
-        let beginnings: Vec<Instant> = queued_at.filter(|since| *since + WORKER_TIME <= now).collect();
+        let beginnings: Vec<Instant> = queued_at.filter(|since| *since + NO_WORKER_REPORT_DELAY <= now).collect();
         beginnings.iter().min().map(|since| Trouble::NoWorker { tasks: beginnings.len(), since: *since })
     }
 }

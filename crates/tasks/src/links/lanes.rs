@@ -47,7 +47,7 @@ impl Lanes {
     }
 
     /// Returns the size to which a message for this member may be filled.
-    pub(crate) fn room(&self, to: NodeId) -> usize {
+    pub(crate) fn max_len(&self, to: NodeId) -> usize {
         if self.framed.contains(&to) { self.frame } else { self.datagram }
     }
 

@@ -1,7 +1,7 @@
 //! The task protocol's transport: handshakes, outgoing queues, message sizing and fragmentation.
 
-pub(crate) mod greeting;
+pub(crate) mod handshake;
 pub(crate) mod lanes;
-pub(crate) mod long;
 pub(crate) mod outbox;
 pub(crate) mod send;
+pub(crate) mod transfer;

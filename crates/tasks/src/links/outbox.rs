@@ -15,7 +15,7 @@ use core::time::Duration;
 use gossip_core::direct::DirectId;
 use gossip_core::{Instant, NodeId};
 
-use crate::links::long::Piece;
+use crate::links::transfer::Piece;
 use crate::size::{LARGE, accounted_bytes};
 use crate::task::{Skill, TaskId};
 use crate::wire::{Report, ReportKind};

@@ -1,6 +1,6 @@
 //! Flushes the task layer's queued messages to the node, and handles their delivery results.
 //!
-//! See [`crate::task`] for owners, keepers, copies and reports, and [`super::long`] for transfers.
+//! See [`crate::task`] for owners, keepers, copies and reports, and [`super::transfer`] for transfers.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -35,9 +35,9 @@ pub(crate) enum Failure {
     /// The receiver's inbox was full.
     Refused,
     /// No ack came in time. The receiver may have received it.
-    Silent,
+    TimedOut,
     /// The receiver had no memory for the transfer until it timed out.
-    NoRoom,
+    NoMemory,
     /// The receiver can never accept it: its memory limit is too low, or it does not support fragments.
     TooLarge,
 }
@@ -45,7 +45,7 @@ pub(crate) enum Failure {
 impl From<Undelivered> for Failure {
     fn from(reason: Undelivered) -> Self {
         match reason {
-            Undelivered::NoAnswer => Self::Silent,
+            Undelivered::NoAnswer => Self::TimedOut,
             Undelivered::InboxFull => Self::Refused,
             _ => Self::Gone,
         }
@@ -73,14 +73,14 @@ impl Tasks {
             self.request_tasks();
             self.make_offers();
             self.request_tasks();
-            self.ask_keepers();
+            self.query_keepers();
             self.queue_reports();
             self.close_queues_if_drained();
             let has_freed_slots = self.advance_starts();
             self.drop_previews();
             self.send_parts();
             self.send_copies(node);
-            self.send_long(node);
+            self.send_transfers(node);
             self.choose_lanes(node);
             let failed = self.send_queued(node);
             let has_more = has_freed_slots || !failed.is_empty() || self.owner.has_planned_offers();
@@ -118,7 +118,7 @@ impl Tasks {
     /// Sends a message in fragments, after the node has refused it as too long. Returns the failure if that is not
     /// possible either.
     fn start_transfer(&mut self, to: NodeId, bytes: &[u8], sent: Sent) -> Option<(NodeId, Sent, Failure)> {
-        let mut message = Message::decode(self.now, bytes).filter(|_| !self.greetings.is_version_1(to));
+        let mut message = Message::decode(self.now, bytes).filter(|_| !self.handshakes.is_version_1(to));
         if message.as_mut().is_none_or(|message| message.body().is_none()) {
             return Some((to, sent, Failure::TooLarge));
         }
@@ -146,7 +146,7 @@ impl Tasks {
             }
 
             // Wait for the handshake. A peer without the task protocol would acknowledge the report, and drop it.
-            if !self.greet(owner) {
+            if !self.send_handshake(owner) {
                 self.outbox.retry_report(self.now + SEND_RETRY_DELAY, key, number, false);
                 continue;
             }
@@ -155,7 +155,7 @@ impl Tasks {
             let to = if is_indirect { self.random_member_except(owner).unwrap_or(owner) } else { owner };
             match self.outbox.get_report(key).filter(|report| large_bytes(report) > 0).cloned() {
                 Some(report) => {
-                    let to = if self.greetings.supports_fragments(to) { to } else { owner };
+                    let to = if self.handshakes.supports_fragments(to) { to } else { owner };
                     self.transfers.send(to, Message::Reports(vec![report]), Sent::Reports(vec![(key, number)]));
                 }
                 None => by_receiver.entry(to).or_default().push((key, number)),
@@ -178,7 +178,7 @@ impl Tasks {
             let previous_len = writer.bytes.len();
             writer.report(&report);
 
-            if writer.bytes.len() > self.lanes.room(to) && !packed.is_empty() {
+            if writer.bytes.len() > self.lanes.max_len(to) && !packed.is_empty() {
                 // The message is full. Queue it without this report, which begins the next message.
                 self.want_frames(to);
                 writer.bytes.truncate(previous_len);
@@ -205,7 +205,7 @@ impl Tasks {
     }
 
     /// Queues each copy again whose ack is overdue, if the submitter of its task still waits for that ack.
-    pub(crate) fn repeat_copies(&mut self) {
+    pub(crate) fn resend_copies(&mut self) {
         while let Some((to, ids)) = self.outbox.take_overdue(self.now) {
             let pending_ids = ids.into_iter().filter(|id| self.owner.is_pending(*id));
             self.outbox.queue_copies(to, pending_ids);
@@ -220,7 +220,7 @@ impl Tasks {
                 break;
             }
             for to in receivers {
-                self.greet(to);
+                self.send_handshake(to);
                 self.send_copies_to(node, to);
             }
         }
@@ -228,7 +228,7 @@ impl Tasks {
 
     /// Sends one message with as many of the copies for the peer `to` as fit into it.
     fn send_copies_to<P: Peer>(&mut self, node: &mut Node<P>, to: NodeId) {
-        let max_len = self.lanes.room(to);
+        let max_len = self.lanes.max_len(to);
         let mut writer = Writer::new(self.now);
         writer.bytes.push(COPIES);
         let mut packed_ids = Vec::new();
@@ -279,14 +279,14 @@ impl Tasks {
     /// Returns a task's record in the form that the protocol version of the peer `to` can read. `None` if the peer gets
     /// no copy, or gets it once its version is known.
     pub(crate) fn copy_for(&mut self, to: NodeId, id: TaskId) -> Option<Record> {
-        if let Some(mark) = self.mark_of(id) {
+        if let Some(tombstone) = self.tombstone_of(id) {
             // The record was deleted before its copy was sent, so the peer gets the tombstone instead.
-            self.send_marks(to, &[mark]);
+            self.send_tombstones(to, &[tombstone]);
         }
 
         if self.receipt(id).is_some() {
             if self.version(to).is_none() {
-                self.greetings.hold_copy(to, id);
+                self.handshakes.hold_copy(to, id);
             }
             return self.is_current(to).then(|| self.receipt(id).cloned()).flatten();
         }
@@ -294,7 +294,8 @@ impl Tasks {
         // Every protocol version can read a record without extras. A pending submission also needs the handshake, to
         // know whether the peer is low on memory.
         let record = self.store.get(id)?;
-        let is_plain = record.extras.as_bytes().is_empty() && !record.has_notes() && !self.owner.is_pending(id);
+        let is_plain =
+            record.extras.as_bytes().is_empty() && !record.has_extended_fields() && !self.owner.is_pending(id);
         let version = if is_plain { Some(1) } else { self.version(to) };
 
         // Releases up to 0.1.2 may have forgotten that the task of an old copy is done, and would run it again.
@@ -311,10 +312,10 @@ impl Tasks {
             missing.is_refused = false;
         }
         match version {
-            None => self.greetings.hold_copy(to, id),
+            None => self.handshakes.hold_copy(to, id),
             Some(1) if record.extras.are_required() => self.on_copy_response(to, id, CopyResponse::Refused),
-            Some(1) => return Some(Record { extras: Extras::default(), ..record.without_notes() }),
-            Some(2) => return Some(record.without_notes()),
+            Some(1) => return Some(Record { extras: Extras::default(), ..record.without_extended_fields() }),
+            Some(2) => return Some(record.without_extended_fields()),
             Some(3) => return Some(Record { holders: Holders::default(), ..record.clone() }),
             Some(_) => return Some(record.clone()),
         }
@@ -330,7 +331,7 @@ impl Tasks {
         match result {
             Ok(()) => self.owner.mark_reachable(id.to),
             Err(Undelivered::NoAnswer | Undelivered::InboxFull) if matches!(sent, Sent::Offer(_) | Sent::Give(..)) => {
-                self.note_unreachable(id.to);
+                self.mark_unreachable(id.to);
             }
             Err(_) => (),
         }
@@ -362,9 +363,9 @@ impl Tasks {
                     }
                 }
             }
-            Sent::Hello => self.greeted(to, true),
+            Sent::Hello => self.on_handshake_send_result(to, true),
             Sent::Probe => self.lanes.probe_arrived(to),
-            Sent::Piece(piece) => self.piece_settled(to, piece, None),
+            Sent::Piece(piece) => self.on_piece_send_result(to, piece, None),
             Sent::Part(id) => self.worker.on_part_send_result(id, to, true),
             _ => (),
         }
@@ -372,7 +373,7 @@ impl Tasks {
 
     /// Handles a message that could not be sent, or was not acknowledged.
     pub(crate) fn on_undelivered(&mut self, to: NodeId, sent: Sent, failure: Failure) {
-        if matches!(failure, Failure::Silent | Failure::TooLarge) {
+        if matches!(failure, Failure::TimedOut | Failure::TooLarge) {
             self.lanes.forget(to);
         }
 
@@ -391,16 +392,16 @@ impl Tasks {
             Sent::Take => self.worker.forget_owner(to),
             Sent::Give(skill, tasks) => self.on_give_undelivered(to, &skill, tasks, failure),
             Sent::Copies(ids) => self.on_copies_undelivered(to, ids, failure),
-            Sent::Piece(piece) => self.piece_settled(to, piece, Some(failure)),
+            Sent::Piece(piece) => self.on_piece_send_result(to, piece, Some(failure)),
             // The owner is gone. The next owner gets the streamed output from its beginning.
             Sent::Part(_) if matches!(failure, Failure::Unsent | Failure::Gone) => (),
             Sent::Part(id) => self.worker.on_part_send_result(id, to, false),
             Sent::Reports(reports) => self.on_reports_undelivered(to, reports, failure),
             // A plain node without `Member` has no site and no inbox on this port, so it will never answer the
             // handshake.
-            Sent::Hello => self.greeted(to, failure == Failure::Refused && !self.cluster.has_site(to)),
-            Sent::HelloResponse if failure == Failure::Silent => self.greet_back(to),
-            Sent::HelloResponse => self.owe_greeting(to),
+            Sent::Hello => self.on_handshake_send_result(to, failure == Failure::Refused && !self.cluster.has_site(to)),
+            Sent::HelloResponse if failure == Failure::TimedOut => self.send_handshake_response(to),
+            Sent::HelloResponse => self.defer_handshake_response(to),
             Sent::Want(id) => self.on_fetch_response(to, id),
             Sent::Offer(_) | Sent::Probe | Sent::FireAndForget => (),
         }
@@ -408,7 +409,7 @@ impl Tasks {
 
     /// Takes back the tasks, each with its start number, whose assignment did not reach the worker `to`.
     fn on_give_undelivered(&mut self, to: NodeId, skill: &Skill, tasks: Vec<(TaskId, u32)>, failure: Failure) {
-        if matches!(failure, Failure::TooLarge | Failure::NoRoom | Failure::Unsent) {
+        if matches!(failure, Failure::TooLarge | Failure::NoMemory | Failure::Unsent) {
             // The worker reserves its slots until it gets a response, so send an empty one.
             let empty_response = Message::Give { skill: skill.clone(), more: Offer::Withdrawn, tasks: Vec::new() };
             self.queue_message(to, &empty_response, Sent::FireAndForget);
@@ -423,7 +424,7 @@ impl Tasks {
                         self.route_report(Report { id, start, worker, hops: 0, kind });
                     }
                 }
-                Failure::Unsent | Failure::NoRoom => self.on_give_failed(to, id, start, GiveFailure::NotStarted),
+                Failure::Unsent | Failure::NoMemory => self.on_give_failed(to, id, start, GiveFailure::NotStarted),
                 _ => self.on_give_failed(to, id, start, GiveFailure::MaybeStarted),
             }
         }
@@ -433,13 +434,13 @@ impl Tasks {
     fn on_copies_undelivered(&mut self, to: NodeId, ids: Vec<TaskId>, failure: Failure) {
         for id in ids {
             match failure {
-                Failure::Silent | Failure::Refused => {
+                Failure::TimedOut | Failure::Refused => {
                     let is_keeper = self.cluster.replica_set(id.origin.id).iter().any(|keeper| keeper.id == to);
-                    if is_keeper || self.replica.corrections.is_owed(id, to) {
+                    if is_keeper || self.replica.corrections.is_pending(id, to) {
                         self.outbox.queue_copies(to, [id]);
                     }
                 }
-                Failure::TooLarge | Failure::NoRoom => self.on_copy_too_large(to, id),
+                Failure::TooLarge | Failure::NoMemory => self.on_copy_too_large(to, id),
                 Failure::Unsent | Failure::Gone => (),
             }
         }
@@ -447,7 +448,7 @@ impl Tasks {
 
     /// Schedules lost reports to be sent again. A result that is too large for its receiver becomes a failure.
     fn on_reports_undelivered(&mut self, to: NodeId, reports: Vec<(ReportKey, u64)>, failure: Failure) {
-        let has_timed_out = failure == Failure::Silent;
+        let has_timed_out = failure == Failure::TimedOut;
         let delay = if has_timed_out { Duration::ZERO } else { REPORT_RETRY_DELAY };
         for (key, number) in reports {
             let is_result =
@@ -476,7 +477,7 @@ impl Tasks {
 
     /// Returns the failure text for an input or result that `member` can never accept.
     fn too_large_reason(&self, what: &str, role: &str, member: NodeId) -> Arc<[u8]> {
-        let limit = if self.greetings.is_version_1(member) { "version or stream lane" } else { "tasks.max_bytes" };
+        let limit = if self.handshakes.is_version_1(member) { "version or stream lane" } else { "tasks.max_bytes" };
         format!("its {what} is too large for the {limit} of {role}").into_bytes().into()
     }
 

@@ -14,7 +14,7 @@ use crate::tasks::Tasks;
 
 /// Time for a member to restart and for its worker processes to reconnect. It also delays the retry of tasks on a
 /// machine that has failed.
-const ADOPTION_TIME: Duration = Duration::from_secs(20);
+const ADOPTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// Replicas learn of an adoptable run within this time. Most short runs have ended by then, and so need no extra copy.
 const REPLICATION_DELAY: Duration = Duration::from_millis(500);
 
@@ -51,14 +51,14 @@ impl Tasks {
     /// Handles a run whose worker's generation is no longer alive.
     pub(super) fn handle_orphaned_run(&mut self, id: TaskId, worker: Identity) {
         if self.store.get(id).is_some_and(|record| record.adoption != Adoption::Impossible) {
-            self.owner.orphans.push_back((self.now + ADOPTION_TIME, id, worker));
+            self.owner.orphans.push_back((self.now + ADOPTION_TIMEOUT, id, worker));
         } else {
             self.handle_lost_run(id, worker.id);
         }
     }
 
     /// Marks a worker's runs as interrupted by a graceful stop.
-    pub(crate) fn note_planned_stop(&mut self, worker: NodeId) {
+    pub(crate) fn record_graceful_stop(&mut self, worker: NodeId) {
         let is_adoptable = |id: &TaskId| self.store.get(*id).is_some_and(|it| it.adoption == Adoption::Possible);
         for id in self.store.running_at(worker).filter(is_adoptable).collect::<Vec<_>>() {
             self.store.change(id, |record| record.adoption = Adoption::AfterDrain);
@@ -67,7 +67,7 @@ impl Tasks {
     }
 
     /// Ends the runs that were not adopted before their deadline.
-    pub(super) fn give_up_orphans(&mut self) {
+    pub(super) fn expire_orphans(&mut self) {
         while let Some((_, id, worker)) = self.owner.orphans.front().copied().filter(|(at, ..)| *at <= self.now) {
             self.owner.orphans.pop_front();
             let Some(record) = self.store.get(id).filter(|record| record.worker() == Some(worker)) else { continue };

@@ -48,7 +48,7 @@ impl Tasks {
         let has_acked = node.members().hearing(member).is_some_and(|hearing| hearing.round_trip.is_some());
         let approvals = &mut self.owner.approvals;
         approvals.granted.clear();
-        if (has_acked || self.greetings.has_heard(member)) && !self.owner.authority.has_just_resumed() {
+        if (has_acked || self.handshakes.has_heard(member)) && !self.owner.authority.has_just_resumed() {
             approvals.witnessed_failures.insert(member);
         } else {
             approvals.witnessed_failures.remove(&member);
@@ -62,7 +62,8 @@ impl Tasks {
     fn missing_approvals(&self, id: TaskId) -> Vec<Approval> {
         let Some(record) = self.store.get(id).filter(|record| record.records_its_start()) else { return Vec::new() };
         let Approvals { witnessed_failures, granted } = &self.owner.approvals;
-        let is_accounted_for = |holder: Identity| self.hears_holder(holder) || witnessed_failures.contains(&holder.id);
+        let is_accounted_for =
+            |holder: Identity| self.reaches_holder(holder) || witnessed_failures.contains(&holder.id);
         if record.holders.iter().all(is_accounted_for) {
             return Vec::new();
         }
@@ -70,7 +71,7 @@ impl Tasks {
         // The keepers are included because a copy from an older version lists no holders.
         let keepers = self.cluster.peek_replica_set(id.origin.id);
         (record.holders.iter().chain(keepers.iter().copied()))
-            .filter(|it| it.id != self.me.id && self.cluster.takes_part(it.id) && !self.greetings.is_legacy(it.id))
+            .filter(|it| it.id != self.me.id && self.cluster.participates(it.id) && !self.handshakes.is_legacy(it.id))
             .map(|it| self.approval(it.id, id))
             .filter(|approval| !granted.contains(approval))
             .collect()

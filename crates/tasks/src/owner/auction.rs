@@ -12,9 +12,9 @@ use crate::tasks::Tasks;
 use crate::trust::Score;
 
 /// How long bids are collected after the first one. It is longer than most round trips.
-const BIDS: Duration = Duration::from_millis(150);
+const BIDDING_PERIOD: Duration = Duration::from_millis(150);
 /// Performance score of a worker without history, which ranks it above workers that perform badly.
-const UNKNOWN: u64 = 700;
+const DEFAULT_PERFORMANCE_SCORE: u64 = 700;
 
 /// The workers that have requested a task, with their free slots.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Tasks {
     }
 
     pub(crate) fn add_bid(&mut self, worker: Identity, skill: &Skill, slots: u8) {
-        let ends = self.now + BIDS;
+        let ends = self.now + BIDDING_PERIOD;
         let auction = self.owner.auctions.entry(skill.clone()).or_insert_with(|| Auction { ends, bids: Vec::new() });
         auction.bids.retain(|(other, _)| other.id != worker.id);
         auction.bids.push((worker, slots));
@@ -49,7 +49,7 @@ impl Tasks {
                 if worker == self.me {
                     self.request_local_tasks(&skill, 1);
                 } else {
-                    self.give_tasks(worker, skill.clone(), slots);
+                    self.assign_tasks(worker, skill.clone(), slots);
                 }
             }
         }
@@ -66,12 +66,12 @@ impl Tasks {
         let (typical, took) = (sum / u64::max(count, 1), evidence.took().as_micros() as u64);
         let speed = typical.saturating_mul(1000).checked_div(took).map_or(1000, |speed| speed.min(1000));
         let trust = self.trust.cached_score(self.now, worker.id);
-        let unknown = (UNKNOWN as f64 * trust.value / Score::NEUTRAL) as u64;
-        let past = (speed * done).checked_div(done + not_done).unwrap_or(unknown.min(1000));
+        let unknown = (DEFAULT_PERFORMANCE_SCORE as f64 * trust.value / Score::NEUTRAL) as u64;
+        let performance = (speed * done).checked_div(done + not_done).unwrap_or(unknown.min(1000));
         let scores = [
             1000 / advert.skills.len().max(1) as u64,
             u64::from(free) * 1000 / u64::from(advert.slots.max(1)),
-            past,
+            performance,
             u64::from(advert.slots.min(64)) * 1000 / 64,
         ];
         let sum: u64 = scores.iter().zip(self.config.weights).map(|(score, weight)| score * u64::from(weight)).sum();

@@ -14,9 +14,9 @@ use crate::tasks::Tasks;
 use crate::wire::Message;
 
 /// Age at which a run is checked, and the interval of further checks.
-const INTERVAL: Duration = Duration::from_secs(30);
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// Time for reports in flight to reach a new owner.
-const REPORT_TIME: Duration = Duration::from_secs(5);
+const REPORT_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
@@ -28,13 +28,13 @@ pub(crate) struct Checks {
 impl Checks {
     /// Schedules the periodic check after a task has started.
     pub(crate) fn schedule_regular(&mut self, now: Instant) {
-        self.regular.get_or_insert(now + INTERVAL);
+        self.regular.get_or_insert(now + CHECK_INTERVAL);
     }
 
     /// Schedules an early check of a run that is only known from a copy.
     pub(crate) fn schedule_inherited(&mut self, now: Instant, id: TaskId) {
         self.schedule_regular(now);
-        self.inherited.insert((now + REPORT_TIME, id));
+        self.inherited.insert((now + REPORT_GRACE_PERIOD, id));
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -50,12 +50,12 @@ impl Tasks {
         while let Some((at, id)) = self.owner.checks.inherited.first().copied().filter(|(at, _)| *at <= now) {
             self.owner.checks.inherited.remove(&(at, id));
             // A more recent start was made by this owner, and may not have reached its worker yet.
-            due.extend(self.store.get(id).filter(|record| record.since + REPORT_TIME <= now).map(|_| id));
+            due.extend(self.store.get(id).filter(|record| record.since + REPORT_GRACE_PERIOD <= now).map(|_| id));
         }
         if self.owner.checks.regular.take_if(|at| *at <= now).is_some() {
             for id in self.store.running().filter(|id| self.store.owns(id.origin)) {
                 self.owner.checks.schedule_regular(now);
-                due.extend(self.store.get(id).filter(|record| record.since + INTERVAL <= now).map(|_| id));
+                due.extend(self.store.get(id).filter(|record| record.since + CHECK_INTERVAL <= now).map(|_| id));
             }
         }
         let mut by_worker: BTreeMap<NodeId, Vec<(TaskId, u32)>> = BTreeMap::new();

@@ -11,9 +11,9 @@ use crate::task::Skill;
 /// Half-life of the run counts.
 const HALF_LIFE: Duration = Duration::from_secs(600);
 /// Number of consecutive failures after which the owner backs off from a worker, if others are succeeding.
-const STREAK: u32 = 3;
+const FAILURE_THRESHOLD: u32 = 3;
 /// The initial backoff. Each further failure doubles it, up to about a minute.
-const REST: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// Maximum number of skills whose failures are counted.
 pub(crate) const MAX_COUNTED_SKILLS: usize = 1024;
 /// One task in the fixed-point unit of the counts.
@@ -65,7 +65,7 @@ impl Evidence {
         self.backoff_until
     }
 
-    pub(crate) fn learn(&mut self, now: Instant, outcome: RunOutcome) {
+    pub(crate) fn record(&mut self, now: Instant, outcome: RunOutcome) {
         let halvings = now.since(self.faded).as_secs() / HALF_LIFE.as_secs();
         // The first half-life starts with the first outcome, regardless of the clock's origin.
         if halvings > 0 || *self == Self::default() {
@@ -85,7 +85,7 @@ impl Evidence {
         *count = count.saturating_add(ONE);
     }
 
-    pub(crate) fn note_rest(&mut self, until: Instant) {
+    pub(crate) fn extend_backoff(&mut self, until: Instant) {
         self.backoff_until = self.backoff_until.max(until);
     }
 }
@@ -95,21 +95,21 @@ impl Evidence {
 struct Streak {
     has_succeeded: bool,
     failures: u32,
-    rests_until: Instant,
+    backoff_until: Instant,
 }
 
 /// The backoff state of each worker, by skill.
 #[derive(Debug, Default)]
-pub(crate) struct Rests(BTreeMap<Skill, BTreeMap<NodeId, Streak>>);
+pub(crate) struct Backoffs(BTreeMap<Skill, BTreeMap<NodeId, Streak>>);
 
-impl Rests {
+impl Backoffs {
     pub(crate) fn until(&self, worker: NodeId, skill: &str) -> Instant {
-        self.0.get(skill).and_then(|streaks| streaks.get(&worker)).map_or(Instant::ZERO, |streak| streak.rests_until)
+        self.0.get(skill).and_then(|streaks| streaks.get(&worker)).map_or(Instant::ZERO, |streak| streak.backoff_until)
     }
 
     /// Records the outcome of a task's run number `start`. A failed retry may be the task's fault, so it does not
     /// extend a streak.
-    pub(crate) fn learn(&mut self, now: Instant, worker: NodeId, skill: &Skill, outcome: RunOutcome, start: u32) {
+    pub(crate) fn record(&mut self, now: Instant, worker: NodeId, skill: &Skill, outcome: RunOutcome, start: u32) {
         if outcome == RunOutcome::Lost {
             return;
         }
@@ -119,7 +119,7 @@ impl Rests {
         let streaks = self.0.entry(skill.clone()).or_default();
         // If all workers fail, the tasks are to blame.
         let does_better =
-            |(other, it): (&NodeId, &Streak)| *other != worker && it.has_succeeded && it.failures < STREAK;
+            |(other, it): (&NodeId, &Streak)| *other != worker && it.has_succeeded && it.failures < FAILURE_THRESHOLD;
         let is_to_blame = outcome == RunOutcome::Failed && streaks.iter().any(does_better);
 
         let streak = streaks.entry(worker).or_default();
@@ -129,8 +129,8 @@ impl Rests {
             streak.failures = 0;
             streak.has_succeeded = true;
         }
-        if is_to_blame && streak.failures >= STREAK {
-            streak.rests_until = now + failure_backoff(streak.failures);
+        if is_to_blame && streak.failures >= FAILURE_THRESHOLD {
+            streak.backoff_until = now + failure_backoff(streak.failures);
         }
     }
 
@@ -145,7 +145,11 @@ impl Rests {
 
 /// Returns the backoff after this many consecutive failures.
 pub(crate) fn failure_backoff(failures: u32) -> Duration {
-    if failures < STREAK { Duration::ZERO } else { backoff(REST, failures - STREAK, 6_u8) }
+    if failures < FAILURE_THRESHOLD {
+        Duration::ZERO
+    } else {
+        backoff(INITIAL_BACKOFF, failures - FAILURE_THRESHOLD, 6_u8)
+    }
 }
 
 fn milli(count: u32) -> u32 {
@@ -160,16 +164,16 @@ mod tests {
     fn experience_fades() {
         let mut evidence = Evidence::default();
         let later = Instant::ZERO + HALF_LIFE;
-        (0..4).for_each(|_| evidence.learn(Instant::ZERO, RunOutcome::Lost));
-        evidence.learn(later, RunOutcome::Done(Duration::from_secs(1)));
+        (0..4).for_each(|_| evidence.record(Instant::ZERO, RunOutcome::Lost));
+        evidence.record(later, RunOutcome::Done(Duration::from_secs(1)));
         assert_eq!((evidence.done(), evidence.lost()), (1000, 2000));
     }
 
     #[test]
     fn experience_fades_alike_on_any_clock() {
         let (mut evidence, start) = (Evidence::default(), Instant::ZERO + HALF_LIFE * 9 / 10);
-        evidence.learn(start, RunOutcome::Lost);
-        evidence.learn(start + HALF_LIFE / 2, RunOutcome::Lost);
+        evidence.record(start, RunOutcome::Lost);
+        evidence.record(start + HALF_LIFE / 2, RunOutcome::Lost);
         assert_eq!(evidence.lost(), 2000);
     }
 
@@ -177,18 +181,18 @@ mod tests {
     fn a_rest_grows_with_the_failures_and_ends_with_a_success() {
         let [good, bad] = ["good", "bad"].map(NodeId::from_name);
         let skill: Skill = "mail".parse().unwrap();
-        let mut rests = Rests::default();
-        rests.learn(Instant::ZERO, good, &skill, RunOutcome::Done(REST), 1);
+        let mut backoffs = Backoffs::default();
+        backoffs.record(Instant::ZERO, good, &skill, RunOutcome::Done(INITIAL_BACKOFF), 1);
         let seconds = [0; 10].map(|_| {
-            rests.learn(Instant::ZERO, bad, &skill, RunOutcome::Failed, 1);
-            rests.until(bad, &skill).as_micros() / 1_000_000
+            backoffs.record(Instant::ZERO, bad, &skill, RunOutcome::Failed, 1);
+            backoffs.until(bad, &skill).as_micros() / 1_000_000
         });
         assert_eq!(seconds, [0, 0, 1, 2, 4, 8, 16, 32, 64, 64]);
-        assert_eq!(rests.until(bad, "other"), Instant::ZERO);
+        assert_eq!(backoffs.until(bad, "other"), Instant::ZERO);
 
         let later = Instant::ZERO + HALF_LIFE;
-        rests.learn(later, bad, &skill, RunOutcome::Done(REST), 1);
-        rests.learn(later, bad, &skill, RunOutcome::Failed, 1);
-        assert!(rests.until(bad, &skill) < later);
+        backoffs.record(later, bad, &skill, RunOutcome::Done(INITIAL_BACKOFF), 1);
+        backoffs.record(later, bad, &skill, RunOutcome::Failed, 1);
+        assert!(backoffs.until(bad, &skill) < later);
     }
 }

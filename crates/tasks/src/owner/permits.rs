@@ -18,7 +18,7 @@ use crate::tasks::Tasks;
 /// Time between two reviews of the pending starts.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after which an unused permit is released, because a crash of this member would lose its task.
-const UNUSED_TIME: Duration = Duration::from_secs(10);
+const UNUSED_PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Tasks {
     /// Responds to [`News::MayStart`]. If the permit is denied because another member has it, the task ends on this
@@ -53,7 +53,7 @@ impl Tasks {
         waits && self.store.owns(id.origin) && !self.is_deferred(id)
     }
 
-    pub(super) fn ask_for_permit(&mut self, id: TaskId) {
+    pub(super) fn request_permit(&mut self, id: TaskId) {
         let Some(record) = self.store.get(id) else { return };
         if record.task.needs_permit {
             self.news.push_back(News::MayStart { id, start: record.starts.saturating_add(1) });
@@ -80,7 +80,7 @@ impl Tasks {
             return record.starts >= start || record.permit == Permit::Granted(start);
         }
         if !is_granted {
-            self.end_by_guess(id, Outcome::Lost, self.me.id, b"another member may have started it");
+            self.end_with_presumed_outcome(id, Outcome::Lost, self.me.id, b"another member may have started it");
             return true;
         }
 
@@ -120,7 +120,7 @@ impl Tasks {
         if self.owner.starts.review_at.take_if(|at| *at <= now).is_some() {
             self.owner.starts.by_task.values_mut().for_each(|start| start.asked.clear());
         }
-        self.abandon_useless_starts();
+        self.abandon_stale_starts();
         self.exchange_claims();
 
         let starts = &self.owner.starts;
@@ -138,11 +138,11 @@ impl Tasks {
         !workers.is_empty()
     }
 
-    fn abandon_useless_starts(&mut self) {
-        let is_unused = |start: &Start| start.is_granted && start.since + UNUSED_TIME <= self.now;
-        let useless = (self.owner.starts.by_task.iter())
+    fn abandon_stale_starts(&mut self) {
+        let is_unused = |start: &Start| start.is_granted && start.since + UNUSED_PERMIT_TIMEOUT <= self.now;
+        let stale = (self.owner.starts.by_task.iter())
             .filter(|(id, start)| !self.is_waiting_here(**id) || !self.may_start(**id) || is_unused(start));
-        for id in useless.map(|(id, _)| *id).collect::<Vec<_>>() {
+        for id in stale.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.abandon_start(id);
             if self.is_waiting_here(id) && !self.may_start(id) {
                 self.hold(id, Hold::Start);

@@ -19,7 +19,7 @@ impl Tasks {
         // Streamed output may use at most a quarter of the memory.
         if !is_open
             || end > self.max_payload()
-            || self.owner.previews.values().map(|(_, it)| it.len()).sum::<usize>() > self.longest_body()
+            || self.owner.previews.values().map(|(_, it)| it.len()).sum::<usize>() > self.max_body_len()
         {
             return;
         }

@@ -19,7 +19,7 @@ impl Tasks {
     }
 
     /// Records that a message to a worker was not delivered.
-    pub(crate) fn note_unreachable(&mut self, worker: NodeId) {
+    pub(crate) fn mark_unreachable(&mut self, worker: NodeId) {
         if self.cluster.is_live(worker) {
             self.owner.unreachable.entry(worker).or_insert(self.now);
             self.owner.next_probe_at.get_or_insert(self.now + PROBE_INTERVAL);

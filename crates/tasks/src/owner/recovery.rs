@@ -20,15 +20,15 @@ use crate::wire::Message;
 /// queries.
 pub(crate) const JOIN_WAIT: Duration = Duration::from_secs(5);
 /// The owner stops waiting for a live replica that has not responded for this long.
-const MAX_SILENCE: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of queries in flight to one replica.
-const WINDOW: usize = 32;
+const MAX_QUERIES_IN_FLIGHT: usize = 32;
 
 #[derive(Debug, Default)]
 pub(crate) struct Recovery {
     /// Restored tasks that have neither ended nor started since.
     tasks: BTreeMap<TaskId, Restored>,
-    questions: BTreeMap<NodeId, Questions>,
+    queries: BTreeMap<NodeId, Queries>,
     /// The end of the wait for joining.
     joins_until: Option<Instant>,
     /// When the held tasks are checked again.
@@ -45,7 +45,7 @@ struct Restored {
 
 /// The queries for one replica.
 #[derive(Debug)]
-struct Questions {
+struct Queries {
     queued: BTreeSet<TaskId>,
     sent: BTreeSet<TaskId>,
     silent_since: Instant,
@@ -59,7 +59,7 @@ impl Recovery {
     }
 
     /// Schedules a task for reconciliation like a restored one, unless it already is.
-    pub(super) fn compare_once(&mut self, id: TaskId) {
+    pub(super) fn reconcile_once(&mut self, id: TaskId) {
         self.tasks.entry(id).or_default();
     }
 
@@ -79,12 +79,12 @@ impl Recovery {
 
     /// Returns whether a query about a task is in flight to this replica.
     pub(crate) fn has_asked(&self, keeper: NodeId, id: TaskId) -> bool {
-        self.questions.get(&keeper).is_some_and(|questions| questions.sent.contains(&id))
+        self.queries.get(&keeper).is_some_and(|queries| queries.sent.contains(&id))
     }
 
     /// Drops the queries to a member that has failed or restarted.
     pub(crate) fn forget(&mut self, member: NodeId) {
-        self.questions.remove(&member);
+        self.queries.remove(&member);
     }
 }
 
@@ -110,38 +110,38 @@ impl Tasks {
             recovery.deadline.get_or_insert(joins_until.unwrap_or(now + JOIN_WAIT));
         }
         for keeper in unanswered {
-            let new = || Questions { queued: BTreeSet::new(), sent: BTreeSet::new(), silent_since: now };
-            let questions = recovery.questions.entry(keeper).or_insert_with(new);
-            if !questions.sent.contains(&id) {
-                questions.queued.insert(id);
+            let new = || Queries { queued: BTreeSet::new(), sent: BTreeSet::new(), silent_since: now };
+            let queries = recovery.queries.entry(keeper).or_insert_with(new);
+            if !queries.sent.contains(&id) {
+                queries.queued.insert(id);
             }
         }
         restored.is_held
     }
 
     /// Sends the queries that fit in each replica's window.
-    pub(crate) fn ask_keepers(&mut self) {
+    pub(crate) fn query_keepers(&mut self) {
         let mut asked = Vec::new();
-        self.owner.recovery.questions.retain(|keeper, questions| {
-            while questions.sent.len() < WINDOW {
-                let Some(id) = questions.queued.pop_first() else { break };
-                questions.sent.insert(id);
+        self.owner.recovery.queries.retain(|keeper, queries| {
+            while queries.sent.len() < MAX_QUERIES_IN_FLIGHT {
+                let Some(id) = queries.queued.pop_first() else { break };
+                queries.sent.insert(id);
                 asked.push((*keeper, id));
             }
-            !questions.sent.is_empty()
+            !queries.sent.is_empty()
         });
         for (keeper, id) in asked {
             // The handshake excludes a member that does not support this protocol.
-            self.greet(keeper);
+            self.send_handshake(keeper);
             self.queue_message(keeper, &Message::Want(id), Sent::FireAndForget);
         }
     }
 
     /// Records that a member has sent its copy of a task, or has none.
     pub(crate) fn on_recovery_response(&mut self, from: NodeId, id: TaskId) {
-        if let Some(questions) = self.owner.recovery.questions.get_mut(&from) {
-            if questions.sent.remove(&id) || questions.queued.remove(&id) {
-                questions.silent_since = self.now;
+        if let Some(queries) = self.owner.recovery.queries.get_mut(&from) {
+            if queries.sent.remove(&id) || queries.queued.remove(&id) {
+                queries.silent_since = self.now;
             }
         }
         let Some(restored) = self.owner.recovery.tasks.get_mut(&id) else { return };
@@ -162,10 +162,10 @@ impl Tasks {
         if self.owner.recovery.deadline.take_if(|at| *at <= now).is_none() {
             return;
         }
-        let Recovery { tasks, questions, .. } = &mut self.owner.recovery;
-        questions.retain(|keeper, questions| {
-            questions.queued.append(&mut questions.sent);
-            let is_silent = questions.silent_since + MAX_SILENCE <= now;
+        let Recovery { tasks, queries, .. } = &mut self.owner.recovery;
+        queries.retain(|keeper, queries| {
+            queries.queued.append(&mut queries.sent);
+            let is_silent = queries.silent_since + RESPONSE_TIMEOUT <= now;
             if is_silent {
                 tasks.values_mut().for_each(|restored| _ = restored.answered.insert(*keeper));
             }

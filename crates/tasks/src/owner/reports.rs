@@ -166,7 +166,7 @@ impl Tasks {
             None => (text, None),
         };
 
-        if self.store.get(id).is_some_and(|record| !self.owner.authority.counts_failure(self.title(id), record)) {
+        if self.store.get(id).is_some_and(|record| !self.owner.authority.counts_failure(self.ownership(id), record)) {
             self.store.change(id, |record| record.last_failed_worker = Some(worker));
             return self.handle_failure_in_doubt(id, instruction);
         }
@@ -177,8 +177,8 @@ impl Tasks {
             self.store.change(id, |record| record.last_failed_worker = Some(worker));
         }
 
-        let has_tries_left = self.store.get(id).is_some_and(|record| record.has_tries_left());
-        if instruction == Some(Retry::Never) || !has_tries_left {
+        let has_attempts_left = self.store.get(id).is_some_and(|record| record.has_attempts_left());
+        if instruction == Some(Retry::Never) || !has_attempts_left {
             self.end_task(id, Outcome::Failed, worker, reason.into());
             return;
         }

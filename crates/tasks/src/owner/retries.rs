@@ -48,36 +48,36 @@ impl Tasks {
             return;
         }
         let retries = self.store.get(id).map_or(0, |record| record.starts.saturating_sub(1));
-        let pause = self.retry_pause(retries);
-        self.enqueue_after(id, pause);
+        let delay = self.retry_backoff(retries);
+        self.enqueue_after(id, delay);
     }
 
     /// Returns the backoff of a task that has been retried this often.
-    pub(super) fn retry_pause(&mut self, retries: u32) -> Duration {
-        let pause = backoff(INITIAL_RETRY_BACKOFF, retries, 16_u8).min(MAX_RETRY_BACKOFF);
+    pub(super) fn retry_backoff(&mut self, retries: u32) -> Duration {
+        let delay = backoff(INITIAL_RETRY_BACKOFF, retries, 16_u8).min(MAX_RETRY_BACKOFF);
         // Jitter keeps tasks that failed together from being retried at the same moment.
-        let jitter = pause / 400 * self.random_below(100) as u32;
-        pause + jitter
+        let jitter = delay / 400 * self.random_below(100) as u32;
+        delay + jitter
     }
 
     /// Sets a failed task to waiting, and queues it after the pause that its worker has asked for. The pause is stored
     /// as the task's start delay, so the replicas learn it too.
-    pub(crate) fn retry_after(&mut self, id: TaskId, pause: Duration) {
+    pub(crate) fn retry_after(&mut self, id: TaskId, delay: Duration) {
         let now = self.now;
-        self.store.change(id, |record| record.extras.lengthen_delay(record.age(now).saturating_add(pause)));
+        self.store.change(id, |record| record.extras.lengthen_delay(record.age(now).saturating_add(delay)));
         if self.begin_waiting(id) {
-            self.enqueue_after(id, pause);
+            self.enqueue_after(id, delay);
             self.replicate(id);
         }
     }
 
     /// Queues a waiting task after a pause, or after its delay if that is longer.
-    pub(crate) fn enqueue_after(&mut self, id: TaskId, pause: Duration) {
-        let pause = self.store.get(id).map_or(pause, |record| pause.max(record.delay_left(self.now)));
-        if pause.is_zero() {
+    pub(crate) fn enqueue_after(&mut self, id: TaskId, delay: Duration) {
+        let delay = self.store.get(id).map_or(delay, |record| delay.max(record.delay_left(self.now)));
+        if delay.is_zero() {
             return self.enqueue(id);
         }
-        let at = self.now + pause;
+        let at = self.now + delay;
         self.dequeue(id);
         self.owner.retries.by_task.insert(id, at);
         self.owner.retries.by_time.insert((at, id));

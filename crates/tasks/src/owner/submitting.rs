@@ -189,7 +189,7 @@ impl Tasks {
     /// Returns the task that was submitted at this member with the idempotency key in `extras`, if there is one.
     pub fn duplicate_of(&self, extras: &Extras) -> Option<TaskId> {
         let id = self.store.find_by_idempotency_key(self.me.id, extras.idempotency_key()?)?;
-        let wants_new_run = !extras.has_generated_key() && self.receipt(id).is_some_and(Record::may_run_anew);
+        let wants_new_run = !extras.has_generated_key() && self.receipt(id).is_some_and(Record::may_rerun);
         (!wants_new_run).then_some(id)
     }
 
@@ -241,7 +241,7 @@ impl Tasks {
         let is_unproven =
             |record: &Record| !record.is_large() && record.missing_copies.iter().any(|it| it.keeper == from);
         let may_be_refused = response == CopyResponse::Stored
-            && self.greetings.is_short_of_memory(from)
+            && self.handshakes.is_low_on_memory(from)
             && self.store.get(id).is_some_and(is_unproven);
         if may_be_refused && id.origin == self.me && !self.cluster.is_draining {
             self.queue_message(from, &Message::Want(id), Sent::FireAndForget);
@@ -279,7 +279,7 @@ impl Tasks {
 
         // The transport's ack of a copy counts as a response. But a peer that does not run the task protocol sends such
         // acks too, so a response counts only once the peer has also sent a message of the task protocol.
-        let has_responded = |peer: NodeId| responders.contains(&peer) && self.greetings.has_heard(peer);
+        let has_responded = |peer: NodeId| responders.contains(&peer) && self.handshakes.has_heard(peer);
         let mut replicas = keepers.iter().filter(|keeper| keeper.id != self.me.id);
         if !replicas.all(|replica| has_responded(replica.id)) {
             return;

@@ -107,7 +107,7 @@ impl Tasks {
             self.confirm_unstarted(keeper, id);
             // A draining member asks whether the replica is staying. A replica without memory sends its rejection
             // before that response.
-            self.ask_whether_stays(keeper);
+            self.request_drain_status(keeper);
         }
     }
 }

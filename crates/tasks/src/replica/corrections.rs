@@ -14,7 +14,7 @@ use crate::task::TaskId;
 
 /// Maximum number of pending corrections. Beyond that, a correction is sent once if possible and never retried, and
 /// counts as [dropped](crate::Counters::dropped).
-const MAX_OWED: usize = 4096;
+const MAX_PENDING_CORRECTIONS: usize = 4096;
 
 /// The pending corrections: each task with the member that needs its outcome.
 #[derive(Debug, Default)]
@@ -22,14 +22,14 @@ pub(crate) struct Corrections(BTreeSet<(TaskId, NodeId)>);
 
 impl Corrections {
     /// Adds a correction if there is capacity. Returns whether it is now pending.
-    pub(super) fn owe(&mut self, id: TaskId, member: NodeId) -> bool {
-        if self.0.len() < MAX_OWED {
+    pub(super) fn add(&mut self, id: TaskId, member: NodeId) -> bool {
+        if self.0.len() < MAX_PENDING_CORRECTIONS {
             self.0.insert((id, member));
         }
-        self.is_owed(id, member)
+        self.is_pending(id, member)
     }
 
-    pub(crate) fn is_owed(&self, id: TaskId, member: NodeId) -> bool {
+    pub(crate) fn is_pending(&self, id: TaskId, member: NodeId) -> bool {
         self.0.contains(&(id, member))
     }
 
@@ -59,8 +59,8 @@ mod tests {
     fn only_a_new_correction_is_refused_at_the_limit() {
         let member = NodeId::from_name("member");
         let mut corrections = Corrections::default();
-        let mut owe = |number| corrections.owe(TaskId { origin: Identity::new(member, 1), number }, member);
-        assert!((0..MAX_OWED as u64).all(&mut owe));
-        assert_eq!([MAX_OWED as u64, 0].map(owe), [false, true]);
+        let mut owe = |number| corrections.add(TaskId { origin: Identity::new(member, 1), number }, member);
+        assert!((0..MAX_PENDING_CORRECTIONS as u64).all(&mut owe));
+        assert_eq!([MAX_PENDING_CORRECTIONS as u64, 0].map(owe), [false, true]);
     }
 }

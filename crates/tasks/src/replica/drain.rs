@@ -30,7 +30,7 @@ pub(crate) struct Drain {
     /// that has no claim.
     permitted: Vec<TaskId>,
     /// Tasks whose last attempt was aborted on this member.
-    pub(crate) aborted_last_tries: BTreeSet<TaskId>,
+    pub(crate) aborted_last_attempts: BTreeSet<TaskId>,
 }
 
 impl Drain {
@@ -92,7 +92,7 @@ impl Tasks {
         self.running() == 0
             && self.outbox.is_empty()
             && self.transfers.are_sent()
-            && !self.greetings.holds_copies()
+            && !self.handshakes.holds_copies()
             && !(self.cluster.is_draining && self.awaits_others())
     }
 
@@ -100,7 +100,7 @@ impl Tasks {
         !self.outbox.sent.is_empty()
             || self.cluster.has_changed
             || self.worker.has_pending_requests()
-            || self.greetings.awaited().any(|member| self.cluster.takes_part(member))
+            || self.handshakes.awaited().any(|member| self.cluster.participates(member))
             || self.replica.drain.permitted.iter().filter_map(|id| self.store.get(*id)).any(is_bound_by_permit)
             || self.has_unshared_submits()
             || !self.replica.drain.has_closed_queues
@@ -110,24 +110,25 @@ impl Tasks {
     /// Returns whether all members are draining and some are still running tasks that this one stores. If it left, no
     /// member would persist their results.
     fn awaits_last_reports(&self) -> bool {
-        let takes_part = |member: &NodeId| *member != self.me.id && self.cluster.takes_part(*member);
-        let others = || self.cluster.live().filter(takes_part);
+        let participates = |member: &NodeId| *member != self.me.id && self.cluster.participates(*member);
+        let others = || self.cluster.live().filter(participates);
         let has_runs = |worker| self.store.running_at(worker).next().is_some();
-        others().all(|member| !self.cluster.stays(member)) && others().any(has_runs)
+        others().all(|member| !self.cluster.is_staying(member)) && others().any(has_runs)
     }
 
     /// Returns the tasks that would be at risk if the node left now, after [`Tasks::leave`]: either no staying member
     /// is known to have their latest state, or their only start depends on this member. This iterates over all tasks.
     pub fn owed(&self) -> BTreeSet<TaskId> {
         let in_flight: BTreeSet<_> = self.outbox.unsettled_copies().collect();
-        let mut owed = self.replica.drain.aborted_last_tries.clone();
+        let mut owed = self.replica.drain.aborted_last_attempts.clone();
         owed.extend(self.worker.running_task_ids().chain(self.outbox.unsettled_ends()));
         for (origin, log) in &self.store.logs {
-            let stays = |keeper: NodeId| self.replica.drain.answered.contains(&keeper) && self.cluster.stays(keeper);
+            let stays =
+                |keeper: NodeId| self.replica.drain.answered.contains(&keeper) && self.cluster.is_staying(keeper);
             let staying: Vec<_> = log.other_keepers.iter().enumerate().filter(|(_, keeper)| stays(keeper.id)).collect();
             for (number, record) in &log.records {
                 let id = TaskId { origin: *origin, number: *number };
-                let mut synced = staying.iter().filter(|(place, _)| record.synced.contains(*place));
+                let mut synced = staying.iter().filter(|(index, _)| record.synced.contains(*index));
                 if is_bound_by_permit(record) || synced.all(|(_, keeper)| in_flight.contains(&(keeper.id, id))) {
                     owed.insert(id);
                 }
@@ -146,37 +147,40 @@ impl Tasks {
     /// If this member is draining, notifies `to` once.
     pub(crate) fn announce_drain(&mut self, to: NodeId) {
         if self.cluster.is_draining && self.cluster.is_live(to) && self.replica.drain.informed.insert(to) {
-            self.greet_back(to);
+            self.send_handshake_response(to);
         }
     }
 
     /// If this member is draining, asks `member` whether it is staying.
-    pub(crate) fn ask_whether_stays(&mut self, member: NodeId) {
-        if self.cluster.is_draining && self.cluster.stays(member) && self.greetings.awaited().all(|it| it != member) {
+    pub(crate) fn request_drain_status(&mut self, member: NodeId) {
+        if self.cluster.is_draining
+            && self.cluster.is_staying(member)
+            && self.handshakes.awaited().all(|it| it != member)
+        {
             self.announce_drain(member);
-            self.ask_version(member);
+            self.request_version(member);
         }
     }
 
     /// If this member is draining, asks the origin's successor whether it is staying, unless it has already responded.
-    pub(crate) fn ask_if_successor_stays(&mut self, origin: NodeId) {
+    pub(crate) fn request_successor_drain_status(&mut self, origin: NodeId) {
         let successor = self.cluster.is_draining.then(|| self.cluster.successor(origin)).flatten();
         if let Some(successor) = successor.filter(|it| !self.replica.drain.answered.contains(it)) {
-            self.ask_whether_stays(successor);
+            self.request_drain_status(successor);
         }
     }
 
     /// Handles a member's report of whether it is draining.
-    pub(crate) fn handle_intent(&mut self, from: Identity, is_draining: bool) {
+    pub(crate) fn handle_drain_status(&mut self, from: Identity, is_draining: bool) {
         if self.cluster.is_live_generation(from) {
-            self.cluster.note_answer(from.id, is_draining);
+            self.cluster.record_drain_status(from.id, is_draining);
             self.replica.drain.answered.extend(self.cluster.is_draining.then_some(from.id));
         }
     }
 
     /// Tells a next owner that has the record but does not support claims that a task without retries has not started.
     pub(crate) fn confirm_unstarted(&mut self, holder: NodeId, id: TaskId) {
-        let is_unstarted = self.greetings.is_legacy(holder) && self.store.get(id).is_some_and(Record::is_unstarted);
+        let is_unstarted = self.handshakes.is_legacy(holder) && self.store.get(id).is_some_and(Record::is_unstarted);
         if !is_unstarted || self.cluster.successor(id.origin.id) != Some(holder) {
             return;
         }

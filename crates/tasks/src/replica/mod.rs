@@ -13,11 +13,11 @@
 pub(crate) mod copies;
 mod corrections;
 pub(crate) mod drain;
-mod forgotten;
 mod holders;
 pub(crate) mod placement;
 mod rebalance;
 pub(crate) mod synced;
+mod tombstones;
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -64,8 +64,8 @@ impl Replica {
     }
 
     /// Records that a task's last attempt was aborted on this member while it was draining.
-    pub(crate) fn record_aborted_last_try(&mut self, id: TaskId) {
-        self.drain.aborted_last_tries.insert(id);
+    pub(crate) fn record_aborted_last_attempt(&mut self, id: TaskId) {
+        self.drain.aborted_last_attempts.insert(id);
     }
 
     /// Forgets that a peer was told about this member's drain, and that it has responded. Called when the peer is gone
@@ -93,8 +93,8 @@ impl Tasks {
     }
 
     /// Sends a task's outcome to a member, as soon as the task has ended and the member is live.
-    pub(crate) fn owe_outcome(&mut self, id: TaskId, member: NodeId) {
-        if !self.replica.corrections.owe(id, member) {
+    pub(crate) fn queue_correction(&mut self, id: TaskId, member: NodeId) {
+        if !self.replica.corrections.add(id, member) {
             self.counters.dropped += 1;
         }
         self.send_outcome(id, member);
@@ -105,7 +105,7 @@ impl Tasks {
     pub(crate) fn send_first_outcome(&mut self, id: TaskId) {
         let mut receivers: Vec<NodeId> = self.replica.corrections.receivers(id).collect();
         if let Some(log) = self.store.logs.get(&id.origin).filter(|_| self.store.owns(id.origin)) {
-            receivers.extend(log.former_keepers.iter().filter(|member| !self.cluster.stays(**member)));
+            receivers.extend(log.former_keepers.iter().filter(|member| !self.cluster.is_staying(**member)));
         }
         for member in receivers {
             self.send_outcome(id, member);
@@ -118,12 +118,12 @@ impl Tasks {
         let current_keepers = log.other_keepers.iter().map(|keeper| keeper.id);
         let receivers: Vec<NodeId> = log.former_keepers.iter().copied().chain(current_keepers).collect();
         for member in receivers {
-            self.owe_outcome(id, member);
+            self.queue_correction(id, member);
         }
     }
 
     /// Resends the pending corrections after a membership change.
-    fn repeat_corrections(&mut self) {
+    fn resend_corrections(&mut self) {
         for (id, member) in self.replica.corrections.review(|id| self.store.get(id).is_some()) {
             self.send_outcome(id, member);
         }
@@ -144,15 +144,15 @@ impl Tasks {
         for (id, record) in records {
             if record.is_receipt() {
                 self.store.keep_receipt(id, record);
-            } else if let Some(mark) = self.mark_superseding(id, &record) {
+            } else if let Some(tombstone) = self.tombstone_superseding(id, &record) {
                 // The task has ended and its record is deleted here. The sender gets the tombstone in return.
-                tombstones.push(mark);
+                tombstones.push(tombstone);
             } else if !self.handle_copy(from, id, record) {
                 refused_ids.push(id);
             }
         }
 
-        self.send_marks(from, &tombstones);
+        self.send_tombstones(from, &tombstones);
         self.counters.refused += refused_ids.len() as u64;
         refused_ids
     }
@@ -177,7 +177,7 @@ impl Tasks {
             is_new_state = self.merge_record(id, received);
             if has_peer_ended && self.store.get(id).is_some_and(|local| !local.has_ended()) {
                 // The peer has presumed the task lost, but this member knows that it is not.
-                self.owe_outcome(id, from);
+                self.queue_correction(id, from);
             }
         } else {
             is_accepted = self.insert_copy(id, received);
@@ -190,7 +190,7 @@ impl Tasks {
         }
         if is_new_state && self.store.get(id).is_some() {
             self.forward_record(id);
-            self.ask_if_successor_stays(id.origin.id);
+            self.request_successor_drain_status(id.origin.id);
         }
         if let Some(log) = self.store.logs.get_mut(&id.origin) {
             log.add_former_keeper(from);
@@ -206,8 +206,8 @@ impl Tasks {
     /// Sends the local outcome to a peer that has a lower one, and to the replicas, which may have that one too.
     fn correct_outcome(&mut self, peer: NodeId, id: TaskId, legacy_members_agree: bool) {
         // An older version would respond to each correction with its own, in an endless loop.
-        if legacy_members_agree || self.version(peer).is_none() || !self.greetings.is_legacy(peer) {
-            self.owe_outcome(id, peer);
+        if legacy_members_agree || self.version(peer).is_none() || !self.handshakes.is_legacy(peer) {
+            self.queue_correction(id, peer);
             self.replicate(id);
         }
     }
@@ -222,7 +222,7 @@ impl Tasks {
         let keepers = self.cluster.replica_set(origin.id);
         let is_owner = keepers.first().is_some_and(|owner| owner.id == self.me.id);
         let role = if is_owner {
-            Role::TakingOver { at: self.now + TAKEOVER_DELAY, is_orderly: false }
+            Role::TakingOver { at: self.now + TAKEOVER_DELAY, is_graceful: false }
         } else {
             Role::Replica
         };
@@ -270,7 +270,7 @@ impl Tasks {
         // copy is dropped, because storing it could evict a newer result. The exception is a copy that the application
         // has asked for. The drop does not count as a refusal.
         let is_memory_low = self.store.bytes() + record.size() > self.config.max_bytes / 2;
-        if is_memory_low && self.mark_of(id).is_some() && !self.is_fetching(id) {
+        if is_memory_low && self.tombstone_of(id).is_some() && !self.is_fetching(id) {
             return true;
         }
 
@@ -327,8 +327,8 @@ impl Tasks {
 
         // An owner learns of a run's end from its worker. The copy's sender may merely have lost contact with that
         // worker.
-        let may_be_guess = received.state == State::Waiting && received.task.is_repeatable();
-        let awaits_report = sees_worker && (may_be_guess || owns && !self.is_deferred(id));
+        let may_be_presumed = received.state == State::Waiting && received.task.is_repeatable();
+        let awaits_report = sees_worker && (may_be_presumed || owns && !self.is_deferred(id));
         let knows_better = owns && received.worker() == Some(self.me) && !self.is_running(id);
         let has_new_state = !awaits_report && !knows_better && merged.merge_state(received);
         if !merged.merge_details(received, self.now) && !has_new_state {
@@ -355,10 +355,10 @@ impl Tasks {
                 log.records.is_empty() && *origin != self.me && !self.cluster.is_live_generation(*origin);
             if is_empty_and_origin_gone || log.drop_at.is_some_and(|drop_at| drop_at <= now) {
                 expired_origins.push(*origin);
-            } else if let Role::TakingOver { at: takeover_at, is_orderly } = log.role {
+            } else if let Role::TakingOver { at: takeover_at, is_graceful } = log.role {
                 if takeover_at <= now {
                     log.role = Role::Owner;
-                    let handover = if is_orderly { Handover::Orderly } else { Handover::Abrupt };
+                    let handover = if is_graceful { Handover::Graceful } else { Handover::Abrupt };
                     takeovers.push((*origin, handover));
                 }
             }

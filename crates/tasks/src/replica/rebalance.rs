@@ -21,7 +21,7 @@ pub(crate) const REPLICATION_SETTLE_TIME: Duration = Duration::from_secs(60);
 
 /// The members to which this one must send an origin's records.
 #[derive(Clone, Copy, Debug)]
-enum Duty {
+enum ReplicationTargets {
     /// An owner sends them to all replicas.
     All,
     /// A replica sends them to the owner.
@@ -30,7 +30,7 @@ enum Duty {
     AllUnless(usize),
 }
 
-impl Duty {
+impl ReplicationTargets {
     fn receivers(self, keepers: &[Identity], synced: Synced) -> impl Iterator<Item = NodeId> {
         let count = match self {
             Self::Owner => 1,
@@ -63,11 +63,11 @@ impl Tasks {
             let is_new_owner = self.update_role(origin, left);
             let has_new_keepers = self.update_keepers(origin);
             if is_new_owner || has_new_keepers || self.cluster.is_draining {
-                self.supply_log(origin, is_new_owner);
+                self.replicate_log(origin, is_new_owner);
             }
         }
-        self.repeat_corrections();
-        self.hand_over_marks();
+        self.resend_corrections();
+        self.hand_off_tombstones();
         self.report_runs_to_new_owners();
         self.review_restored();
         self.check_pending_submits();
@@ -83,8 +83,8 @@ impl Tasks {
         if owner.id != self.me.id {
             log.role = Role::Replica;
         } else if before == Role::Replica {
-            let is_orderly = previous.is_some_and(|previous| left.contains(&previous.id));
-            log.role = Role::TakingOver { at: self.now + TAKEOVER_DELAY, is_orderly };
+            let is_graceful = previous.is_some_and(|previous| left.contains(&previous.id));
+            log.role = Role::TakingOver { at: self.now + TAKEOVER_DELAY, is_graceful };
         }
         if before != Role::Replica && log.role == Role::Replica {
             let waiting = log.records.iter().filter(|(_, record)| record.state == State::Waiting);
@@ -130,32 +130,38 @@ impl Tasks {
         true
     }
 
-    fn supply_log(&mut self, origin: Identity, is_new_owner: bool) {
-        let duty = self.duty(origin);
-        let is_successor_legacy = self.cluster.successor(origin.id).is_some_and(|it| self.greetings.is_legacy(it));
+    fn replicate_log(&mut self, origin: Identity, is_new_owner: bool) {
+        let replication_targets = self.replication_targets(origin);
+        let is_successor_legacy = self.cluster.successor(origin.id).is_some_and(|it| self.handshakes.is_legacy(it));
         let Some(log) = self.store.logs.get(&origin).filter(|log| !log.records.is_empty()) else { return };
         for (number, record) in &log.records {
             // An ack may have been for an earlier state of an unfinished task.
             let is_repeated = !record.has_ended() && (is_new_owner || is_successor_legacy && record.is_unstarted());
             let synced = if is_repeated { Synced::NONE } else { record.synced };
             let id = TaskId { origin, number: *number };
-            duty.receivers(&log.other_keepers, synced).for_each(|keeper| self.outbox.queue_copies(keeper, [id]));
+            replication_targets
+                .receivers(&log.other_keepers, synced)
+                .for_each(|keeper| self.outbox.queue_copies(keeper, [id]));
         }
-        self.ask_if_successor_stays(origin.id);
+        self.request_successor_drain_status(origin.id);
     }
 
     /// Forwards a record that is new to this member, because its sender may have a different replica set.
     pub(crate) fn forward_record(&mut self, id: TaskId) {
-        let duty = self.duty(id.origin);
+        let replication_targets = self.replication_targets(id.origin);
         let Some(log) = self.store.logs.get(&id.origin) else { return };
         let Some(record) = log.records.get(&id.number) else { return };
-        duty.receivers(&log.other_keepers, record.synced).for_each(|keeper| self.outbox.queue_copies(keeper, [id]));
+        replication_targets
+            .receivers(&log.other_keepers, record.synced)
+            .for_each(|keeper| self.outbox.queue_copies(keeper, [id]));
     }
 
-    fn duty(&self, origin: Identity) -> Duty {
-        let Some(log) = self.store.logs.get(&origin).filter(|log| log.role == Role::Replica) else { return Duty::All };
+    fn replication_targets(&self, origin: Identity) -> ReplicationTargets {
+        let Some(log) = self.store.logs.get(&origin).filter(|log| log.role == Role::Replica) else {
+            return ReplicationTargets::All;
+        };
         let successor =
-            log.other_keepers.iter().position(|keeper| self.cluster.is_draining && self.cluster.stays(keeper.id));
-        successor.map_or(Duty::Owner, Duty::AllUnless)
+            log.other_keepers.iter().position(|keeper| self.cluster.is_draining && self.cluster.is_staying(keeper.id));
+        successor.map_or(ReplicationTargets::Owner, ReplicationTargets::AllUnless)
     }
 }

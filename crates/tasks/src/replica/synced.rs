@@ -11,19 +11,19 @@ impl Synced {
     pub(crate) const NONE: Self = Self(0);
     pub(crate) const ALL: Self = Self(u8::MAX);
 
-    pub(crate) fn contains(self, place: usize) -> bool {
-        self.0 & (1 << place) != 0
+    pub(crate) fn contains(self, index: usize) -> bool {
+        self.0 & (1 << index) != 0
     }
 
-    pub(crate) fn set(&mut self, place: usize, holds: bool) {
-        self.0 = if holds { self.0 | (1 << place) } else { self.0 & !(1 << place) };
+    pub(crate) fn set(&mut self, index: usize, holds: bool) {
+        self.0 = if holds { self.0 | (1 << index) } else { self.0 & !(1 << index) };
     }
 
     /// Remaps the set to the indices of a new replica list.
     pub(crate) fn renumbered(self, before: &[Identity], after: &[Identity]) -> Self {
         let mut synced = Self::NONE;
-        for (place, keeper) in after.iter().enumerate() {
-            synced.set(place, before.iter().position(|it| it == keeper).is_some_and(|old| self.contains(old)));
+        for (index, keeper) in after.iter().enumerate() {
+            synced.set(index, before.iter().position(|it| it == keeper).is_some_and(|old| self.contains(old)));
         }
         synced
     }

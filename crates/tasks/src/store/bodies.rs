@@ -12,7 +12,7 @@ use super::IndexOp;
 use crate::task::{Record, TaskId};
 
 /// A body of up to this length stays as long as its record, because evicting it would free little.
-const SHORT_BODY: usize = 1024;
+const SMALL_BODY_BYTES: usize = 1024;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Bodies {
@@ -36,7 +36,7 @@ struct Candidate {
 impl Bodies {
     /// Adds or removes the record of an ended task.
     pub(super) fn update(&mut self, op: IndexOp, id: TaskId, record: &Record) {
-        if record.body_len() <= SHORT_BODY {
+        if record.body_len() <= SMALL_BODY_BYTES {
             return;
         }
         let key = record.body_len().ilog2();
@@ -53,11 +53,11 @@ impl Bodies {
         self.classes.values().map(|class| class.bytes).sum()
     }
 
-    /// Returns the next body to evict. If only protected ones are available, it returns one only if `is_in_need`.
+    /// Returns the next body to evict. If only protected ones are available, it returns one only if `is_urgent`.
     pub(super) fn next_to_evict(
         &self,
         now: Instant,
-        is_in_need: bool,
+        is_urgent: bool,
         is_awaited: impl Fn(TaskId, Instant) -> bool,
     ) -> Option<TaskId> {
         let median = self.median_class()?;
@@ -67,7 +67,7 @@ impl Bodies {
             Some(Candidate { class, ended_at, id })
         });
 
-        let mut victim = candidates.next().filter(|largest| is_in_need || !is_protected(largest))?;
+        let mut victim = candidates.next().filter(|largest| is_urgent || !is_protected(largest))?;
         for smaller in candidates {
             let goes_first = if is_protected(&smaller) {
                 // Adjacent classes may differ by a single byte, which is no reason to keep a much older body.

@@ -7,40 +7,40 @@ use core::time::Duration;
 
 use gossip_core::Instant;
 
-use crate::size::{LARGE, WEIGHT, accounted_bytes};
+use crate::size::{LARGE, LARGE_DATA_FACTOR, accounted_bytes};
 use crate::task::TaskId;
 use crate::tasks::Tasks;
 
 /// Minimum free memory. It exceeds the size of the copies that one owner can have in flight.
 const MIN_RESERVE: usize = 8 << 20;
 /// How long the origin protects a new result from eviction, so that the submitter can read it.
-pub(super) const FRESH: Duration = Duration::from_secs(2);
+pub(super) const RESULT_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 impl Tasks {
     /// Returns the size of the largest input or result that fits in a quarter of the memory.
-    pub(crate) fn longest_body(&self) -> usize {
-        LARGE.max(self.config.max_bytes / 4 / WEIGHT)
+    pub(crate) fn max_body_len(&self) -> usize {
+        LARGE.max(self.config.max_bytes / 4 / LARGE_DATA_FACTOR)
     }
 
     /// Returns whether copies in flight to this member may not fit. The threshold has hysteresis.
-    pub(crate) fn is_short_of_memory(&self) -> bool {
+    pub(crate) fn is_low_on_memory(&self) -> bool {
         let free = self.config.max_bytes.saturating_sub(self.store.bytes() - self.store.ended_bytes());
         let reserve = (self.config.max_bytes / 4).max(MIN_RESERVE);
-        free < if self.greetings.was_short { reserve + reserve / 2 } else { reserve }
+        free < if self.handshakes.was_low_on_memory { reserve + reserve / 2 } else { reserve }
     }
 
     /// Evicts old results to make space for a new task with an input of `len` bytes. Returns false if the task has to
     /// wait, because large inputs may only use half of the memory.
     pub fn make_room_for_input(&mut self, len: usize) -> bool {
-        self.keeps_up(len) && self.make_room(len, self.share_of_inputs())
+        self.disk_keeps_up(len) && self.reserve_memory(len, self.share_of_inputs())
     }
 
     pub(crate) fn share_of_inputs(&self) -> usize {
         self.config.max_bytes / 2
     }
 
-    pub(crate) fn make_room_for_copy(&mut self, len: usize) -> bool {
-        self.keeps_up(len) && self.make_room(len, self.config.max_bytes / 4 * 3)
+    pub(crate) fn reserve_for_copy(&mut self, len: usize) -> bool {
+        self.disk_keeps_up(len) && self.reserve_memory(len, self.config.max_bytes / 4 * 3)
     }
 
     /// Evicts old results to make space for a new one of `len` bytes. Returns false if the caller should retry shortly.
@@ -48,17 +48,17 @@ impl Tasks {
         // Waiting tasks may fill the memory, and only results can free it.
         let is_stuck =
             |tasks: &Self| tasks.store.ended_bytes() + tasks.transfers.bytes() + tasks.outbox.large_bytes() == 0;
-        self.keeps_up(len) && (self.make_room(len, usize::MAX) || is_stuck(self))
+        self.disk_keeps_up(len) && (self.reserve_memory(len, usize::MAX) || is_stuck(self))
     }
 
     /// Makes space for a result from another member. One result at a time may exceed the limit, because two full
     /// members would otherwise deadlock. A replica can evict its copy immediately, but an owner must evict its earlier
     /// results first.
-    pub(crate) fn make_room_for_report(&mut self, id: TaskId, len: usize) -> bool {
-        if !self.keeps_up(len) {
+    pub(crate) fn reserve_for_report(&mut self, id: TaskId, len: usize) -> bool {
+        if !self.disk_keeps_up(len) {
             return false;
         }
-        self.make_room(len, usize::MAX)
+        self.reserve_memory(len, usize::MAX)
             || self.transfers.bytes() == 0
                 && if self.is_owner(id) {
                     self.store.ended_bytes() == 0
@@ -68,25 +68,25 @@ impl Tasks {
     }
 
     /// Applies backpressure from a slow disk to large data, because each journal write holds several copies of it.
-    fn keeps_up(&self, len: usize) -> bool {
+    fn disk_keeps_up(&self, len: usize) -> bool {
         len <= LARGE || self.unsaved_large_bytes() <= self.config.max_bytes / 16
     }
 
     /// Makes space for large data. `share` limits the memory that cannot be freed by evicting results.
-    fn make_room(&mut self, len: usize, share: usize) -> bool {
+    fn reserve_memory(&mut self, len: usize, share: usize) -> bool {
         if len <= LARGE {
             return true;
         }
         let needed = self.bytes_in_transit().saturating_add(accounted_bytes(len));
-        needed.saturating_add(self.store.bytes() - self.store.ended_bytes()) <= share && self.forget_results(needed)
+        needed.saturating_add(self.store.bytes() - self.store.ended_bytes()) <= share && self.evict_results(needed)
     }
 
     /// Evicts results that no one is waiting for, until `needed` bytes and a quarter of the memory are free. Returns
     /// whether `needed` bytes are free.
-    fn forget_results(&mut self, needed: usize) -> bool {
+    fn evict_results(&mut self, needed: usize) -> bool {
         // A replica that misses the outcome would keep the task as unfinished.
         let is_awaited = |id: TaskId, ended_at: Instant| {
-            let is_fresh = id.origin.id == self.me.id && ended_at + FRESH > self.now;
+            let is_fresh = id.origin.id == self.me.id && ended_at + RESULT_GRACE_PERIOD > self.now;
             is_fresh || self.transfers.is_copying(id) || self.outbox.is_copying(id)
         };
         loop {
@@ -108,7 +108,7 @@ impl Tasks {
         self.worker.drop_unused_inputs();
         let needed = self.bytes_in_transit();
         if needed > LARGE || self.store.bytes() > self.config.max_bytes.saturating_add(LARGE) {
-            self.forget_results(needed);
+            self.evict_results(needed);
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! This module does no I/O. The application writes the encoded bytes to disk: a snapshot of all tasks, followed by a
 //! journal of changes. Both are sequences of entries. An entry is a record, the removal of a record, or a
-//! [tombstone](Mark).
+//! [tombstone](Tombstone).
 //!
 //! The journal contains each large input only once. See [`crate::task`] for large inputs and replicas.
 //!
@@ -16,7 +16,7 @@ use core::time::Duration;
 
 use gossip_core::{Instant, Node, Peer};
 
-use super::ends::Mark;
+use super::tombstones::Tombstone;
 use crate::size::LARGE;
 use crate::task::{Moment, Record, TaskId};
 use crate::tasks::Tasks;
@@ -68,8 +68,8 @@ impl Tasks {
         for id in changed_ids {
             self.encode_change(&mut writer, now, id);
         }
-        for mark in self.store.unsaved_marks.drain(..) {
-            writer.saved_mark(&mark);
+        for tombstone in self.store.unsaved_tombstones.drain(..) {
+            writer.saved_tombstone(&tombstone);
         }
         if writer.bytes.is_empty() { None } else { Some(writer.bytes) }
     }
@@ -85,7 +85,7 @@ impl Tasks {
             Some(record) if is_input_saved => writer.saved_without_input(id, record),
             Some(record) => writer.saved(id, Some(record)),
             None => match self.store.tombstones.get(now, id) {
-                Some(mark) => writer.saved_mark(&mark),
+                Some(tombstone) => writer.saved_tombstone(&tombstone),
                 None => writer.saved(id, None),
             },
         }
@@ -105,8 +105,8 @@ impl Tasks {
         // Tombstones come first. Older versions read a tombstone as removals of records. If it came after the records,
         // those versions would delete records that they have just restored.
         let tombstones = &self.store.tombstones;
-        for mark in tombstones.origins().flat_map(|origin| tombstones.marks(now, origin)) {
-            writer.saved_mark(&mark);
+        for tombstone in tombstones.origins().flat_map(|origin| tombstones.for_origin(now, origin)) {
+            writer.saved_tombstone(&tombstone);
         }
         for (id, receipt) in self.receipts() {
             writer.saved_receipt(id, receipt);
@@ -174,13 +174,13 @@ impl Tasks {
     fn restore_entry(&mut self, reader: &mut Reader<'_>, age: Age) -> Result<(), Damaged> {
         match reader.saved().ok_or(Damaged)? {
             // A tombstone is encoded as three removals: a header, and the first and the last id of its range.
-            SavedEntry::Removal(header) if Mark::is_header(header) => {
+            SavedEntry::Removal(header) if Tombstone::is_header(header) => {
                 let first = reader.saved().ok_or(Damaged)?.id();
                 let last = reader.saved().ok_or(Damaged)?.id();
-                let mark = Mark::from_ids(&[header, first, last]).ok_or(Damaged)?;
-                self.restore_tombstone(&Mark {
-                    retention_left: mark.retention_left.saturating_sub(age.served),
-                    ..mark
+                let tombstone = Tombstone::from_ids(&[header, first, last]).ok_or(Damaged)?;
+                self.restore_tombstone(&Tombstone {
+                    retention_left: tombstone.retention_left.saturating_sub(age.served),
+                    ..tombstone
                 });
             }
             SavedEntry::Removal(id) => self.remove_if_from_disk(id),
@@ -205,13 +205,13 @@ impl Tasks {
     }
 
     /// Adds a saved tombstone to the store.
-    fn restore_tombstone(&mut self, mark: &Mark) {
+    fn restore_tombstone(&mut self, tombstone: &Tombstone) {
         // This member saves a tombstone for a single task when it deletes that task's record, so the record is deleted
         // again now. A tombstone for several tasks came from a peer. It deleted no record then, and deletes none now.
-        if mark.numbers.start() == mark.numbers.end() {
-            self.remove_if_from_disk(TaskId { origin: mark.origin, number: *mark.numbers.start() });
+        if tombstone.numbers.start() == tombstone.numbers.end() {
+            self.remove_if_from_disk(TaskId { origin: tombstone.origin, number: *tombstone.numbers.start() });
         }
-        self.store.tombstones.add(self.now, mark);
+        self.store.tombstones.add(self.now, tombstone);
     }
 
     /// Stores a saved record, replacing any that was restored from an earlier entry.

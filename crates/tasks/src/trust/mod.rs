@@ -11,10 +11,10 @@ use core::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
-use experience::{Dated, Subject, subject};
 pub use experience::{Experience, Verdict};
+use experience::{Subject, TimedExperience, subject};
 pub use opinions::Opinion;
-use opinions::{Author, Consensus};
+use opinions::{Aggregate, Author};
 pub use rating::RateError;
 
 /// A worker is avoided if ratings bring its score below this.
@@ -22,9 +22,9 @@ const AVOID_BELOW: f64 = 0.45;
 /// Maximum number of workers for which a member keeps its own observations.
 const MAX_WORKERS: usize = 4096;
 /// Maximum number of departed members whose ratings are retained.
-const MAX_GONE: usize = 1024;
+const MAX_DEPARTED_AUTHORS: usize = 1024;
 /// Opinions decay, so their aggregate is recomputed after this time.
-const SUMMARY_LASTS: Duration = Duration::from_secs(10);
+const SUMMARY_TTL: Duration = Duration::from_secs(10);
 /// A rating that changes the score by at least this much is published urgently.
 const URGENT_CHANGE: f64 = 0.05;
 
@@ -63,12 +63,12 @@ impl Score {
 #[derive(Debug)]
 pub struct Trust {
     me: NodeId,
-    own: BTreeMap<Subject, Dated>,
+    own: BTreeMap<Subject, TimedExperience>,
     authors: BTreeMap<NodeId, Author>,
-    liars: BTreeSet<NodeId>,
-    /// The aggregated opinions on each worker. `summed` is when they were computed, or `None` after a change.
-    summary: BTreeMap<Subject, Consensus>,
-    summed: Option<Instant>,
+    equivocators: BTreeSet<NodeId>,
+    /// The aggregated opinions on each worker. `summarised_at` is when they were computed, or `None` after a change.
+    summary: BTreeMap<Subject, Aggregate>,
+    summarised_at: Option<Instant>,
     /// When the oldest unpublished change was made, and whether any such change is urgent.
     unpublished: Option<(Instant, bool)>,
     revision: u64,
@@ -80,8 +80,8 @@ fn seconds(at: Instant) -> f64 {
 
 impl Trust {
     pub(crate) fn new(me: NodeId) -> Self {
-        let (own, authors, liars, summary) = Default::default();
-        Self { me, own, authors, liars, summary, summed: None, unpublished: None, revision: 0 }
+        let (own, authors, equivocators, summary) = Default::default();
+        Self { me, own, authors, equivocators, summary, summarised_at: None, unpublished: None, revision: 0 }
     }
 
     /// The score of a member.
@@ -96,8 +96,8 @@ impl Trust {
             Opinion::new(
                 *id,
                 author.is_gone,
-                self.standing(now, *id, author),
-                author.entries.get(&subject(member))?.faded(seconds(now)),
+                self.author_weight(now, *id, author),
+                author.entries.get(&subject(member))?.decayed(seconds(now)),
             )
         };
         opinions::select(self.authors.iter().filter_map(opinion).collect())
@@ -116,14 +116,14 @@ impl Trust {
     pub fn note_gone(&mut self, now: Instant, id: NodeId) {
         let Some(author) = self.authors.get_mut(&id) else { return };
         author.is_gone = true;
-        author.entries.retain(|_, dated| dated.faded(seconds(now)).verdicts().mass() > 0.0);
+        author.entries.retain(|_, timed| timed.decayed(seconds(now)).verdicts().mass() > 0.0);
         if author.entries.is_empty() {
             self.authors.remove(&id);
         }
 
         let gone = || self.authors.iter().filter(|(_, author)| author.is_gone);
-        if gone().count() > MAX_GONE {
-            let newest = |author: &Author| author.entries.values().map(|dated| dated.at).fold(f64::MIN, f64::max);
+        if gone().count() > MAX_DEPARTED_AUTHORS {
+            let newest = |author: &Author| author.entries.values().map(|timed| timed.at).fold(f64::MIN, f64::max);
             let oldest = gone().min_by(|(_, one), (_, other)| newest(one).total_cmp(&newest(other)));
             oldest.map(|(id, _)| *id).map(|id| self.authors.remove(&id));
         }
@@ -139,9 +139,9 @@ impl Trust {
 
     /// Restores the opinions that this member published before its restart. Newer observations are kept.
     pub fn restore(&mut self, now: Instant, bytes: &[u8], age: Duration) {
-        for (subject, dated) in experience::decode(bytes, seconds(now) - age.as_secs_f64()) {
+        for (subject, timed) in experience::decode(bytes, seconds(now) - age.as_secs_f64()) {
             if self.own.len() < MAX_WORKERS {
-                self.own.entry(subject).or_insert(dated);
+                self.own.entry(subject).or_insert(timed);
             }
         }
         self.invalidate();
@@ -150,7 +150,7 @@ impl Trust {
     /// Records proof that a member has equivocated. Its score is 0 from now on, and its opinions are ignored. The worst
     /// possible opinion of it is published for members that do not have the proof.
     pub fn convict(&mut self, now: Instant, liar: NodeId) {
-        if self.liars.insert(liar) {
+        if self.equivocators.insert(liar) {
             self.change(now, liar, |experience| *experience = Experience { bad: f64::MAX, ..Experience::default() });
             self.unpublished = Some((now, true));
             self.invalidate();
@@ -166,7 +166,7 @@ impl Trust {
     /// Encodes the experience of this member as its opinions, in at most `max_len` bytes.
     pub fn publish(&mut self, now: Instant, max_len: usize) -> Vec<u8> {
         self.unpublished = None;
-        experience::encode(self.own.iter().map(|(subject, dated)| (*subject, *dated)).collect(), seconds(now), max_len)
+        experience::encode(self.own.iter().map(|(subject, timed)| (*subject, *timed)).collect(), seconds(now), max_len)
     }
 
     /// Returns a counter that increases whenever a score may have changed.
@@ -176,33 +176,33 @@ impl Trust {
 
     /// Aggregates the opinions, unless the cached aggregate is still fresh.
     pub(crate) fn refresh(&mut self, now: Instant) {
-        if self.summed.is_some_and(|at| at + SUMMARY_LASTS > now) {
+        if self.summarised_at.is_some_and(|at| at + SUMMARY_TTL > now) {
             return;
         }
         let mut all: BTreeMap<Subject, Vec<Opinion>> = BTreeMap::new();
         for (id, author) in &self.authors {
-            let standing = self.standing(now, *id, author);
-            for (subject, dated) in &author.entries {
+            let author_weight = self.author_weight(now, *id, author);
+            for (subject, timed) in &author.entries {
                 all.entry(*subject).or_default().extend(Opinion::new(
                     *id,
                     author.is_gone,
-                    standing,
-                    dated.faded(seconds(now)),
+                    author_weight,
+                    timed.decayed(seconds(now)),
                 ));
             }
         }
-        self.summary = all.into_iter().filter_map(|(subject, all)| Some((subject, Consensus::of(all)?))).collect();
-        self.summed = Some(now);
+        self.summary = all.into_iter().filter_map(|(subject, all)| Some((subject, Aggregate::of(all)?))).collect();
+        self.summarised_at = Some(now);
         self.revision += 1;
     }
 
     /// The score as of the last [`Self::refresh`].
     pub(crate) fn cached_score(&self, now: Instant, member: NodeId) -> Score {
-        let (experience, has_lied) = (self.experience(now, member), self.liars.contains(&member));
+        let (experience, has_lied) = (self.experience(now, member), self.equivocators.contains(&member));
         let others = self.summary.get(&subject(member));
         let rated = others.filter(|others| others.is_rated);
         let verdicts = experience.verdicts();
-        let blend = |own: Experience, others: Option<&Consensus>| match others {
+        let blend = |own: Experience, others: Option<&Aggregate>| match others {
             _ if has_lied => 0.0,
             Some(others) => own.mean() + others.weight * (others.median - own.mean()),
             None => own.mean(),
@@ -230,7 +230,7 @@ impl Trust {
     pub(crate) fn add_verdict(&mut self, now: Instant, worker: NodeId, verdict: Verdict, earlier: Option<Verdict>) {
         let before = self.experience(now, worker).verdicts().mean();
         self.change(now, worker, |experience| {
-            earlier.into_iter().for_each(|earlier| experience.take_back(earlier));
+            earlier.into_iter().for_each(|earlier| experience.undo_verdict(earlier));
             experience.add_verdict(verdict);
         });
         let is_urgent = (self.experience(now, worker).verdicts().mean() - before).abs() >= URGENT_CHANGE;
@@ -240,7 +240,7 @@ impl Trust {
     fn change(&mut self, now: Instant, worker: NodeId, change: impl FnOnce(&mut Experience)) {
         let mut experience = self.experience(now, worker);
         change(&mut experience);
-        self.own.insert(subject(worker), Dated::new(experience, seconds(now)));
+        self.own.insert(subject(worker), TimedExperience::new(experience, seconds(now)));
         if self.own.len() > MAX_WORKERS {
             let oldest = self.own.iter().min_by(|(_, one), (_, other)| one.at.total_cmp(&other.at));
             oldest.map(|(subject, _)| *subject).map(|subject| self.own.remove(&subject));
@@ -253,18 +253,18 @@ impl Trust {
     }
 
     fn experience(&self, now: Instant, worker: NodeId) -> Experience {
-        self.own.get(&subject(worker)).map(|dated| dated.faded(seconds(now))).unwrap_or_default()
+        self.own.get(&subject(worker)).map(|timed| timed.decayed(seconds(now))).unwrap_or_default()
     }
 
     /// Returns an author's weight, from 0 to 1. It is lower for a new member, and for a worker whose results were
     /// wrong.
-    fn standing(&self, now: Instant, id: NodeId, author: &Author) -> f64 {
+    fn author_weight(&self, now: Instant, id: NodeId, author: &Author) -> f64 {
         let honesty = (self.experience(now, id).verdicts().mean() / Score::NEUTRAL).min(1.0);
-        if self.liars.contains(&id) { 0.0 } else { honesty * author.seniority(seconds(now)) }
+        if self.equivocators.contains(&id) { 0.0 } else { honesty * author.seniority(seconds(now)) }
     }
 
     fn invalidate(&mut self) {
-        self.summed = None;
+        self.summarised_at = None;
         self.revision += 1;
     }
 }

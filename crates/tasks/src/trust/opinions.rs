@@ -6,14 +6,14 @@ use alloc::vec::Vec;
 use gossip_core::NodeId;
 
 use super::Score;
-use super::experience::{Dated, Experience, Subject};
+use super::experience::{Experience, Subject, TimedExperience};
 
 /// Maximum combined weight of all opinions in a score.
 const MAX_SHARE: f64 = 0.3;
 /// Weight of a member that has just joined.
-const NEWCOMER: f64 = 0.1;
+const NEW_MEMBER_WEIGHT: f64 = 0.1;
 /// Seconds after which a new member has full weight.
-const SETTLED: f64 = 600.0;
+const FULL_WEIGHT_AGE_SECS: f64 = 600.0;
 /// The evidence that gives an opinion without ratings its full weight: twelve successful tasks.
 const FULL_MASS: f64 = 3.0;
 /// Opinions based on ratings replace the others once their combined weight reaches this.
@@ -22,7 +22,7 @@ const RATED_WEIGHT: f64 = 0.25;
 /// A member that has published opinions. Times are seconds on this member's clock.
 #[derive(Debug)]
 pub(super) struct Author {
-    pub(super) entries: BTreeMap<Subject, Dated>,
+    pub(super) entries: BTreeMap<Subject, TimedExperience>,
     /// When this member first saw the author.
     pub(super) met: f64,
     /// When this member joined the cluster.
@@ -35,7 +35,8 @@ impl Author {
     /// Returns the author's weight by age. Members that joined before this one do not count as new, however briefly it
     /// has known them.
     pub(super) fn seniority(&self, now: f64) -> f64 {
-        ((now - self.met + 1.0) / (now - self.joined + 1.0).clamp(1.0, SETTLED)).clamp(NEWCOMER, 1.0)
+        ((now - self.met + 1.0) / (now - self.joined + 1.0).clamp(1.0, FULL_WEIGHT_AGE_SECS))
+            .clamp(NEW_MEMBER_WEIGHT, 1.0)
     }
 }
 
@@ -57,7 +58,7 @@ pub struct Opinion {
 
 impl Opinion {
     /// `None` if the opinion has no weight.
-    pub(super) fn new(author: NodeId, is_of_gone: bool, standing: f64, experience: Experience) -> Option<Self> {
+    pub(super) fn new(author: NodeId, is_of_gone: bool, author_weight: f64, experience: Experience) -> Option<Self> {
         let rated = experience.verdicts().mass();
         let is_rated = rated > 0.0;
         let (score, certainty) = if is_rated {
@@ -65,7 +66,7 @@ impl Opinion {
         } else {
             (experience.mean(), experience.mass() / FULL_MASS)
         };
-        Some(Self { author, score, weight: standing * certainty.min(1.0), is_rated, is_of_gone })
+        Some(Self { author, score, weight: author_weight * certainty.min(1.0), is_rated, is_of_gone })
             .filter(|it| it.weight > 0.0)
     }
 }
@@ -75,13 +76,15 @@ impl Opinion {
 /// Of all departed members, only the most negative opinion counts, and only while the live members with ratings have a
 /// combined weight below 1. A machine therefore gains no influence by rejoining repeatedly.
 pub(super) fn select(mut opinions: Vec<Opinion>) -> Vec<Opinion> {
-    let praise = |opinion: &&Opinion| opinion.weight * (opinion.score - Score::NEUTRAL);
-    let of_gone = opinions.iter().filter(|opinion| opinion.is_of_gone && opinion.is_rated);
-    let legacy = of_gone.min_by(|one, other| praise(one).total_cmp(&praise(other))).copied();
+    let bias = |opinion: &&Opinion| opinion.weight * (opinion.score - Score::NEUTRAL);
+    let departed = opinions.iter().filter(|opinion| opinion.is_of_gone && opinion.is_rated);
+    let worst_departed = departed.min_by(|one, other| bias(one).total_cmp(&bias(other))).copied();
     opinions.retain(|opinion| !opinion.is_of_gone);
 
-    let room = 1.0 - weight(opinions.iter().filter(|opinion| opinion.is_rated));
-    opinions.extend(legacy.filter(|_| room > 0.0).map(|it| Opinion { weight: it.weight.min(room), ..it }));
+    let spare_weight = 1.0 - weight(opinions.iter().filter(|opinion| opinion.is_rated));
+    opinions.extend(
+        worst_departed.filter(|_| spare_weight > 0.0).map(|it| Opinion { weight: it.weight.min(spare_weight), ..it }),
+    );
     if weight(opinions.iter().filter(|opinion| opinion.is_rated)) >= RATED_WEIGHT {
         opinions.retain(|opinion| opinion.is_rated);
     }
@@ -95,7 +98,7 @@ fn weight<'a>(opinions: impl IntoIterator<Item = &'a Opinion>) -> f64 {
 
 /// The aggregate of all opinions on a worker.
 #[derive(Debug)]
-pub(super) struct Consensus {
+pub(super) struct Aggregate {
     pub(super) median: f64,
     /// The median's weight in the score.
     pub(super) weight: f64,
@@ -103,7 +106,7 @@ pub(super) struct Consensus {
     pub(super) is_rated: bool,
 }
 
-impl Consensus {
+impl Aggregate {
     /// Drops the lowest and the highest fifth of the opinions, and takes the weighted median of the rest.
     pub(super) fn of(opinions: Vec<Opinion>) -> Option<Self> {
         let opinions = select(opinions);

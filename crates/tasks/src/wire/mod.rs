@@ -2,9 +2,9 @@
 //!
 //! Integers are varints. Members share no clock, so times are milliseconds before or after the moment of encoding.
 //!
-//! See [`crate::task`] for owners, and [`crate::links::long`] for a transfer's body and head.
+//! See [`crate::task`] for owners, and [`crate::links::transfer`] for a transfer's body and head.
 
-mod notes;
+mod extended_fields;
 mod reader;
 mod writer;
 
@@ -41,7 +41,7 @@ pub(crate) enum Message {
     /// The sender has no memory for the copies of these tasks, or does not know the tasks.
     ///
     /// The list has two further uses. A [partial id](TaskId::partial) followed by a full one resolves the partial id.
-    /// The list may also consist of [tombstones](crate::store::ends::Mark).
+    /// The list may also consist of [tombstones](crate::store::tombstones::Tombstone).
     Refuse(Vec<TaskId>),
     /// The handshake: the sender speaks this protocol. With `asks` it requests a response.
     Hello { asks: bool },

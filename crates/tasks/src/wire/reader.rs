@@ -13,7 +13,7 @@ use super::{
 use crate::extras::Extras;
 use crate::rules::claims::Claims;
 use crate::rules::holders::Holders;
-use crate::store::ends::Mark;
+use crate::store::tombstones::Tombstone;
 use crate::task::{MAX_PROGRESS_LEN, Moment, Outcome, Record, Skill, State, Task, TaskId};
 
 /// One entry of a snapshot or of the journal on disk.
@@ -142,7 +142,7 @@ impl<'a> Reader<'a> {
             if flags & HAS_EXTRAS == 0 {
                 Extras::default()
             } else {
-                Extras::decode(self.blob()?, super::notes::MAX_LEN)?
+                Extras::decode(self.blob()?, super::extended_fields::MAX_LEN)?
             },
         ))
     }
@@ -173,13 +173,13 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn record(&mut self) -> Option<(TaskId, Record)> {
-        let id = self.id().filter(|id| !Mark::is_header(*id))?;
+        let id = self.id().filter(|id| !Tombstone::is_header(*id))?;
         let starts = self.u32()?;
         let submitted = self.past_moment()?;
         let since = self.past_moment()?;
         let (task, extras) = self.task()?;
         let mut record = Record { extras, starts, ..Record::new(task, self.now) };
-        record.read_notes()?;
+        record.read_extended_fields()?;
         record.set_submitted(submitted);
         record.set_state_changed_at(since);
         let kind = self.u8()?;

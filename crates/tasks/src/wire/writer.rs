@@ -13,7 +13,7 @@ use super::{
 };
 use crate::extras::Extras;
 use crate::size::LARGE;
-use crate::store::ends::Mark;
+use crate::store::tombstones::Tombstone;
 use crate::task::{Outcome, Record, State, Task, TaskId};
 
 /// Writes the parts of a message.
@@ -125,7 +125,7 @@ impl Writer {
     }
 
     pub(crate) fn record(&mut self, id: TaskId, record: &Record) {
-        self.record_with(id, record, &record.extras_with_notes());
+        self.record_with(id, record, &record.extras_with_extended_fields());
     }
 
     fn record_with(&mut self, id: TaskId, record: &Record, extras: &Extras) {
@@ -175,8 +175,8 @@ impl Writer {
         self.saved(id, None);
     }
 
-    pub(crate) fn saved_mark(&mut self, mark: &Mark) {
-        mark.to_ids().into_iter().for_each(|id| self.saved(id, None));
+    pub(crate) fn saved_tombstone(&mut self, tombstone: &Tombstone) {
+        tombstone.to_ids().into_iter().for_each(|id| self.saved(id, None));
     }
 
     /// Writes an entry for the disk with a record but not its input, which an earlier entry has.

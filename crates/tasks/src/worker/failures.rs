@@ -27,7 +27,7 @@ struct FailureStreak {
 }
 
 #[derive(Debug, Default)]
-struct SeatStreak {
+struct WorkerStreak {
     count: u32,
     /// Until this time, the worker leaves the skill to local workers that are succeeding.
     yields_until: Option<Instant>,
@@ -37,7 +37,7 @@ struct SeatStreak {
 pub(crate) struct Failures {
     streaks: BTreeMap<Skill, FailureStreak>,
     /// Each registered worker's consecutive failures, by skill.
-    by_seat: BTreeMap<u64, BTreeMap<Skill, SeatStreak>>,
+    by_worker: BTreeMap<u64, BTreeMap<Skill, WorkerStreak>>,
     /// Pairs of a task and a registered worker on which it failed. `order` has the same entries, oldest first.
     runs: BTreeSet<(TaskId, u64)>,
     order: VecDeque<(TaskId, u64)>,
@@ -46,7 +46,7 @@ pub(crate) struct Failures {
 impl Failures {
     pub(crate) fn on_success(&mut self, skill: &Skill, seat: u64) {
         self.streaks.remove(skill);
-        self.by_seat.entry(seat).and_modify(|streaks| _ = streaks.remove(skill));
+        self.by_worker.entry(seat).and_modify(|streaks| _ = streaks.remove(skill));
     }
 
     pub(crate) fn on_failure(&mut self, now: Instant, id: TaskId, start: u32, skill: Skill, seat: u64) {
@@ -58,10 +58,10 @@ impl Failures {
         }
         if self.streaks.len() > MAX_COUNTED_SKILLS {
             self.streaks.clear();
-            self.by_seat.clear();
+            self.by_worker.clear();
         }
 
-        let streak = self.by_seat.entry(seat).or_default().entry(skill.clone()).or_default();
+        let streak = self.by_worker.entry(seat).or_default().entry(skill.clone()).or_default();
         streak.count = streak.count.saturating_add(1);
         streak.yields_until = Some(now + failure_backoff(streak.count)).filter(|until| *until > now);
 
@@ -73,16 +73,16 @@ impl Failures {
         }
     }
 
-    pub(crate) fn forget_seat(&mut self, seat: u64) {
-        self.by_seat.remove(&seat);
+    pub(crate) fn forget_worker(&mut self, seat: u64) {
+        self.by_worker.remove(&seat);
     }
 
     pub(crate) fn yields(&self, seat: u64, skill: &Skill) -> bool {
-        self.by_seat.get(&seat).and_then(|streaks| streaks.get(skill)).is_some_and(|it| it.yields_until.is_some())
+        self.by_worker.get(&seat).and_then(|streaks| streaks.get(skill)).is_some_and(|it| it.yields_until.is_some())
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
-        for streak in self.by_seat.values_mut().flat_map(BTreeMap::values_mut) {
+        for streak in self.by_worker.values_mut().flat_map(BTreeMap::values_mut) {
             streak.yields_until.take_if(|until| *until <= now);
         }
     }
@@ -97,7 +97,7 @@ impl Failures {
 
     /// Returns when the next backoff ends.
     pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
-        let of_seats = self.by_seat.values().flat_map(BTreeMap::values).filter_map(|streak| streak.yields_until);
-        self.streaks.values().map(|streak| streak.backoff_until).filter(|until| *until > now).chain(of_seats).min()
+        let of_workers = self.by_worker.values().flat_map(BTreeMap::values).filter_map(|streak| streak.yields_until);
+        self.streaks.values().map(|streak| streak.backoff_until).filter(|until| *until > now).chain(of_workers).min()
     }
 }

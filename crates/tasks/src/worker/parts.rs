@@ -93,7 +93,7 @@ impl Tasks {
                 self.handle_part(id, start, offset, &data);
                 continue;
             }
-            let data = rest[..rest.len().min(self.lanes.room(owner.id).saturating_sub(PART_HEADER).max(1))].to_vec();
+            let data = rest[..rest.len().min(self.lanes.max_len(owner.id).saturating_sub(PART_HEADER).max(1))].to_vec();
             output.in_flight = Some(offset + data.len());
             if data.len() < rest.len() {
                 self.want_frames(owner.id);

@@ -13,7 +13,7 @@ use core::time::Duration;
 use gossip_core::kv::KvError;
 use gossip_core::{Instant, Node, Peer};
 
-use super::registry::{Pool, Seat, SeatMode};
+use super::registry::{LocalWorker, Pool, WorkerMode};
 use super::ticket::Ticket;
 use crate::cluster::Advert;
 use crate::news::News;
@@ -22,7 +22,7 @@ use crate::tasks::Tasks;
 use crate::wire::ReportKind;
 
 /// Time for a process to reconnect. It also delays the retry of a crashed process's tasks.
-const RECONNECT_TIME: Duration = Duration::from_secs(2);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The whole state of a pool, for [`Tasks::update_pool`].
 #[derive(Clone, Debug, Default)]
@@ -84,12 +84,12 @@ impl Tasks {
     /// `outlives_member` means that the process keeps running when this member stops. Owners then wait 20 s for the
     /// member to return and adopt the runs before they restart the tasks.
     pub fn open_pool(&mut self, outlives_member: bool) -> Option<u64> {
-        (!self.cluster.is_draining).then(|| self.worker.slots.seats.insert_pool(outlives_member))
+        (!self.cluster.is_draining).then(|| self.worker.slots.workers.insert_pool(outlives_member))
     }
 
     /// Returns the id of each worker in a pool, by its number. `None` if the pool is not open.
     pub fn pool_seats(&self, pool: u64) -> Option<&BTreeMap<u32, u64>> {
-        self.worker.slots.seats.pools.get(&pool).filter(|pool| pool.expires_at.is_none()).map(|pool| &pool.seats)
+        self.worker.slots.workers.pools.get(&pool).filter(|pool| pool.expires_at.is_none()).map(|pool| &pool.workers)
     }
 
     /// Adds, updates and removes a pool's workers. Their runs are adopted before they get new tasks. The call is
@@ -106,7 +106,7 @@ impl Tasks {
     ) -> Result<(), PoolError> {
         let before = self.pool_seats(pool).ok_or(PoolError::Closed)?.clone();
         let new: Vec<_> = state.workers.iter().filter(|(number, _)| !before.contains_key(number)).collect();
-        let present_skills = self.worker.slots.seats.values().map(|seat| &seat.skills[..]);
+        let present_skills = self.worker.slots.workers.values().map(|seat| &seat.skills[..]);
         if !Advert::holds(present_skills.chain(new.iter().map(|(_, worker)| &worker.skills[..]))) {
             return Err(PoolError::TooManySkills);
         }
@@ -136,36 +136,36 @@ impl Tasks {
     /// Registers a worker that has no slots yet, and returns its id.
     fn add_to_pool(&mut self, now: Instant, pool: u64, number: u32, worker: &PoolWorker) -> u64 {
         let slots = &mut self.worker.slots;
-        let mut seat = Seat::new(worker.skills.clone(), 0, SeatMode::Continuous);
+        let mut seat = LocalWorker::new(worker.skills.clone(), 0, WorkerMode::Continuous);
         seat.pool = Some(pool);
         seat.max_load = worker.max_load;
-        if let Some((pool, limit)) = slots.seats.pools.get(&pool).zip(worker.max_load) {
+        if let Some((pool, limit)) = slots.workers.pools.get(&pool).zip(worker.max_load) {
             seat.handle_load(now, pool.load, limit);
         }
 
         let id = slots.register(seat);
-        slots.seats.pools.entry(pool).and_modify(|pool| _ = pool.seats.insert(number, id));
+        slots.workers.pools.entry(pool).and_modify(|pool| _ = pool.workers.insert(number, id));
         id
     }
 
     fn set_pool_slots(&mut self, pool: u64, state: &PoolState) {
-        let registry = &mut self.worker.slots.seats;
+        let registry = &mut self.worker.slots.workers;
         let Some(pool) = registry.pools.get_mut(&pool) else { return };
         let limit = if self.cluster.is_draining { 0 } else { state.slots.unwrap_or(u16::MAX) };
         pool.slots = limit;
         pool.is_stopping |= state.is_stopping;
-        for (number, seat) in pool.seats.clone() {
+        for (number, seat) in pool.workers.clone() {
             registry.set_slots(seat, state.workers.get(&number).map_or(0, |worker| worker.slots.min(limit)));
         }
     }
 
     fn retain_in_pool(&mut self, pool: u64, stays: impl Fn(u32) -> bool) {
-        let Some(pool) = self.worker.slots.seats.pools.get_mut(&pool) else { return };
-        let is_planned = pool.is_stopping || self.cluster.is_draining;
-        let removed: Vec<u64> = pool.seats.iter().filter(|(number, _)| !stays(**number)).map(|(_, id)| *id).collect();
-        pool.seats.retain(|number, _| stays(*number));
+        let Some(pool) = self.worker.slots.workers.pools.get_mut(&pool) else { return };
+        let is_graceful = pool.is_stopping || self.cluster.is_draining;
+        let removed: Vec<u64> = pool.workers.iter().filter(|(number, _)| !stays(**number)).map(|(_, id)| *id).collect();
+        pool.workers.retain(|number, _| stays(*number));
         for seat in removed {
-            self.unregister_worker(seat, is_planned);
+            self.unregister_worker(seat, is_graceful);
         }
     }
 
@@ -177,7 +177,7 @@ impl Tasks {
             return;
         }
         let has_started_again = known.is_some_and(|run| run.announced_start != ticket.start);
-        if has_started_again || self.worker.slots.seats.busy_slots_of_pool(seat) == u16::MAX {
+        if has_started_again || self.worker.slots.workers.busy_slots_of_pool(seat) == u16::MAX {
             return self.news.push_back(News::Stop { seat, id });
         }
 
@@ -197,26 +197,26 @@ impl Tasks {
     /// # Errors
     /// Fails if the advert cannot be written: see [`KvError`].
     pub fn close_pool<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, pool: u64) -> Result<(), KvError> {
-        let registry = &self.worker.slots.seats;
+        let registry = &self.worker.slots.workers;
         let Some(closing) = registry.pools.get(&pool) else { return Ok(()) };
-        let has_runs = closing.seats.values().any(|seat| registry.busy_slots_of_pool(*seat) > 0);
+        let has_runs = closing.workers.values().any(|seat| registry.busy_slots_of_pool(*seat) > 0);
         let may_return = has_runs && closing.outlives_member && !closing.is_stopping;
-        let expires_at = if may_return { now + RECONNECT_TIME } else { now };
+        let expires_at = if may_return { now + RECONNECT_TIMEOUT } else { now };
 
         self.run_command(node, now, |tasks| {
             tasks.set_pool_slots(pool, &PoolState { slots: Some(0), ..PoolState::default() });
-            tasks.worker.slots.seats.pools.entry(pool).and_modify(|pool| pool.expires_at = Some(expires_at));
+            tasks.worker.slots.workers.pools.entry(pool).and_modify(|pool| pool.expires_at = Some(expires_at));
             tasks.expire_pools();
         });
         self.advertise(node, now)
     }
 
     pub(crate) fn expire_pools(&mut self) {
-        let pools = self.worker.slots.seats.pools.iter();
+        let pools = self.worker.slots.workers.pools.iter();
         let expired = pools.filter(|(_, pool)| pool.expires_at.is_some_and(|at| at <= self.now));
         for pool in expired.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.retain_in_pool(pool, |_| false);
-            self.worker.slots.seats.pools.remove(&pool);
+            self.worker.slots.workers.pools.remove(&pool);
         }
     }
 
@@ -231,23 +231,23 @@ impl Tasks {
             for seat in tasks.seats().collect::<Vec<_>>() {
                 tasks.unregister_worker(seat, true);
             }
-            tasks.worker.slots.seats.pools.clear();
+            tasks.worker.slots.workers.pools.clear();
         });
         self.advertise(node, now)
     }
 
     /// Forgets the runs that will continue without this member, without reporting them.
     fn detach_runs(&mut self) {
-        let registry = &self.worker.slots.seats;
-        let goes_on = |pool: &Pool| pool.outlives_member && pool.expires_at.is_none();
+        let registry = &self.worker.slots.workers;
+        let continues = |pool: &Pool| pool.outlives_member && pool.expires_at.is_none();
         let pool_of = |seat| registry.pool_of(registry.get(seat)?);
-        let runs = self.worker.slots.running.iter().filter(|(_, run)| pool_of(run.seat).is_some_and(goes_on));
+        let runs = self.worker.slots.running.iter().filter(|(_, run)| pool_of(run.seat).is_some_and(continues));
         for id in runs.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.worker.parts.take(id);
             self.worker.slots.end(id);
             self.worker.detached.insert(id);
         }
-        self.note_planned_stop(self.me.id);
+        self.record_graceful_stop(self.me.id);
     }
 
     /// Like [`Tasks::handle_load`], for each worker of a pool that has a limit.
@@ -261,12 +261,12 @@ impl Tasks {
         pool: u64,
         load: u8,
     ) -> Result<(), KvError> {
-        let registry = &mut self.worker.slots.seats;
+        let registry = &mut self.worker.slots.workers;
         let Some(pool) = registry.pools.get_mut(&pool) else { return Ok(()) };
         pool.load = load;
 
         let mut has_changed = false;
-        for id in pool.seats.clone().into_values() {
+        for id in pool.workers.clone().into_values() {
             let Some(seat) = registry.get_mut(id) else { continue };
             has_changed |= seat.max_load.is_some_and(|limit| seat.handle_load(now, load, limit));
         }

@@ -17,14 +17,14 @@ const RESUME_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A worker that the application has registered at this member, such as a process.
 #[derive(Debug)]
-pub(crate) struct Seat {
+pub(crate) struct LocalWorker {
     pub(crate) skills: Vec<Skill>,
     /// How many tasks it runs at a time.
     pub(crate) slots: u16,
     /// The number of slots that run a task, or are reserved for a request in flight.
     busy_slots: u16,
     /// Whether it takes tasks continuously, once, or not at all.
-    pub(crate) mode: SeatMode,
+    pub(crate) mode: WorkerMode,
     /// The pool whose limit it shares.
     pub(crate) pool: Option<u64>,
     /// The CPU load above which a worker of a pool takes no tasks, in percent.
@@ -35,8 +35,8 @@ pub(crate) struct Seat {
     overloaded_at: Instant,
 }
 
-impl Seat {
-    pub(crate) fn new(skills: Vec<Skill>, slots: u16, mode: SeatMode) -> Self {
+impl LocalWorker {
+    pub(crate) fn new(skills: Vec<Skill>, slots: u16, mode: WorkerMode) -> Self {
         Self {
             skills,
             slots,
@@ -65,13 +65,13 @@ impl Seat {
     }
 
     pub(crate) fn is_standby(&self) -> bool {
-        self.mode == SeatMode::Standby
+        self.mode == WorkerMode::Standby
     }
 }
 
 /// How many tasks a registered worker takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SeatMode {
+pub(crate) enum WorkerMode {
     /// It takes a new task whenever a slot is free.
     Continuous,
     /// It takes a single task. The task goes back to its owner unless the application accepts it.
@@ -89,7 +89,7 @@ pub(crate) struct Pool {
     pub(crate) slots: u16,
     busy_slots: u16,
     /// The id of each worker, by the number that the process has given it.
-    pub(crate) seats: BTreeMap<u32, u64>,
+    pub(crate) workers: BTreeMap<u32, u64>,
     /// Whether the process keeps running when this member stops.
     pub(crate) outlives_member: bool,
     /// Whether the process is shutting down gracefully.
@@ -102,7 +102,7 @@ pub(crate) struct Pool {
 
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
-    seats: BTreeMap<u64, Seat>,
+    workers: BTreeMap<u64, LocalWorker>,
     pub(crate) pools: BTreeMap<u64, Pool>,
     /// The workers with each skill. Pools may have thousands in total, so scanning them for each task would be too
     /// slow.
@@ -121,7 +121,7 @@ impl Registry {
     }
 
     /// Adds a worker, and returns its id.
-    pub(crate) fn insert(&mut self, seat: Seat) -> u64 {
+    pub(crate) fn insert(&mut self, seat: LocalWorker) -> u64 {
         self.last_id += 1;
         for skill in &seat.skills {
             self.by_skill.entry(skill.clone()).or_default().insert(self.last_id);
@@ -129,54 +129,54 @@ impl Registry {
         if seat.pool.is_none() {
             self.without_pool.insert(self.last_id);
         }
-        self.seats.insert(self.last_id, seat);
+        self.workers.insert(self.last_id, seat);
         self.last_id
     }
 
     pub(crate) fn remove(&mut self, id: u64) {
         self.release(id, u16::MAX);
         self.without_pool.remove(&id);
-        for skill in self.seats.remove(&id).into_iter().flat_map(|seat| seat.skills) {
+        for skill in self.workers.remove(&id).into_iter().flat_map(|seat| seat.skills) {
             if self.by_skill.get_mut(&skill).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {
                 self.by_skill.remove(&skill);
             }
         }
     }
 
-    pub(crate) fn get(&self, id: u64) -> Option<&Seat> {
-        self.seats.get(&id)
+    pub(crate) fn get(&self, id: u64) -> Option<&LocalWorker> {
+        self.workers.get(&id)
     }
 
     /// The caller must change neither the skills nor the pool.
-    pub(crate) fn get_mut(&mut self, id: u64) -> Option<&mut Seat> {
-        self.seats.get_mut(&id)
+    pub(crate) fn get_mut(&mut self, id: u64) -> Option<&mut LocalWorker> {
+        self.workers.get_mut(&id)
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = u64> {
-        self.seats.keys().copied()
+        self.workers.keys().copied()
     }
 
-    pub(crate) fn values(&self) -> impl Iterator<Item = &Seat> + Clone {
-        self.seats.values()
+    pub(crate) fn values(&self) -> impl Iterator<Item = &LocalWorker> + Clone {
+        self.workers.values()
     }
 
     pub(crate) fn set_slots(&mut self, id: u64, slots: u16) {
-        self.seats.entry(id).and_modify(|seat| seat.slots = slots);
+        self.workers.entry(id).and_modify(|seat| seat.slots = slots);
     }
 
-    /// Returns the workers that [have](Seat::has_skill) a skill, with their ids.
-    pub(crate) fn with_skill(&self, skill: &Skill) -> impl Iterator<Item = (u64, &Seat)> + Clone {
+    /// Returns the workers that [have](LocalWorker::has_skill) a skill, with their ids.
+    pub(crate) fn with_skill(&self, skill: &Skill) -> impl Iterator<Item = (u64, &LocalWorker)> + Clone {
         let ids = skill.parts().next().and_then(|first| self.by_skill.get(first));
-        let seats = ids.into_iter().flatten().filter_map(|id| Some((*id, self.seats.get(id)?)));
+        let seats = ids.into_iter().flatten().filter_map(|id| Some((*id, self.workers.get(id)?)));
         seats.filter(move |(_, seat)| seat.has_skill(skill))
     }
 
-    pub(crate) fn pool_of(&self, seat: &Seat) -> Option<&Pool> {
+    pub(crate) fn pool_of(&self, seat: &LocalWorker) -> Option<&Pool> {
         self.pools.get(&seat.pool?)
     }
 
     /// Returns how many more tasks a worker and its pool can take.
-    pub(crate) fn free_slots(&self, seat: &Seat) -> u16 {
+    pub(crate) fn free_slots(&self, seat: &LocalWorker) -> u16 {
         let of_pool = self.pool_of(seat).map_or(u16::MAX, |pool| pool.slots.saturating_sub(pool.busy_slots));
         seat.slots.saturating_sub(seat.busy_slots).min(of_pool)
     }
@@ -195,12 +195,12 @@ impl Registry {
     /// How many tasks all workers run at a time. Those on standby do not count.
     pub(crate) fn total_slots(&self) -> u32 {
         let slots = |id: &u64| self.get(*id).filter(|seat| !seat.is_standby()).map_or(0, |seat| u32::from(seat.slots));
-        let of_pool = |pool: &Pool| pool.seats.values().map(slots).sum::<u32>().min(pool.slots.into());
+        let of_pool = |pool: &Pool| pool.workers.values().map(slots).sum::<u32>().min(pool.slots.into());
         self.pools.values().map(of_pool).chain(self.without_pool.iter().map(slots)).fold(0, u32::saturating_add)
     }
 
     pub(crate) fn occupy(&mut self, id: u64, count: u16) {
-        let Some(seat) = self.seats.get_mut(&id) else { return };
+        let Some(seat) = self.workers.get_mut(&id) else { return };
         seat.busy_slots = seat.busy_slots.saturating_add(count);
         if let Some(pool) = seat.pool.and_then(|pool| self.pools.get_mut(&pool)) {
             pool.busy_slots = pool.busy_slots.saturating_add(count);
@@ -208,7 +208,7 @@ impl Registry {
     }
 
     pub(crate) fn release(&mut self, id: u64, count: u16) {
-        let Some(seat) = self.seats.get_mut(&id) else { return };
+        let Some(seat) = self.workers.get_mut(&id) else { return };
         let count = count.min(seat.busy_slots);
         seat.busy_slots -= count;
         if let Some(pool) = seat.pool.and_then(|pool| self.pools.get_mut(&pool)) {

@@ -12,15 +12,15 @@ pub struct Ticket {
     pub(crate) id: TaskId,
     pub(crate) start: u32,
     pub(crate) skill: Skill,
-    pub(crate) is_last_try: bool,
+    pub(crate) is_last_attempt: bool,
     pub(crate) is_repeatable: bool,
 }
 
 impl Ticket {
     /// Creates a ticket from the fields of [`News::Run`](crate::News::Run).
     pub fn new(id: TaskId, start: u32, task: &Task) -> Self {
-        let is_last_try = start > task.retries.into();
-        Self { id, start, skill: task.skill.clone(), is_last_try, is_repeatable: task.is_repeatable() }
+        let is_last_attempt = start > task.retries.into();
+        Self { id, start, skill: task.skill.clone(), is_last_attempt, is_repeatable: task.is_repeatable() }
     }
 
     /// Parses the text form, ignoring any extra fields.
@@ -31,7 +31,7 @@ impl Ticket {
             id: TaskId { origin, number: fields.next()?.parse().ok()? },
             start: fields.next()?.parse().ok()?,
             skill: Skill::parse_all(fields.next()?)?,
-            is_last_try: fields.next()?.parse().ok()?,
+            is_last_attempt: fields.next()?.parse().ok()?,
             is_repeatable: fields.next()?.parse().ok()?,
         })
     }
@@ -39,7 +39,7 @@ impl Ticket {
 
 impl fmt::Display for Ticket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { id: TaskId { origin, number }, start, skill, is_last_try, is_repeatable } = self;
-        write!(f, "{}/{}/{number}/{start}/{skill}/{is_last_try}/{is_repeatable}", origin.id, origin.generation)
+        let Self { id: TaskId { origin, number }, start, skill, is_last_attempt, is_repeatable } = self;
+        write!(f, "{}/{}/{number}/{start}/{skill}/{is_last_attempt}/{is_repeatable}", origin.id, origin.generation)
     }
 }

@@ -17,7 +17,7 @@ use siphasher::sip::SipHasher13;
 use super::needs::{FILTER, KEY, Needs};
 use super::tags::Tags;
 use crate::owner::Hold;
-use crate::owner::queue::{Place, place};
+use crate::owner::queue::{SortKey, sort_key};
 use crate::replica::drain::is_bound_by_permit;
 use crate::task::{Record, Skill, TaskId};
 use crate::tasks::Tasks;
@@ -63,7 +63,7 @@ pub(crate) struct Routing {
     tags: BTreeMap<NodeId, Tags>,
     groups: BTreeMap<GroupId, Group>,
     /// The waiting tasks that have needs, with their queue positions.
-    filed: BTreeMap<TaskId, (GroupId, Place, Matches)>,
+    queued: BTreeMap<TaskId, (GroupId, SortKey, Matches)>,
     /// The revisions of the workers and of the scores with which the groups were matched.
     matched: (u64, u64),
     /// Number of starts since an avoided worker had a trial, and the time of the last start.
@@ -105,7 +105,7 @@ impl Tasks {
     /// Returns the live workers that are eligible for a task stored on this member.
     pub fn candidates(&self, id: TaskId) -> Arc<[NodeId]> {
         let Some(record) = self.store.get(id) else { return Arc::default() };
-        let matches = match (self.owner.routing.filed.get(&id), record.extras.needs()) {
+        let matches = match (self.owner.routing.queued.get(&id), record.extras.needs()) {
             (Some((.., matches)), _) => Arc::clone(matches),
             (None, Some(needs)) => narrow(&self.find_matches(self.now, &record.task.skill, &needs), record),
             (None, None) => return self.cluster.workers_with(&record.task.skill).into(),
@@ -116,7 +116,7 @@ impl Tasks {
     /// Returns the number of tasks on this member that are waiting for a worker.
     pub fn waiting(&self) -> usize {
         self.owner.queues.values().map(|queue| queue.count_without_audience()).sum::<usize>()
-            + self.owner.routing.filed.len()
+            + self.owner.routing.queued.len()
     }
 
     /// Returns the queued tasks for which all capable workers, if any, are hot. Queues and groups with available
@@ -160,21 +160,21 @@ impl Tasks {
             return self.push(id, skill, None);
         }
         let group_id: GroupId = (skill, filter.unwrap_or_default().into());
-        let place = place(id, record);
+        let sort_key = sort_key(id, record);
         self.update_eligible_workers();
         let mut group = self.owner.routing.groups.remove(&group_id).unwrap_or_else(|| {
             let needs = Needs::decode(&group_id.1);
             Group { matches: self.match_group(&group_id.0, needs.as_ref()), needs, tasks: BTreeSet::new() }
         });
         group.tasks.insert(id);
-        self.file(id, group_id.clone(), place, &group.matches);
+        self.enqueue_matches(id, group_id.clone(), sort_key, &group.matches);
         self.owner.routing.groups.insert(group_id, group);
     }
 
     /// Takes a task out of its queues.
     pub(crate) fn dequeue(&mut self, id: TaskId) {
         self.owner.retries.remove(id);
-        if let Some((group_id, _)) = self.unfile(id) {
+        if let Some((group_id, _)) = self.dequeue_matches(id) {
             if self
                 .owner
                 .routing
@@ -184,8 +184,8 @@ impl Tasks {
             {
                 self.owner.routing.groups.remove(&group_id);
             }
-        } else if let Some((skill, place)) = self.store.get(id).map(|it| (it.task.skill.clone(), place(id, it))) {
-            self.pull(place, skill, None);
+        } else if let Some((skill, sort_key)) = self.store.get(id).map(|it| (it.task.skill.clone(), sort_key(id, it))) {
+            self.remove_from_queue(sort_key, skill, None);
         }
     }
 
@@ -207,9 +207,9 @@ impl Tasks {
             let matches = self.match_group(skill, group.needs.as_ref());
             if matches != group.matches {
                 for id in &group.tasks {
-                    self.unfile(*id)
+                    self.dequeue_matches(*id)
                         .into_iter()
-                        .for_each(|(group_id, place)| self.file(*id, group_id, place, &matches));
+                        .for_each(|(group_id, sort_key)| self.enqueue_matches(*id, group_id, sort_key, &matches));
                 }
                 group.matches = matches;
             }
@@ -232,7 +232,7 @@ impl Tasks {
         for (worker, _) in self.cluster.workers() {
             let tags = self.owner.routing.tags.get(&worker);
             let has = |(key, value): (&String, &String)| tags.is_some_and(|tags| tags.has(key, value));
-            let skills = self.cluster.best_seat(worker, &wanted);
+            let skills = self.cluster.best_skill_match(worker, &wanted);
             let is_enough =
                 skills.len() == wanted.len() || skills.len() * 100 > wanted.len() * usize::from(needs.share);
             let is_trusted = || needs.min_trust == 0.0 || self.trust.cached_score(now, worker).value >= needs.min_trust;
@@ -250,16 +250,18 @@ impl Tasks {
         found.into_iter().map(audience).collect()
     }
 
-    fn file(&mut self, id: TaskId, group_id: GroupId, place: Place, matches: &Matches) {
+    fn enqueue_matches(&mut self, id: TaskId, group_id: GroupId, sort_key: SortKey, matches: &Matches) {
         let Some(matches) = self.store.get(id).map(|record| narrow(matches, record)) else { return };
         matches.iter().for_each(|(skill, audience)| self.push(id, skill.clone(), Some(audience.clone())));
-        self.owner.routing.filed.insert(id, (group_id, place, matches));
+        self.owner.routing.queued.insert(id, (group_id, sort_key, matches));
     }
 
-    fn unfile(&mut self, id: TaskId) -> Option<(GroupId, Place)> {
-        let (group_id, place, matches) = self.owner.routing.filed.remove(&id)?;
-        matches.iter().for_each(|(skill, audience)| self.pull(place, skill.clone(), Some(audience.clone())));
-        Some((group_id, place))
+    fn dequeue_matches(&mut self, id: TaskId) -> Option<(GroupId, SortKey)> {
+        let (group_id, sort_key, matches) = self.owner.routing.queued.remove(&id)?;
+        matches
+            .iter()
+            .for_each(|(skill, audience)| self.remove_from_queue(sort_key, skill.clone(), Some(audience.clone())));
+        Some((group_id, sort_key))
     }
 
     fn push(&mut self, id: TaskId, skill: Skill, audience: Option<Audience>) {
@@ -272,10 +274,10 @@ impl Tasks {
         self.owner.skills_needing_offers.insert(skill);
     }
 
-    fn pull(&mut self, place: Place, skill: Skill, audience: Option<Audience>) {
+    fn remove_from_queue(&mut self, sort_key: SortKey, skill: Skill, audience: Option<Audience>) {
         let Some(queue) = self.owner.queues.get_mut(&skill) else { return };
-        queue.remove(place, audience);
-        let (Reverse(priority), ..) = place;
+        queue.remove(sort_key, audience);
+        let (Reverse(priority), ..) = sort_key;
         if queue.is_empty() || priority > 0 {
             self.owner.skills_needing_offers.insert(skill);
         }

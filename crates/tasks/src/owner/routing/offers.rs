@@ -94,7 +94,7 @@ impl Tasks {
 
     /// Whether the task's payload has to be sent in fragments, and `worker` runs a protocol version without fragments.
     fn lacks_fragment_support_for(&self, worker: NodeId, record: &Record) -> bool {
-        !self.can_receive_input(worker, record) && self.greetings.is_version_1(worker)
+        !self.can_receive_input(worker, record) && self.handshakes.is_version_1(worker)
     }
 
     /// Records that a task starts at `worker`: updates the count and the time that decide when the next trial is due.

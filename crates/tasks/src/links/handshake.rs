@@ -19,43 +19,43 @@ use crate::wire::Message;
 /// that have crashed.
 pub(crate) const VERSION: u8 = 4;
 /// Flag in the version byte: the member is draining. Version 0.1.2 reads the byte as a later version.
-const DRAINS: u8 = 0x80;
+const DRAINING_FLAG: u8 = 0x80;
 /// Flag in the version byte: the member is low on memory and may reject copies.
-const IS_SHORT: u8 = 0x40;
+const LOW_MEMORY_FLAG: u8 = 0x40;
 /// Time to respond to a handshake.
-const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
-pub(crate) struct Greetings {
+pub(crate) struct Handshakes {
     /// Members from which any task message has been received.
     heard: BTreeSet<NodeId>,
     /// Members that were sent a handshake, with its deadline. The timer starts once the handshake is delivered.
-    greeted: BTreeMap<NodeId, Option<Instant>>,
+    requested: BTreeMap<NodeId, Option<Instant>>,
     /// Members whose handshake could not be answered, because this member considered them down.
-    owed: BTreeSet<NodeId>,
+    deferred: BTreeSet<NodeId>,
     versions: BTreeMap<NodeId, u8>,
     /// Members that are low on memory.
-    short: BTreeSet<NodeId>,
+    low_on_memory: BTreeSet<NodeId>,
     /// Whether this member has announced that it is low on memory.
-    pub(crate) was_short: bool,
+    pub(crate) was_low_on_memory: bool,
     /// Members whose version is needed, with the time of the next request and the copies that are waiting for it.
     awaited: BTreeMap<NodeId, (Instant, BTreeSet<TaskId>)>,
 }
 
-impl Greetings {
+impl Handshakes {
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.heard.remove(&member);
-        self.greeted.remove(&member);
+        self.requested.remove(&member);
         self.versions.remove(&member);
-        self.short.remove(&member);
+        self.low_on_memory.remove(&member);
         self.awaited.remove(&member);
     }
 
     pub(crate) fn retain_members(&mut self, is_known: impl Fn(&NodeId) -> bool) {
         self.heard.retain(&is_known);
-        self.owed.retain(&is_known);
-        self.short.retain(&is_known);
-        self.greeted.retain(|id, _| is_known(id));
+        self.deferred.retain(&is_known);
+        self.low_on_memory.retain(&is_known);
+        self.requested.retain(|id, _| is_known(id));
         self.versions.retain(|id, _| is_known(id));
         self.awaited.retain(|id, _| is_known(id));
     }
@@ -80,13 +80,13 @@ impl Greetings {
     }
 
     /// Records that a member sent a message that only the current version has.
-    pub(crate) fn note_current(&mut self, member: NodeId) {
+    pub(crate) fn record_current_version(&mut self, member: NodeId) {
         self.versions.entry(member).or_insert(VERSION);
     }
 
     /// Returns whether a member may reject a copy after its transport has acknowledged it.
-    pub(crate) fn is_short_of_memory(&self, member: NodeId) -> bool {
-        self.short.contains(&member)
+    pub(crate) fn is_low_on_memory(&self, member: NodeId) -> bool {
+        self.low_on_memory.contains(&member)
     }
 
     pub(crate) fn holds_copies(&self) -> bool {
@@ -103,16 +103,16 @@ impl Greetings {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.greeted.values().flatten().chain(self.awaited.values().map(|(at, _)| at)).min().copied()
+        self.requested.values().flatten().chain(self.awaited.values().map(|(at, _)| at)).min().copied()
     }
 }
 
 impl Tasks {
     /// Sends a handshake to a member, unless it has been heard from. Returns whether it has.
-    pub(crate) fn greet(&mut self, to: NodeId) -> bool {
-        let is_known = self.greetings.has_heard(to);
-        if !is_known && !self.greetings.greeted.contains_key(&to) {
-            self.greetings.greeted.insert(to, None);
+    pub(crate) fn send_handshake(&mut self, to: NodeId) -> bool {
+        let is_known = self.handshakes.has_heard(to);
+        if !is_known && !self.handshakes.requested.contains_key(&to) {
+            self.handshakes.requested.insert(to, None);
             self.queue_message(to, &Message::Hello { asks: true }, Sent::Hello);
         }
         is_known
@@ -121,9 +121,9 @@ impl Tasks {
     /// Returns a member's protocol version. If it is unknown, requests it, and sends the member new offers once it
     /// responds.
     pub(crate) fn version(&mut self, member: NodeId) -> Option<u8> {
-        let version = if member == self.me.id { Some(VERSION) } else { self.greetings.versions.get(&member).copied() };
-        if version.is_none() && !self.greetings.awaited.contains_key(&member) && self.cluster.is_live(member) {
-            self.ask_version(member);
+        let version = if member == self.me.id { Some(VERSION) } else { self.handshakes.versions.get(&member).copied() };
+        if version.is_none() && !self.handshakes.awaited.contains_key(&member) && self.cluster.is_live(member) {
+            self.request_version(member);
         }
         version
     }
@@ -133,105 +133,105 @@ impl Tasks {
         self.version(member).is_some_and(|version| version >= VERSION)
     }
 
-    pub(crate) fn ask_version(&mut self, member: NodeId) {
-        self.greetings.awaited.entry(member).or_default().0 = self.now + GREETING_TIMEOUT;
-        if self.greet(member) {
+    pub(crate) fn request_version(&mut self, member: NodeId) {
+        self.handshakes.awaited.entry(member).or_default().0 = self.now + HANDSHAKE_TIMEOUT;
+        if self.send_handshake(member) {
             self.queue_message(member, &Message::Hello { asks: true }, Sent::FireAndForget);
         }
     }
 
     pub(crate) fn handle_version(&mut self, sender: Identity, version: u8) {
         let from = sender.id;
-        self.handle_intent(sender, version & DRAINS != 0);
-        self.greetings.versions.insert(from, version & !(DRAINS | IS_SHORT));
-        _ = if version & IS_SHORT == 0 {
-            self.greetings.short.remove(&from)
+        self.handle_drain_status(sender, version & DRAINING_FLAG != 0);
+        self.handshakes.versions.insert(from, version & !(DRAINING_FLAG | LOW_MEMORY_FLAG));
+        _ = if version & LOW_MEMORY_FLAG == 0 {
+            self.handshakes.low_on_memory.remove(&from)
         } else {
-            self.greetings.short.insert(from)
+            self.handshakes.low_on_memory.insert(from)
         };
-        if let Some((_, ids)) = self.greetings.awaited.remove(&from) {
+        if let Some((_, ids)) = self.handshakes.awaited.remove(&from) {
             ids.into_iter().for_each(|id| self.outbox.queue_copies(from, [id]));
             self.send_offers_to(from);
         }
     }
 
     /// Handles a handshake response from version 1. Release 0.1.2 also sends this message unsolicited, as a probe.
-    pub(crate) fn handle_plain_greeting(&mut self, sender: Identity) {
-        if self.greetings.awaited.contains_key(&sender.id) && !self.greetings.supports_fragments(sender.id) {
+    pub(crate) fn handle_v1_handshake_response(&mut self, sender: Identity) {
+        if self.handshakes.awaited.contains_key(&sender.id) && !self.handshakes.supports_fragments(sender.id) {
             self.handle_version(sender, 1);
         }
     }
 
     /// Responds to a handshake.
-    pub(crate) fn greet_back(&mut self, to: NodeId) {
-        self.greetings.owed.remove(&to);
-        let mut version = if self.cluster.is_draining { VERSION | DRAINS } else { VERSION };
-        if self.is_short_of_memory() {
-            version |= IS_SHORT;
+    pub(crate) fn send_handshake_response(&mut self, to: NodeId) {
+        self.handshakes.deferred.remove(&to);
+        let mut version = if self.cluster.is_draining { VERSION | DRAINING_FLAG } else { VERSION };
+        if self.is_low_on_memory() {
+            version |= LOW_MEMORY_FLAG;
         }
         self.queue_message(to, &Message::Version(version), Sent::HelloResponse);
     }
 
     /// Notifies known peers when this member becomes low on memory, and when it recovers.
     pub(crate) fn announce_memory(&mut self) {
-        let is_short = self.is_short_of_memory();
-        if core::mem::replace(&mut self.greetings.was_short, is_short) != is_short {
-            for member in self.greetings.heard.clone() {
-                self.greet_back(member);
+        let is_low = self.is_low_on_memory();
+        if core::mem::replace(&mut self.handshakes.was_low_on_memory, is_low) != is_low {
+            for member in self.handshakes.heard.clone() {
+                self.send_handshake_response(member);
             }
         }
     }
 
     /// Defers a handshake response that could not be sent until the member is back.
-    pub(crate) fn owe_greeting(&mut self, to: NodeId) {
-        self.greetings.owed.insert(to);
+    pub(crate) fn defer_handshake_response(&mut self, to: NodeId) {
+        self.handshakes.deferred.insert(to);
     }
 
     /// Sends any deferred handshake response to a member that has joined or returned.
-    pub(crate) fn send_owed_greeting(&mut self, member: NodeId) {
-        if self.greetings.owed.contains(&member) {
-            self.greet_back(member);
+    pub(crate) fn send_deferred_handshake_response(&mut self, member: NodeId) {
+        if self.handshakes.deferred.contains(&member) {
+            self.send_handshake_response(member);
         }
     }
 
     /// Handles a handshake's delivery result.
-    pub(crate) fn greeted(&mut self, to: NodeId, has_arrived: bool) {
+    pub(crate) fn on_handshake_send_result(&mut self, to: NodeId, has_arrived: bool) {
         if !has_arrived {
-            self.greetings.greeted.remove(&to);
-        } else if let Some(end) = self.greetings.greeted.get_mut(&to) {
-            *end = Some(self.now + GREETING_TIMEOUT);
+            self.handshakes.requested.remove(&to);
+        } else if let Some(end) = self.handshakes.requested.get_mut(&to) {
+            *end = Some(self.now + HANDSHAKE_TIMEOUT);
         }
     }
 
     /// Records that a member has sent a task message, which proves that it supports the protocol.
     pub(crate) fn on_message_from(&mut self, from: NodeId) {
-        if !self.greetings.heard.insert(from) {
+        if !self.handshakes.heard.insert(from) {
             return;
         }
-        self.greetings.greeted.remove(&from);
-        if self.cluster.pass_over(from, false) {
+        self.handshakes.requested.remove(&from);
+        if self.cluster.set_unsupported(from, false) {
             self.rebalance(&BTreeSet::new());
         }
         self.check_pending_submits();
     }
 
     /// Excludes members whose handshake has timed out, and repeats overdue version requests.
-    pub(crate) fn handle_greetings(&mut self) {
+    pub(crate) fn handle_handshake_timeouts(&mut self) {
         let now = self.now;
         let is_over = |end: &Option<Instant>| end.is_some_and(|end| end <= now);
-        let silent = self.greetings.greeted.iter().filter(|(_, end)| is_over(end)).map(|(id, _)| *id);
-        let silent: Vec<NodeId> = silent.collect();
+        let timed_out = self.handshakes.requested.iter().filter(|(_, end)| is_over(end)).map(|(id, _)| *id);
+        let timed_out: Vec<NodeId> = timed_out.collect();
         let mut is_new = false;
-        for id in silent {
+        for id in timed_out {
             // Keep the entry without a deadline, so that the handshake is not repeated.
-            self.greetings.greeted.insert(id, None);
-            self.greetings.awaited.remove(&id);
-            is_new |= self.cluster.pass_over(id, true);
+            self.handshakes.requested.insert(id, None);
+            self.handshakes.awaited.remove(&id);
+            is_new |= self.cluster.set_unsupported(id, true);
         }
-        let due = self.greetings.awaited.iter().filter(|(_, (at, _))| *at <= now).map(|(id, _)| *id);
+        let due = self.handshakes.awaited.iter().filter(|(_, (at, _))| *at <= now).map(|(id, _)| *id);
         for id in due.collect::<Vec<_>>() {
-            self.cluster.note_silence(id);
-            self.ask_version(id);
+            self.cluster.record_unresponsive(id);
+            self.request_version(id);
         }
         if is_new {
             self.rebalance(&BTreeSet::new());

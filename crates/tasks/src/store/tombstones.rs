@@ -13,27 +13,27 @@ use gossip_core::{Identity, Instant};
 use crate::task::TaskId;
 
 /// How long an origin's tombstones are retained after its last task was deleted.
-pub(crate) const KEEP_ENDS: Duration = Duration::from_secs(7 * 24 * 3600);
+pub(crate) const TOMBSTONE_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Maximum numbers of origins, of ranges per origin, and of ranges in total. The oldest are evicted first.
 const MAX_ORIGINS: usize = 2048;
-const MAX_RANGES_EACH: usize = 1024;
+const MAX_RANGES_PER_ORIGIN: usize = 1024;
 const MAX_RANGES: usize = 65_536;
 /// Task numbers from this value up are reserved for tombstone headers.
-const MARK: u64 = 1 << 63;
+const HEADER_BASE: u64 = 1 << 63;
 
 /// Records that a range of an origin's tasks has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Mark {
+pub(crate) struct Tombstone {
     pub(crate) origin: Identity,
     pub(crate) numbers: RangeInclusive<u64>,
     /// The remaining retention time.
     pub(crate) retention_left: Duration,
 }
 
-impl Mark {
+impl Tombstone {
     /// Returns whether an id is a tombstone's header rather than a task.
     pub(crate) fn is_header(id: TaskId) -> bool {
-        id.number >= MARK
+        id.number >= HEADER_BASE
     }
 
     /// Encodes the tombstone as three ids: a header with the retention time, the first task and the last.
@@ -41,15 +41,15 @@ impl Mark {
     /// The ids are sent and stored in lists of tasks that the sender does not have, so older versions read them
     /// harmlessly.
     pub(crate) fn to_ids(&self) -> [TaskId; 3] {
-        let numbers = [MARK + self.retention_left.as_secs(), *self.numbers.start(), *self.numbers.end()];
+        let numbers = [HEADER_BASE + self.retention_left.as_secs(), *self.numbers.start(), *self.numbers.end()];
         numbers.map(|number| TaskId { origin: self.origin, number })
     }
 
     pub(crate) fn from_ids(ids: &[TaskId]) -> Option<Self> {
         let [head, first, last] = ids else { return None };
-        let retention_left = Duration::from_secs(head.number.checked_sub(MARK)?);
+        let retention_left = Duration::from_secs(head.number.checked_sub(HEADER_BASE)?);
         let is_valid = first.origin == head.origin && last.origin == head.origin && first.number <= last.number;
-        (is_valid && last.number < MARK).then_some(Self {
+        (is_valid && last.number < HEADER_BASE).then_some(Self {
             origin: head.origin,
             numbers: first.number..=last.number,
             retention_left,
@@ -58,7 +58,7 @@ impl Mark {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Ends {
+pub(crate) struct Tombstones {
     origins: BTreeMap<Identity, Origin>,
     by_time: BTreeSet<(Instant, Identity)>,
     /// Total number of ranges.
@@ -74,25 +74,25 @@ struct Origin {
     keepers: Vec<Identity>,
 }
 
-impl Ends {
+impl Tombstones {
     /// Returns a tombstone for one task, if it is known to have ended.
-    pub(crate) fn get(&self, now: Instant, id: TaskId) -> Option<Mark> {
-        self.starting_at(now, id).map(|mark| Mark { numbers: id.number..=id.number, ..mark })
+    pub(crate) fn get(&self, now: Instant, id: TaskId) -> Option<Tombstone> {
+        self.starting_at(now, id).map(|tombstone| Tombstone { numbers: id.number..=id.number, ..tombstone })
     }
 
     /// Like [`Self::get`], but includes all consecutive ended tasks that follow it.
-    pub(crate) fn starting_at(&self, now: Instant, id: TaskId) -> Option<Mark> {
+    pub(crate) fn starting_at(&self, now: Instant, id: TaskId) -> Option<Tombstone> {
         let origin = self.origins.get(&id.origin)?;
         let (_, last) = origin.ranges.range(..=id.number).next_back()?;
         let retention_left = origin.until.since(now);
-        (id.number <= *last).then_some(Mark { origin: id.origin, numbers: id.number..=*last, retention_left })
+        (id.number <= *last).then_some(Tombstone { origin: id.origin, numbers: id.number..=*last, retention_left })
     }
 
     /// Adds a tombstone. Returns true only if it covers new numbers and was retained, because replicas with full tables
     /// would otherwise forward an old one in a loop.
-    pub(crate) fn add(&mut self, now: Instant, mark: &Mark) -> bool {
-        let origin = self.origins.entry(mark.origin).or_default();
-        let (mut first, mut last) = mark.numbers.clone().into_inner();
+    pub(crate) fn add(&mut self, now: Instant, tombstone: &Tombstone) -> bool {
+        let origin = self.origins.entry(tombstone.origin).or_default();
+        let (mut first, mut last) = tombstone.numbers.clone().into_inner();
         if origin.ranges.range(..=first).next_back().is_some_and(|(_, end)| *end >= last) {
             return false;
         }
@@ -106,18 +106,18 @@ impl Ends {
             last = last.max(end);
         }
         origin.ranges.insert(first, last);
-        if origin.ranges.len() > MAX_RANGES_EACH {
+        if origin.ranges.len() > MAX_RANGES_PER_ORIGIN {
             origin.ranges.pop_first();
         }
         self.ranges += origin.ranges.len();
 
-        self.by_time.remove(&(origin.until, mark.origin));
-        origin.until = origin.until.max(now + mark.retention_left.min(KEEP_ENDS));
-        self.by_time.insert((origin.until, mark.origin));
+        self.by_time.remove(&(origin.until, tombstone.origin));
+        origin.until = origin.until.max(now + tombstone.retention_left.min(TOMBSTONE_RETENTION));
+        self.by_time.insert((origin.until, tombstone.origin));
         while self.origins.len() > MAX_ORIGINS || self.ranges > MAX_RANGES {
             self.drop_oldest();
         }
-        self.origins.get(&mark.origin).is_some_and(|origin| origin.ranges.contains_key(&first))
+        self.origins.get(&tombstone.origin).is_some_and(|origin| origin.ranges.contains_key(&first))
     }
 
     pub(crate) fn has(&self, origin: Identity) -> bool {
@@ -143,10 +143,10 @@ impl Ends {
         self.origins.keys().copied()
     }
 
-    pub(crate) fn marks(&self, now: Instant, origin: Identity) -> impl Iterator<Item = Mark> + '_ {
+    pub(crate) fn for_origin(&self, now: Instant, origin: Identity) -> impl Iterator<Item = Tombstone> + '_ {
         self.origins.get(&origin).into_iter().flat_map(move |known| {
             let retention_left = known.until.since(now);
-            known.ranges.iter().map(move |(first, last)| Mark { origin, numbers: *first..=*last, retention_left })
+            known.ranges.iter().map(move |(first, last)| Tombstone { origin, numbers: *first..=*last, retention_left })
         })
     }
 
@@ -164,56 +164,62 @@ mod tests {
 
     use super::*;
 
-    fn mark(generation: u64, numbers: RangeInclusive<u64>) -> Mark {
-        Mark { origin: Identity::new(NodeId::from_name("a"), generation), numbers, retention_left: KEEP_ENDS }
+    fn tombstone(generation: u64, numbers: RangeInclusive<u64>) -> Tombstone {
+        Tombstone {
+            origin: Identity::new(NodeId::from_name("a"), generation),
+            numbers,
+            retention_left: TOMBSTONE_RETENTION,
+        }
     }
 
     proptest! {
         #[test]
         fn the_ranges_hold_exactly_the_marked_numbers(ranges in prop::collection::vec((0..60_u64, 0..5_u64), 0..30)) {
-            let (mut ends, mut marked) = (Ends::default(), BTreeSet::new());
+            let (mut ends, mut marked) = (Tombstones::default(), BTreeSet::new());
             for (first, more) in ranges {
                 let before = marked.len();
                 marked.extend(first..=first + more);
-                prop_assert_eq!(ends.add(Instant::ZERO, &mark(1, first..=first + more)), marked.len() > before);
+                prop_assert_eq!(ends.add(Instant::ZERO, &tombstone(1, first..=first + more)), marked.len() > before);
             }
-            let has = |number: &u64| ends.get(Instant::ZERO, mark(1, *number..=*number).to_ids()[1]).is_some();
+            let has = |number: &u64| ends.get(Instant::ZERO, tombstone(1, *number..=*number).to_ids()[1]).is_some();
             prop_assert_eq!((0..70).filter(has).collect::<BTreeSet<_>>(), marked);
         }
     }
 
     #[test]
     fn memory_is_bounded_and_ends_with_time() {
-        let mut ends = Ends::default();
-        let template = mark(0, 0..=0);
+        let mut ends = Tombstones::default();
+        let template = tombstone(0, 0..=0);
         let scattered = crate::sized(3000, 100_000);
         let mut peaks = (0, 0);
         // Many origins reach the limit on origins, and then a few reach the limit on ranges.
         for number in 0..crate::sized(69_000, 200_000) {
             let generation = if number < scattered { number % 3000 } else { 3000 + number % 65 };
             let origin = Identity::new(template.origin.id, generation);
-            ends.add(Instant::ZERO, &Mark { origin, numbers: 2 * number..=2 * number, ..template });
+            ends.add(Instant::ZERO, &Tombstone { origin, numbers: 2 * number..=2 * number, ..template });
             peaks = (peaks.0.max(ends.origins.len()), peaks.1.max(ends.ranges));
         }
         assert_eq!(peaks, (MAX_ORIGINS, MAX_RANGES));
-        ends.forget(Instant::ZERO + KEEP_ENDS);
+        ends.forget(Instant::ZERO + TOMBSTONE_RETENTION);
         assert_eq!((ends.origins.len(), ends.ranges), (0, 0));
     }
 
     #[test]
     fn a_mark_is_read_as_it_was_written() {
-        let ids = mark(1, 3..=9).to_ids();
-        assert_eq!(Mark::from_ids(&ids), Some(mark(1, 3..=9)));
-        assert_eq!(Mark::from_ids(&[ids[0], ids[2], ids[1]]), None);
-        assert_eq!(Mark::from_ids(&[ids[1], ids[1], ids[2]]), None);
+        let ids = tombstone(1, 3..=9).to_ids();
+        assert_eq!(Tombstone::from_ids(&ids), Some(tombstone(1, 3..=9)));
+        assert_eq!(Tombstone::from_ids(&[ids[0], ids[2], ids[1]]), None);
+        assert_eq!(Tombstone::from_ids(&[ids[1], ids[1], ids[2]]), None);
     }
 
     #[test]
     fn a_mark_that_a_full_table_drops_at_once_is_no_news_to_pass_on() {
-        let mut ends = Ends::default();
+        let mut ends = Tombstones::default();
         for generation in 1..=MAX_ORIGINS as u64 {
-            assert!(ends.add(Instant::ZERO, &mark(generation, 1..=1)));
+            assert!(ends.add(Instant::ZERO, &tombstone(generation, 1..=1)));
         }
-        assert!(!ends.add(Instant::ZERO, &Mark { retention_left: KEEP_ENDS / 2, ..mark(0, 1..=1) }));
+        assert!(
+            !ends.add(Instant::ZERO, &Tombstone { retention_left: TOMBSTONE_RETENTION / 2, ..tombstone(0, 1..=1) })
+        );
     }
 }

@@ -17,9 +17,9 @@ use crate::tasks::{PORT, Tasks};
 use crate::wire::{Begin, Body, Message, PIECE_HEADER, Reply, digest, encode_piece};
 
 /// A transfer fails if its receiver acknowledges nothing for this long.
-const SILENCE: Duration = Duration::from_secs(15);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long an input is retried while the receiver has no memory for it. A result is retried indefinitely.
-const ROOM_TIME: Duration = Duration::from_secs(10);
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of pieces in flight to one member.
 const MAX_PIECES: usize = 48;
 /// Pieces wait while the node has this many messages in flight, to leave capacity for other messages.
@@ -60,7 +60,7 @@ struct Active {
     /// The ranges still to be sent, once the receiver has accepted the transfer. The body follows the head.
     unsent: Option<VecDeque<Range<usize>>>,
     /// Whether every byte has been sent at least once, so the receiver may have handled the message.
-    is_out: bool,
+    is_fully_sent: bool,
     /// Numbers of pieces and bytes in flight.
     in_flight: (usize, usize),
     deadline: Instant,
@@ -107,12 +107,12 @@ impl Transfers {
 
 impl Tasks {
     /// Starts transfers, and sends as many pieces as the links allow.
-    pub(crate) fn send_long<P: gossip_core::Peer>(&mut self, node: &mut Node<P>) {
+    pub(crate) fn send_transfers<P: gossip_core::Peer>(&mut self, node: &mut Node<P>) {
         for to in self.transfers.outgoing.keys().copied().collect::<Vec<_>>() {
             if !self.cluster.is_live(to) {
                 self.forget_transfers(to);
             } else if let Some(version) = self.version(to) {
-                while let Some(queued) = self.next_long(to) {
+                while let Some(queued) = self.next_transfer(to) {
                     if version == 1 { self.send_whole(node, to, queued) } else { self.begin(to, queued) }
                 }
                 self.send_pieces(node, to);
@@ -124,7 +124,7 @@ impl Tasks {
     }
 
     /// Returns the next message for a member, unless a transfer to it is active.
-    fn next_long(&mut self, to: NodeId) -> Option<Queued> {
+    fn next_transfer(&mut self, to: NodeId) -> Option<Queued> {
         loop {
             let peer = self.transfers.outgoing.get_mut(&to).filter(|peer| peer.active.is_none())?;
             // A copy that is waiting for memory must not block the result that would free it.
@@ -158,7 +158,7 @@ impl Tasks {
         let detached = queued.message.body().map(|(id, kind, body)| (id, kind, core::mem::take(body)));
         let head = queued.message.encode(self.now);
         let body = detached.as_ref().map(|(_, _, body)| Arc::clone(body)).unwrap_or_default();
-        queued.message.body().into_iter().for_each(|(_, _, place)| *place = Arc::clone(&body));
+        queued.message.body().into_iter().for_each(|(_, _, target)| *target = Arc::clone(&body));
         let is_input = matches!(detached, Some((_, Body::Input, _)));
         self.transfers.last += 1;
         let transfer = self.transfers.last;
@@ -166,9 +166,9 @@ impl Tasks {
         let begin = Begin { transfer, head: head.len(), body: body.len(), subject };
         self.queue_message(to, &Message::Begin(begin), Sent::Piece(Piece { transfer, bytes: 0..0 }));
         self.want_frames(to);
-        let (deadline, in_flight) = (self.now + SILENCE, (1, 0));
+        let (deadline, in_flight) = (self.now + IDLE_TIMEOUT, (1, 0));
         let active =
-            Active { queued, transfer, head, body, is_input, unsent: None, is_out: false, in_flight, deadline };
+            Active { queued, transfer, head, body, is_input, unsent: None, is_fully_sent: false, in_flight, deadline };
         self.transfers.outgoing.entry(to).or_default().active = Some(active);
     }
 
@@ -180,21 +180,22 @@ impl Tasks {
         let window = if is_testing { self.lanes.datagram } else { node.link(to).max_in_flight() };
         while active.in_flight.0 < MAX_PIECES && active.in_flight.1 < window {
             let Some(next) = unsent.front_mut() else { return };
-            let room = self.lanes.room(to).min(self.lanes.datagram.max(window / 4));
-            let bytes = next.start..next.end.min(next.start + room.saturating_sub(PIECE_HEADER).max(1));
+            let max_len = self.lanes.max_len(to).min(self.lanes.datagram.max(window / 4));
+            let bytes = next.start..next.end.min(next.start + max_len.saturating_sub(PIECE_HEADER).max(1));
             let data = match bytes.start.checked_sub(active.head.len()) {
                 Some(start) => &active.body[start..start + bytes.len()],
                 None => &active.head[bytes.clone()],
             };
-            let has_room = node.directs().pending() < MAX_PENDING;
-            match has_room.then(|| node.send_to(self.now, to, PORT, &encode_piece(active.transfer, bytes.start, data)))
+            let has_capacity = node.directs().pending() < MAX_PENDING;
+            match has_capacity
+                .then(|| node.send_to(self.now, to, PORT, &encode_piece(active.transfer, bytes.start, data)))
             {
                 Some(Ok(id)) => {
                     next.start = bytes.end;
                     if next.start == next.end {
                         unsent.pop_front();
                     }
-                    active.is_out |= unsent.is_empty();
+                    active.is_fully_sent |= unsent.is_empty();
                     active.in_flight = (active.in_flight.0 + 1, active.in_flight.1 + bytes.len());
                     self.outbox.sent.insert(id, Sent::Piece(Piece { transfer: active.transfer, bytes }));
                 }
@@ -210,12 +211,12 @@ impl Tasks {
     }
 
     /// Handles a piece's delivery result.
-    pub(crate) fn piece_settled(&mut self, to: NodeId, piece: Piece, failure: Option<Failure>) {
+    pub(crate) fn on_piece_send_result(&mut self, to: NodeId, piece: Piece, failure: Option<Failure>) {
         let Some(active) = self.transfers.active(to, piece.transfer) else { return };
         active.in_flight = (active.in_flight.0 - 1, active.in_flight.1 - piece.bytes.len());
         match (failure, &mut active.unsent) {
-            (None, _) => active.deadline = self.now + SILENCE,
-            (Some(Failure::Silent | Failure::Refused), Some(unsent)) => {
+            (None, _) => active.deadline = self.now + IDLE_TIMEOUT,
+            (Some(Failure::TimedOut | Failure::Refused), Some(unsent)) => {
                 unsent.extend(Some(piece.bytes).filter(|bytes| !bytes.is_empty()));
             }
             (Some(failure), _) => self.end_transfer(to, Some(failure)),
@@ -233,8 +234,8 @@ impl Tasks {
             }
             Reply::Complete => self.end_transfer(from, None),
             Reply::Never => self.end_transfer(from, Some(Failure::TooLarge)),
-            Reply::Later if active.is_input && *active.queued.refused.get_or_insert(now) + ROOM_TIME <= now => {
-                self.end_transfer(from, Some(Failure::NoRoom));
+            Reply::Later if active.is_input && *active.queued.refused.get_or_insert(now) + ADMISSION_TIMEOUT <= now => {
+                self.end_transfer(from, Some(Failure::NoMemory));
             }
             Reply::Later => {
                 let Some(peer) = self.transfers.outgoing.get_mut(&from) else { return };
@@ -249,8 +250,8 @@ impl Tasks {
         let sent = active.queued.sent;
         match failure {
             // If the worker cannot have received the task, the attempt does not count.
-            Some(Failure::Silent | Failure::Gone | Failure::Refused)
-                if !active.is_out && matches!(sent, Sent::Give(..)) =>
+            Some(Failure::TimedOut | Failure::Gone | Failure::Refused)
+                if !active.is_fully_sent && matches!(sent, Sent::Give(..)) =>
             {
                 self.on_undelivered(to, sent, Failure::Unsent);
             }
@@ -264,9 +265,9 @@ impl Tasks {
         let now = self.now;
         self.transfers.retry.take_if(|at| *at <= now);
         self.transfers.incoming.retain(|_, incoming| incoming.deadline > now);
-        let is_silent = |peer: &Peer| peer.active.as_ref().is_some_and(|active| active.deadline <= now);
-        let silent = self.transfers.outgoing.iter().filter(|(_, peer)| is_silent(peer)).map(|(to, _)| *to);
-        silent.collect::<Vec<_>>().into_iter().for_each(|to| self.end_transfer(to, Some(Failure::Silent)));
+        let has_timed_out = |peer: &Peer| peer.active.as_ref().is_some_and(|active| active.deadline <= now);
+        let timed_out = self.transfers.outgoing.iter().filter(|(_, peer)| has_timed_out(peer)).map(|(to, _)| *to);
+        timed_out.collect::<Vec<_>>().into_iter().for_each(|to| self.end_transfer(to, Some(Failure::TimedOut)));
     }
 
     /// Aborts the transfers to and from a member that is gone or has restarted.

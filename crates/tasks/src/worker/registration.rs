@@ -12,7 +12,7 @@ use crate::task::{Skill, TaskId};
 use crate::tasks::{ADVERT_KEY, Tasks};
 
 /// TTL of an advert, because a member that is killed cannot delete it. It is renewed after half of this time.
-const ADVERT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+const ADVERT_TTL: Duration = Duration::from_secs(24 * 3600);
 const ADVERT_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 impl Tasks {
@@ -58,7 +58,7 @@ impl Tasks {
     /// Returns whether another worker with these skills would stay within [`Self::MAX_SKILLS`]. If not, its
     /// registration fails.
     pub fn has_room_for(&self, skills: &[Skill]) -> bool {
-        Advert::holds(self.worker.slots.seats.values().map(|seat| &seat.skills[..]).chain([skills]))
+        Advert::holds(self.worker.slots.workers.values().map(|seat| &seat.skills[..]).chain([skills]))
     }
 
     /// Accepts a reserved task. From now on, the run counts as one of the task's attempts.
@@ -75,13 +75,13 @@ impl Tasks {
         skills: &[Skill],
         seat: u64,
     ) -> Result<u64, KvError> {
-        let advertised = if Advert::holds(self.worker.slots.seats.values().map(|seat| &seat.skills[..])) {
+        let advertised = if Advert::holds(self.worker.slots.workers.values().map(|seat| &seat.skills[..])) {
             self.advertise(node, now)
         } else {
             Err(KvError::TooLarge { max: node.config().kv.max_value })
         };
         if advertised.is_err() {
-            self.worker.slots.seats.remove(seat);
+            self.worker.slots.workers.remove(seat);
         }
         self.run_command(node, now, |tasks| tasks.owner.plan_offers(skills));
         advertised.map(|()| seat)
@@ -99,14 +99,14 @@ impl Tasks {
         slots: u16,
     ) -> Result<(), KvError> {
         let slots = if self.cluster.is_draining { 0 } else { slots };
-        self.worker.slots.seats.set_slots(seat, slots);
+        self.worker.slots.workers.set_slots(seat, slots);
         self.run_command(node, now, |_| ());
         self.advertise(node, now)
     }
 
     /// Returns the ids of the registered workers.
     pub fn seats(&self) -> impl Iterator<Item = u64> {
-        self.worker.slots.seats.ids()
+        self.worker.slots.workers.ids()
     }
 
     /// Removes a worker. Its running tasks start elsewhere if they have a retry left. After [`Tasks::leave`] it is the
@@ -141,10 +141,10 @@ impl Tasks {
         let text = self.worker.slots.advert();
         let published = node.kv().get(scope, ADVERT_KEY).map(|entry| entry.value.to_vec());
         let time_left = node.kv().key(scope, ADVERT_KEY).and_then(|key| key.expires_in());
-        let is_old = text.is_some() && time_left.is_none_or(|left| left <= ADVERT_LIFETIME / 2);
+        let is_old = text.is_some() && time_left.is_none_or(|left| left <= ADVERT_TTL / 2);
         self.advert_check_at = text.is_some().then(|| now + ADVERT_CHECK_INTERVAL);
         if is_old || published.as_deref() != text.as_ref().map(|text| text.as_bytes()) {
-            let options = WriteOptions { expires: Some(ADVERT_LIFETIME), ..WriteOptions::default() };
+            let options = WriteOptions { expires: Some(ADVERT_TTL), ..WriteOptions::default() };
             match &text {
                 Some(text) => node.kv_mut(now).set_with(scope, ADVERT_KEY, text.as_bytes(), &options)?,
                 None => node.kv_mut(now).delete(scope, ADVERT_KEY)?,
@@ -168,7 +168,7 @@ impl Tasks {
         load: u8,
         limit: u8,
     ) -> Result<Option<bool>, KvError> {
-        let Some(seat) = self.worker.slots.seats.get_mut(seat) else { return Ok(None) };
+        let Some(seat) = self.worker.slots.workers.get_mut(seat) else { return Ok(None) };
         let has_changed = seat.handle_load(now, load, limit);
         let is_hot = seat.is_hot;
         if has_changed {

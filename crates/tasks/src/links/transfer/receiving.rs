@@ -16,7 +16,7 @@ use crate::tasks::Tasks;
 use crate::wire::{Begin, Message, Reply, digest};
 
 /// A transfer is dropped if no piece arrives for this long.
-const SILENCE: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a head. Its largest possible content is a failure reason.
 const MAX_HEAD: usize = 2 * LARGE;
 /// Maximum number of gaps between received pieces.
@@ -31,26 +31,26 @@ pub(super) struct Incoming {
     /// Number of bytes expected.
     len: usize,
     /// The start and end of each contiguous range received.
-    runs: BTreeMap<usize, usize>,
+    ranges: BTreeMap<usize, usize>,
     pub(super) deadline: Instant,
 }
 
 impl Incoming {
     /// Stores a piece. Returns `None` if it is invalid, else whether the message is complete.
     fn fill(&mut self, offset: usize, data: &[u8]) -> Option<bool> {
-        let mut end = offset.checked_add(data.len()).filter(|end| *end <= self.len && self.runs.len() <= MAX_GAPS)?;
-        let place = match offset.checked_sub(self.head.len()) {
+        let mut end = offset.checked_add(data.len()).filter(|end| *end <= self.len && self.ranges.len() <= MAX_GAPS)?;
+        let target = match offset.checked_sub(self.head.len()) {
             Some(start) => Arc::get_mut(&mut self.body)?.get_mut(start..start + data.len()),
             None => self.head.get_mut(offset..end),
         };
-        place?.copy_from_slice(data);
-        let before = self.runs.range(..=offset).next_back().filter(|(_, end)| **end >= offset);
+        target?.copy_from_slice(data);
+        let before = self.ranges.range(..=offset).next_back().filter(|(_, end)| **end >= offset);
         let start = before.map_or(offset, |(start, _)| *start);
-        while let Some((next, next_end)) = self.runs.range(start..=end).next().map(|(start, end)| (*start, *end)) {
-            self.runs.remove(&next);
+        while let Some((next, next_end)) = self.ranges.range(start..=end).next().map(|(start, end)| (*start, *end)) {
+            self.ranges.remove(&next);
             end = end.max(next_end);
         }
-        self.runs.insert(start, end);
+        self.ranges.insert(start, end);
         Some(end - start == self.len)
     }
 }
@@ -71,17 +71,17 @@ impl Tasks {
         self.transfers.incoming.remove(&from.id);
         let known = begin.subject.and_then(|(id, digest)| self.known_body(id, digest, begin.body));
         let reply = match (&known, begin.subject) {
-            _ if begin.head > MAX_HEAD || known.is_none() && begin.body > self.longest_body() => Reply::Never,
+            _ if begin.head > MAX_HEAD || known.is_none() && begin.body > self.max_body_len() => Reply::Never,
             (Some(_), _) => Reply::SendHead,
-            (_, Some((id, Some(_)))) if self.make_room_for_report(id, begin.body) => Reply::SendAll,
-            (_, Some((_, None)) | None) if self.make_room_for_copy(begin.body) => Reply::SendAll,
+            (_, Some((id, Some(_)))) if self.reserve_for_report(id, begin.body) => Reply::SendAll,
+            (_, Some((_, None)) | None) if self.reserve_for_copy(begin.body) => Reply::SendAll,
             _ => Reply::Later,
         };
         if matches!(reply, Reply::SendAll | Reply::SendHead) {
             let len = begin.head + if known.is_some() { 0 } else { begin.body };
             let body = known.unwrap_or_else(|| core::iter::repeat_n(0, begin.body).collect());
-            let (head, runs, deadline) = (vec![0; begin.head], BTreeMap::new(), self.now + SILENCE);
-            self.transfers.incoming.insert(from.id, Incoming { transfer, head, body, len, runs, deadline });
+            let (head, ranges, deadline) = (vec![0; begin.head], BTreeMap::new(), self.now + IDLE_TIMEOUT);
+            self.transfers.incoming.insert(from.id, Incoming { transfer, head, body, len, ranges, deadline });
         }
         self.worker.extend_request_timeout(from.id, self.now);
         self.reply(from.id, begin.transfer, reply);
@@ -107,7 +107,7 @@ impl Tasks {
             self.counters.dropped += 1;
             return;
         };
-        incoming.deadline = self.now + SILENCE;
+        incoming.deadline = self.now + IDLE_TIMEOUT;
         self.worker.extend_request_timeout(from.id, self.now);
         let Some(Incoming { head, body, .. }) = is_complete.then(|| self.transfers.incoming.remove(&from.id)).flatten()
         else {
@@ -115,7 +115,7 @@ impl Tasks {
         };
         match Message::decode(self.now, &head) {
             Some(mut message @ (Message::Give { .. } | Message::Copies(_) | Message::Reports(_))) => {
-                message.body().into_iter().for_each(|(_, _, place)| *place = Arc::clone(&body));
+                message.body().into_iter().for_each(|(_, _, target)| *target = Arc::clone(&body));
                 self.handle_message(from, message);
             }
             _ => self.counters.dropped += 1,

@@ -25,13 +25,13 @@ const HOLDERS: u8 = 16;
 pub(super) const MAX_LEN: usize = MAX_EXTRAS_LEN + MAX_CLAIMS_LEN + MAX_HOLDERS_LEN + 24;
 
 impl Record {
-    pub(crate) fn has_notes(&self) -> bool {
+    pub(crate) fn has_extended_fields(&self) -> bool {
         let is_adoptable = self.adoption != Adoption::Impossible;
         let has_lists = self.claims.is_some() || !self.holders.is_empty();
         !self.has_ended() && (is_adoptable || has_lists || self.returned_starts > 0 || self.is_unconfirmed)
     }
 
-    pub(crate) fn without_notes(&self) -> Self {
+    pub(crate) fn without_extended_fields(&self) -> Self {
         Self {
             holders: Holders::default(),
             claims: None,
@@ -42,9 +42,9 @@ impl Record {
         }
     }
 
-    pub(super) fn extras_with_notes(&self) -> Extras {
+    pub(super) fn extras_with_extended_fields(&self) -> Extras {
         let mut extras = self.extras.clone();
-        if !self.has_notes() {
+        if !self.has_extended_fields() {
             return extras;
         }
         if let Some(claims) = &self.claims {
@@ -66,7 +66,7 @@ impl Record {
     }
 
     pub(super) fn extras_for_disk(&self) -> Extras {
-        let mut extras = self.extras_with_notes();
+        let mut extras = self.extras_with_extended_fields();
         if self.disputed_among > 0 && !self.has_ended() {
             extras.set(DISPUTED, &self.disputed_among.to_be_bytes());
         }
@@ -74,7 +74,7 @@ impl Record {
     }
 
     /// Moves these tags from the extras into the record's fields. Returns `None` if they are invalid.
-    pub(super) fn read_notes(&mut self) -> Option<()> {
+    pub(super) fn read_extended_fields(&mut self) -> Option<()> {
         if let Some(bytes) = self.extras.get(CLAIMS) {
             self.claims = Some(Claims::decode(bytes)?);
         }
